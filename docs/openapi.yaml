@@ -4,20 +4,32 @@ info:
   version: "0.2.0"
   summary: A replicated key-value store.
   description: |
-    Keys and values are bytes, written in Base64 except under `/raw/`. Any node answers reads. Writes go to the leader;
-    other nodes redirect them there with a 307.
+    Keys and values are bytes, encoded as Base64 except under `/raw/`. Any node serves reads. Followers redirect or
+    forward writes to the leader.
 
-    Answers may get more fields in later versions. Unknown fields and parameters of requests are a 400, except where a
-    `GET` takes no parameters: there they are ignored.
+    Later versions may add response fields. Unknown or duplicate request fields and unknown parameters return 400,
+    except that a `GET` that takes no parameters ignores them. Configurable limits are shown with their defaults.
 
-    What holds for every path:
+    On every path:
 
-    - Any other path is a 404 with the code `path_not_found`, any other method of HTTP a 405 with
-      `method_not_allowed` and `Allow`.
-    - All answers have `Date` and `Cache-Control: no-cache`.
-    - `Content-Type` may be left out of requests, or be that of a form, except by browsers.
-    - Pages of the `-allowed-origins` get the headers of CORS, and a 204 when their browser asks with `OPTIONS`.
-    - Limits with a flag are given with the default of that flag.
+    - An unknown path returns 404 `path_not_found`. An unsupported method returns 405 `method_not_allowed` with `Allow`.
+    - Every response has `Date` and `Cache-Control: no-cache`.
+    - Clients other than browsers may omit `Content-Type: application/json` or send the form type, as `curl -d` does.
+    - Pages from `-allowed-origins` get CORS headers, and 204 for an `OPTIONS` preflight.
+    - An unescaped `;` in a query returns 400, because some clients use it as a separator.
+    - Admin requests must come from the node's own machine. If `-admin-addr` is set, they are accepted only at that
+      address, which also serves the rest of the API.
+
+    On every connection:
+
+    - `Expect: 100-continue` gets an immediate 100, redirect or rejection. `Upgrade` is ignored.
+    - If a request is rejected before its body arrives, the node responds immediately. It then drains up to 32 MiB at
+      the usual minimum rate, so that the client sees the response instead of a reset.
+    - After the first 1,000 chunks of a body, chunks must average 8 bytes, because tiny chunks are expensive. Otherwise
+      the request gets 400.
+    - Pipelined requests are served one at a time, in order, taking turns with other connections.
+    - A stopping node refuses new connections. It closes open ones after their next response (`Connection: close`) or
+      after half a second of idleness.
   license:
     name: Apache License 2.0
     identifier: Apache-2.0
@@ -28,11 +40,11 @@ tags:
   - name: keys
     description: Reading and writing keys.
   - name: leases
-    description: Keys that end together unless somebody renews them.
+    description: Groups of keys that expire together unless their lease is renewed.
   - name: node
-    description: State and care of one node.
+    description: Status and maintenance of one node.
   - name: cluster
-    description: Members and leader.
+    description: Membership and leadership.
 
 paths:
   /kv/{key}:
@@ -56,7 +68,10 @@ paths:
               type: object
               required: [value]
               additionalProperties: false
-              description: With one of `ttl`, `lease` and `keep_ttl` at most.
+              description: |
+                At most one of `ttl`, `lease` and `keep_ttl` may be set. Without any, the key becomes permanent. A key
+                belongs to at most one lease, so a put with another lease moves it. A lease holds up to 1,000 keys;
+                overwritten and deleted keys do not count, although the node may take a while to notice them.
               maxProperties: 2
               properties:
                 value: {$ref: "#/components/schemas/Value"}
@@ -92,8 +107,9 @@ paths:
         - name: wait
           in: query
           description: |
-            Seconds. With `If-None-Match` the answer comes once the key has another version or is deleted, or is a 304
-            after that time.
+            Long-poll timeout in seconds, used with `If-None-Match`. Returns 200 when the version changes, 404 when the
+            key is deleted, or 304 on timeout. Returns immediately if the header or the key is missing. Waiting needs a
+            majority.
           schema: {type: integer, minimum: 1, maximum: 300}
         - $ref: "#/components/parameters/IfMatch"
         - $ref: "#/components/parameters/IfNoneMatch"
@@ -129,7 +145,7 @@ paths:
     head:
       operationId: headKey
       tags: [keys]
-      summary: As `GET`, without the body
+      summary: Same as `GET`, without the body
       parameters: *readKeyParameters
       responses: *readKeyResponses
     delete:
@@ -176,7 +192,7 @@ paths:
     post:
       operationId: putBatch
       tags: [keys]
-      summary: Store several keys, all or none
+      summary: Store several keys atomically
       parameters:
         - $ref: "#/components/parameters/Forward"
         - $ref: "#/components/parameters/IdempotencyKey"
@@ -188,8 +204,8 @@ paths:
             schema:
               type: object
               description: |
-                As many keys as values, with 8 MiB altogether (`-max-batch-bytes`). If a key is repeated, its last value
-                wins.
+                Equal numbers of keys and values, up to 8 MiB in total (`-max-batch-bytes`), written as one log entry.
+                If a key is repeated, its last value wins. `ttl` applies to all keys.
               required: [keys, values]
               additionalProperties: false
               properties:
@@ -239,14 +255,15 @@ paths:
     get:
       operationId: watch
       tags: [keys]
-      summary: Hear of changes as they happen
+      summary: Watch for changes
       description: |
-        Without `wait` the answer is a stream of JSON objects: one a line, or Server-Sent Events if `Accept` has
-        `text/event-stream`. The last one has the type `end`. `Last-Event-ID` counts before `since`.
+        Without `wait`, the response is a stream of JSON objects: one per line, or Server-Sent Events if `Accept`
+        includes `text/event-stream`. The last object has the type `end`. A key is reported if it matches any `prefix`
+        or `key`; without either, all keys are. `Last-Event-ID` overrides `since`.
       parameters: &watchParameters
         - name: prefix
           in: query
-          description: Only keys that begin so, percent-encoded or in Base64 (`encoding`). May be repeated.
+          description: Only keys with this prefix, percent-encoded or in Base64 (`encoding`). May be repeated.
           schema: {type: array, items: {type: string}}
         - name: key
           in: query
@@ -255,32 +272,35 @@ paths:
         - name: since
           in: query
           description: |
-            Begins after the entry with this `id`, which came on a stream. Behind an `@` it may have the `cluster`, as
-            the `id:` of Server-Sent Events does.
+            Start after the log entry with this `id`; the default is now. Also accepts `id@cluster`, the format of the
+            `id:` field in Server-Sent Events.
           schema:
             anyOf:
               - {type: integer, minimum: 0, maximum: 4611686018427387904}
               - {type: string, pattern: "^(0|[1-9][0-9]{0,17})@[0-9a-f]{16}$"}
         - name: cluster
           in: query
-          description: The `cluster` of that `id`.
+          description: The `cluster` of the stream that `since` came from.
           schema: {$ref: "#/components/schemas/ClusterToken"}
         - name: initial
           in: query
-          description: Sends the state first, unless the stream can go on after `since`. Not with `wait`.
+          description: |
+            Sends the current state first, unless the stream can resume from `since`. Cannot be combined with `wait`.
           schema: {type: boolean, default: false}
         - name: keys_only
           in: query
-          description: Leaves out the values.
+          description: Omits values.
           schema: {type: boolean, default: false}
         - name: wait
           in: query
-          description: Seconds after which there is one answer, with or without changes, in place of a stream.
+          description: |
+            Long-poll timeout in seconds. Instead of a stream, returns one response with the next changes, or with none
+            on timeout.
           schema: {type: integer, minimum: 1, maximum: 300}
         - $ref: "#/components/parameters/Encoding"
       responses: &watchResponses
         "200":
-          description: Changes, one object for each entry of the log.
+          description: The changes, one object per log entry.
           content:
             application/json:
               schema:
@@ -301,7 +321,9 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
         "410":
-          description: "`gone`: the changes after `since` are no longer kept, or are of another cluster."
+          description: |
+            `gone`: the changes after `since` were discarded, or `since` is from another cluster or beyond the newest
+            entry.
           content:
             application/json:
               schema:
@@ -315,7 +337,7 @@ paths:
     head:
       operationId: headWatch
       tags: [keys]
-      summary: As `GET`, without the body
+      summary: Same as `GET`, without the body
       parameters: *watchParameters
       responses: *watchResponses
 
@@ -333,23 +355,27 @@ paths:
           schema: {$ref: "#/components/schemas/Order"}
         - name: keys_only
           in: query
-          description: Leaves out the values. Not with `count_only`.
+          description: Omits values. Cannot be combined with `count_only`.
           schema: {type: boolean, default: false}
         - name: count_only
           in: query
-          description: Counts the keys, up to 100,000; if there are more, the answer has `more`.
+          description: Returns only the number of keys, up to 100,000. Beyond that, the response has `more`.
           schema: {type: boolean, default: false}
         - name: snapshot
           in: query
-          description: Lets all pages show the state of the first.
+          description: |
+            Pins the state of the first page for all pages reached through `next_path`. A node pins up to four states,
+            each for a minute after its last use, or 10 s if another client needs the slot. Under heavy writes, the
+            least recently used states are released early, until one is left or all fit in the memory of three
+            memtables. All are released when memory or disk space is low.
           schema: {type: boolean, default: false}
         - name: pin
           in: query
-          description: Names the state that `snapshot` keeps. Only for a `next_path` as it stands.
+          description: Identifies the state pinned by `snapshot`. Use it only as part of an unmodified `next_path`.
           schema: {type: string, pattern: "^[0-9a-fA-F]+-[0-9a-fA-F]+$"}
         - name: limit
           in: query
-          description: Most items of a page (`-max-range-limit`).
+          description: Maximum number of items per page (`-max-range-limit`).
           schema: {$ref: "#/components/schemas/PageLimit"}
         - $ref: "#/components/parameters/Encoding"
         - $ref: "#/components/parameters/Consistency"
@@ -357,7 +383,7 @@ paths:
       responses: &readRangeResponses
         "200": {$ref: "#/components/responses/Range"}
         "307":
-          description: "`other_node`: another node keeps the state of the first page. Send the same request there."
+          description: "`other_node`: another node holds the pinned state. Send the same request there."
           headers:
             Location: {$ref: "#/components/headers/Location"}
           content:
@@ -369,7 +395,7 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
         "410":
-          description: "`gone`: the state of the first page is no longer kept. Begin again."
+          description: "`gone`: the pinned state was released. Start over."
           content:
             application/json:
               schema:
@@ -383,14 +409,14 @@ paths:
     head:
       operationId: headRange
       tags: [keys]
-      summary: As `GET`, without the body
+      summary: Same as `GET`, without the body
       parameters: *readRangeParameters
       responses: *readRangeResponses
     post:
       operationId: postRange
       tags: [keys]
-      summary: Read a range of keys that the body names
-      description: Changes nothing. Further pages are read with `GET`, at `next_path`.
+      summary: Read a range of keys specified in the body
+      description: Read-only. An empty object reads from the first key. Fetch further pages from `next_path` with `GET`.
       parameters:
         - $ref: "#/components/parameters/Consistency"
         - $ref: "#/components/parameters/MinIndex"
@@ -401,7 +427,7 @@ paths:
             schema:
               type: object
               description: |
-                Either `prefix` or `start_key` and `end_key`, and either `keys_only` or `count_only`.
+                `prefix` cannot be combined with `start_key` or `end_key`, nor `keys_only` with `count_only`.
               additionalProperties: false
               properties:
                 start_key: {$ref: "#/components/schemas/StartKey"}
@@ -434,11 +460,11 @@ paths:
         - $ref: "#/components/parameters/Prefix"
         - name: all
           in: query
-          description: Says that every key is meant. Without it a range that has no bounds is a 400.
+          description: Confirms deleting every key. Without it, an unbounded range or empty prefix returns 400.
           schema: {type: boolean, default: false}
         - name: limit
           in: query
-          description: Most keys that one request deletes.
+          description: Maximum number of keys to delete in this request.
           schema: {type: integer, minimum: 1, maximum: 1000, default: 1000}
         - $ref: "#/components/parameters/Encoding"
         - $ref: "#/components/parameters/Forward"
@@ -446,7 +472,7 @@ paths:
         - $ref: "#/components/parameters/IdempotencySince"
       responses:
         "200":
-          description: The keys are deleted. If there is `more`, go on with a `DELETE` to `next_path`.
+          description: The keys are deleted. If the response has `more`, continue with a `DELETE` to `next_path`.
           content:
             application/json:
               schema:
@@ -479,10 +505,10 @@ paths:
     post:
       operationId: runTransaction
       tags: [keys]
-      summary: Check, write and read several keys at once
+      summary: Check, write and read several keys atomically
       description: |
-        If all conditions of `if` hold, or there are none, the operations of `then` take effect, otherwise those of
-        `else`, all at one point in the order of all writes. Without a write on either side any node answers.
+        Atomically runs `then` if all conditions in `if` hold or there are none, and `else` otherwise. Any node serves a
+        transaction that has no write in either branch, including one with only `if`.
       parameters:
         - $ref: "#/components/parameters/Forward"
         - $ref: "#/components/parameters/IdempotencyKey"
@@ -498,7 +524,7 @@ paths:
               else: [{op: get, key: ZG9pbmc=}]
       responses:
         "200":
-          description: The transaction is done.
+          description: The transaction ran.
           content:
             application/json:
               schema:
@@ -514,10 +540,10 @@ paths:
                   replayed: {$ref: "#/components/schemas/Replayed"}
                   index:
                     $ref: "#/components/schemas/ReadIndex"
-                    description: In place of `version` if neither side has a write.
+                    description: Replaces `version` if neither branch has a write.
                   results:
                     type: array
-                    description: One for each operation of the chosen side.
+                    description: One result per operation of the branch that ran.
                     items: {$ref: "#/components/schemas/OperationResult"}
               example:
                 success: true
@@ -543,8 +569,10 @@ paths:
     post:
       operationId: grantLease
       tags: [leases]
-      summary: Take a lease
-      description: It ends unless it is renewed in time, and the keys that were put with it are deleted.
+      summary: Grant a lease
+      description: |
+        The lease expires unless it is renewed in time, and its keys are then deleted. Followers forward writes under
+        `/lease` to the leader.
       requestBody:
         required: true
         content:
@@ -558,7 +586,7 @@ paths:
             example: {ttl: 30}
       responses:
         "200":
-          description: The lease begins.
+          description: The lease is granted.
           content:
             application/json:
               schema:
@@ -584,7 +612,7 @@ paths:
     get:
       operationId: getLeases
       tags: [leases]
-      summary: All leases, page by page
+      summary: List leases, page by page
       parameters: &leasesParameters
         - name: from
           in: query
@@ -597,7 +625,7 @@ paths:
         - $ref: "#/components/parameters/MinIndex"
       responses: &leasesResponses
         "200":
-          description: The leases, in the order of their ids.
+          description: The leases, ordered by id.
           content:
             application/json:
               schema:
@@ -621,7 +649,7 @@ paths:
     head:
       operationId: headLeases
       tags: [leases]
-      summary: As `GET`, without the body
+      summary: Same as `GET`, without the body
       parameters: *leasesParameters
       responses: *leasesResponses
 
@@ -647,7 +675,7 @@ paths:
             example: {ids: [812, 813]}
       responses:
         "200":
-          description: Those in `renewed` begin their time anew, those in `gone` are over.
+          description: Leases in `renewed` have their full time to live again. Leases in `gone` have ended.
           content:
             application/json:
               schema:
@@ -680,7 +708,7 @@ paths:
     get:
       operationId: getLease
       tags: [leases]
-      summary: What is left of a lease, and its keys
+      summary: Get a lease's remaining time and keys
       parameters: &leaseParameters
         - $ref: "#/components/parameters/Consistency"
         - $ref: "#/components/parameters/MinIndex"
@@ -710,16 +738,16 @@ paths:
     head:
       operationId: headLease
       tags: [leases]
-      summary: As `GET`, without the body
+      summary: Same as `GET`, without the body
       parameters: *leaseParameters
       responses: *leaseResponses
     delete:
       operationId: endLease
       tags: [leases]
-      summary: End a lease, and delete its keys
+      summary: Revoke a lease and delete its keys
       responses:
         "200":
-          description: The lease is over.
+          description: The lease is revoked.
           content:
             application/json:
               schema:
@@ -748,15 +776,19 @@ paths:
         in: path
         required: true
         description: |
-          The key's own bytes, percent-encoded, 4,096 at most (`-max-key-bytes`). Slashes may stand as they are, unless
-          a part between them is empty, `.` or `..`.
+          The key, percent-encoded, up to 4,096 bytes (`-max-key-bytes`). Empty, `.` and `..` segments return 400
+          however they are encoded, because clients and proxies rewrite them. Write a leading, trailing or repeated
+          slash as `%2F`; other slashes need no escaping.
         schema: {type: string, minLength: 1, maxLength: 4096, not: {enum: [., ..]}}
         example: photos/1.jpg
     put:
       operationId: putRaw
       tags: [keys]
       summary: Store a key, with the body as its value
-      description: With one of `ttl`, `lease` and `keep_ttl` at most.
+      description: |
+        At most one of `ttl`, `lease` and `keep_ttl` may be set. Without any, the key becomes permanent. A key belongs
+        to at most one lease, so a put with another lease moves it. A lease holds up to 1,000 keys; overwritten and
+        deleted keys do not count, although the node may take a while to notice them.
       parameters:
         - name: ttl
           in: query
@@ -773,7 +805,7 @@ paths:
         - $ref: "#/components/parameters/IdempotencyKey"
         - $ref: "#/components/parameters/IdempotencySince"
       requestBody:
-        description: 1 MiB at most (`-max-value-bytes`). Any `Content-Type`, which is not kept.
+        description: Up to 1 MiB (`-max-value-bytes`). Any `Content-Type` is accepted, but it is not stored.
         content:
           "*/*":
             schema: {maxLength: 1048576}
@@ -807,24 +839,24 @@ paths:
           headers:
             ETag: {$ref: "#/components/headers/ETag"}
             Vik-Index:
-              description: Log index that the read was answered at.
+              description: Log index at which the read was served.
               required: true
               schema: {$ref: "#/components/schemas/Index"}
             Vik-Expires-In:
-              description: Seconds after which the key ends by itself, if it does.
+              description: Seconds until the key expires, if it has a time to live.
               schema: {type: integer, minimum: 0}
             Vik-Lease:
-              description: The lease that the key ends with, if it does.
+              description: The key's lease, if any.
               schema: {$ref: "#/components/schemas/LeaseID"}
             Cache-Control:
-              description: Also has `no-transform`.
+              description: Also includes `no-transform`.
               required: true
               schema: {type: string}
             X-Content-Type-Options:
               required: true
               schema: {const: nosniff}
             Content-Security-Policy:
-              description: A value may be a web page, which must not act for this server.
+              description: Prevents a value that contains a web page from acting with this server's origin.
               required: true
               schema: {type: string}
           content:
@@ -844,7 +876,7 @@ paths:
     head:
       operationId: headRaw
       tags: [keys]
-      summary: As `GET`, without the body
+      summary: Same as `GET`, without the body
       parameters: *readKeyParameters
       responses: *readRawResponses
     delete:
@@ -858,7 +890,7 @@ paths:
     get:
       operationId: getHealth
       tags: [node]
-      summary: Whether the node can serve, and how much it holds
+      summary: Get the node's health and storage sizes
       responses: &healthResponses
         "200":
           description: The node can serve.
@@ -885,20 +917,20 @@ paths:
     head:
       operationId: headHealth
       tags: [node]
-      summary: As `GET`, without the body
+      summary: Same as `GET`, without the body
       responses: *healthResponses
 
   /livez:
     get:
       operationId: getLivez
       tags: [node]
-      summary: Whether the process should go on
+      summary: Liveness probe
       responses: &livezResponses
         "200":
-          description: It should.
+          description: The node is running.
           headers:
             Vik-Level:
-              description: What the cluster knows; from 4 on `Idempotency-Key`.
+              description: The cluster's feature level. `Idempotency-Key` needs level 4.
               required: true
               schema: {type: integer, minimum: 1}
           content:
@@ -912,24 +944,24 @@ paths:
         "417": {$ref: "#/components/responses/ExpectationFailed"}
         "431": {$ref: "#/components/responses/HeadTooLarge"}
         "503":
-          description: The node has failed, or hangs.
+          description: The node has failed, or its loop has stalled for 5 s.
           content:
             text/plain:
               schema: {type: string}
     head:
       operationId: headLivez
       tags: [node]
-      summary: As `GET`, without the body
+      summary: Same as `GET`, without the body
       responses: *livezResponses
 
   /readyz:
     get:
       operationId: getReadyz
       tags: [node]
-      summary: Whether clients should be sent to this node
+      summary: Readiness probe
       responses: &readyzResponses
         "200":
-          description: They should. One line for each check.
+          description: The node is ready for clients. The body has one line per check.
           content:
             text/plain:
               schema: {type: string}
@@ -941,7 +973,8 @@ paths:
         "417": {$ref: "#/components/responses/ExpectationFailed"}
         "431": {$ref: "#/components/responses/HeadTooLarge"}
         "503":
-          description: A check fails; its line says why.
+          description: |
+            A check failed, and its line says why. For a full disk, it names the file that could not be written.
           content:
             text/plain:
               schema: {type: string}
@@ -949,14 +982,14 @@ paths:
     head:
       operationId: headReadyz
       tags: [node]
-      summary: As `GET`, without the body
+      summary: Same as `GET`, without the body
       responses: *readyzResponses
 
   /metrics:
     get:
       operationId: getMetrics
       tags: [node]
-      summary: Metrics in Prometheus' text format
+      summary: Metrics in the Prometheus text format
       responses: &metricsResponses
         "200":
           description: The metrics.
@@ -976,7 +1009,7 @@ paths:
     head:
       operationId: headMetrics
       tags: [node]
-      summary: As `GET`, without the body
+      summary: Same as `GET`, without the body
       responses: *metricsResponses
 
   /openapi.yaml:
@@ -1001,7 +1034,7 @@ paths:
     head:
       operationId: headDescription
       tags: [node]
-      summary: As `GET`, without the body
+      summary: Same as `GET`, without the body
       responses: *descriptionResponses
 
   /ui:
@@ -1009,7 +1042,7 @@ paths:
       operationId: getPage
       tags: [node]
       summary: A web page that shows the cluster and its keys
-      description: Its scripts and styles are below `/ui/`.
+      description: Its scripts and styles are under `/ui/`.
       responses: &pageResponses
         "200":
           description: The page.
@@ -1027,14 +1060,14 @@ paths:
     head:
       operationId: headPage
       tags: [node]
-      summary: As `GET`, without the body
+      summary: Same as `GET`, without the body
       responses: *pageResponses
 
   /cluster/status:
     get:
       operationId: getClusterStatus
       tags: [cluster]
-      summary: Who leads, and how far this node is
+      summary: Get the leader and this node's progress
       responses: &clusterStatusResponses
         "200":
           description: The state of the cluster, as this node sees it.
@@ -1074,17 +1107,17 @@ paths:
     head:
       operationId: headClusterStatus
       tags: [cluster]
-      summary: As `GET`, without the body
+      summary: Same as `GET`, without the body
       responses: *clusterStatusResponses
 
   /cluster/members:
     get:
       operationId: getMembers
       tags: [cluster]
-      summary: Who belongs to the cluster
+      summary: List the members
       responses: &membersResponses
         "200":
-          description: The members. The leader adds how far the others are.
+          description: The members. The leader also reports each follower's progress.
           content:
             application/json:
               schema:
@@ -1117,13 +1150,13 @@ paths:
     head:
       operationId: headMembers
       tags: [cluster]
-      summary: As `GET`, without the body
+      summary: Same as `GET`, without the body
       responses: *membersResponses
     post:
       operationId: setMember
       tags: [cluster]
       summary: Add a member, or change its address
-      description: From the node's own machine, or at its `-admin-addr`.
+      description: Admin request.
       parameters:
         - $ref: "#/components/parameters/Forward"
       requestBody:
@@ -1163,7 +1196,7 @@ paths:
       operationId: promoteMember
       tags: [cluster]
       summary: Make a learner a voter
-      description: From the node's own machine, or at its `-admin-addr`.
+      description: Admin request.
       parameters:
         - $ref: "#/components/parameters/Forward"
       responses: &changeOfMemberResponses
@@ -1186,8 +1219,9 @@ paths:
     get:
       operationId: getMemberStatus
       tags: [cluster]
-      summary: What another member answers to `/cluster/status`
-      description: The node asks it, so clients need to reach one node only.
+      summary: Get another member's `/cluster/status`
+      description: |
+        The node relays the request, so clients need to reach only one node. Returns 503 if the member does not respond.
       responses: &memberStatusResponses
         "200":
           description: The state of the cluster, as that member sees it.
@@ -1205,7 +1239,7 @@ paths:
     head:
       operationId: headMemberStatus
       tags: [cluster]
-      summary: As `GET`, without the body
+      summary: Same as `GET`, without the body
       responses: *memberStatusResponses
 
   /cluster/members/{id}/metrics:
@@ -1214,7 +1248,7 @@ paths:
     get:
       operationId: getMemberMetrics
       tags: [cluster]
-      summary: What another member answers to `/metrics`
+      summary: Get another member's `/metrics`
       responses: &memberMetricsResponses
         "200":
           description: The metrics of that member.
@@ -1232,7 +1266,7 @@ paths:
     head:
       operationId: headMemberMetrics
       tags: [cluster]
-      summary: As `GET`, without the body
+      summary: Same as `GET`, without the body
       responses: *memberMetricsResponses
 
   /cluster/members/{id}:
@@ -1242,7 +1276,7 @@ paths:
       operationId: removeMember
       tags: [cluster]
       summary: Remove a member
-      description: From the node's own machine, or at its `-admin-addr`.
+      description: Admin request. A leader may remove itself; it remains leader until the removal is committed.
       parameters:
         - $ref: "#/components/parameters/Forward"
       responses: *changeOfMemberResponses
@@ -1253,8 +1287,8 @@ paths:
       tags: [cluster]
       summary: Transfer leadership
       description: |
-        To the named voter, or, without a name, to the one that has most of the log. From the node's own machine, or at
-        its `-admin-addr`.
+        Admin request. Transfers leadership to the named voter or, without a name, the most up-to-date one. Returns 200
+        once another node is the leader.
       parameters:
         - $ref: "#/components/parameters/Forward"
       requestBody:
@@ -1273,10 +1307,10 @@ paths:
     get:
       operationId: getStateHash
       tags: [cluster]
-      summary: One number for everything stored
+      summary: Hash the whole state
       description: |
-        Nodes at the same `index` have the same `hash`. Reads all data, and may take long. From the node's own machine,
-        or at its `-admin-addr`.
+        Admin request. The hash covers all data and the membership, so nodes at the same `index` have the same `hash`.
+        Requests run one at a time and read all data, which can be slow.
       parameters: &readParameters
         - $ref: "#/components/parameters/Consistency"
         - $ref: "#/components/parameters/MinIndex"
@@ -1304,7 +1338,7 @@ paths:
     head:
       operationId: headStateHash
       tags: [cluster]
-      summary: As `GET`, without the body
+      summary: Same as `GET`, without the body
       parameters: *readParameters
       responses: *stateHashResponses
 
@@ -1312,11 +1346,11 @@ paths:
     get:
       operationId: getBackup
       tags: [cluster]
-      summary: The whole state at one index, as a file
+      summary: Download a backup of the state at one index
       description: |
-        For `vikdb restore`; `vikdb backup -verify` checks it. Linearizable, unless `consistency=stale`. One client at a
-        time reads one from each node. An answer that ends early has no end of its chunks. From the node's own machine,
-        or at its `-admin-addr`.
+        Admin request. Returns a file for `vikdb restore`, which `vikdb backup -verify` can check. The read is
+        linearizable unless `consistency=stale`. A node serves one backup at a time; other clients get 503 `busy`. The
+        response is chunked, and an aborted backup lacks the final chunk, which curl reports.
       parameters: *readParameters
       responses: &backupResponses
         "200":
@@ -1339,7 +1373,7 @@ paths:
     head:
       operationId: headBackup
       tags: [cluster]
-      summary: As `GET`, without the body
+      summary: Same as `GET`, without the body
       parameters: *readParameters
       responses: *backupResponses
 
@@ -1349,8 +1383,10 @@ paths:
       tags: [node]
       summary: Merge this node's tables
       description: |
-        Gives back the space of old versions and deleted keys. Answers at once; `vikdb_sweep_in_progress` in `/metrics`
-        is 0 when it is done. From the node's own machine, or at its `-admin-addr`.
+        Admin request. Flushes this node's memtable and merges its tables until they hold one version of each key and no
+        tombstones. This reads and rewrites all table data; merges that do not fit on the disk are skipped. Returns
+        immediately, with the last included entry as `version`. `vikdb_sweep_in_progress` in `/metrics` is 0 when the
+        merges are done.
       responses:
         "200": {$ref: "#/components/responses/Changed"}
         "400": {$ref: "#/components/responses/BadRequest"}
@@ -1369,8 +1405,9 @@ components:
       in: path
       required: true
       description: |
-        The key in Base64: in the URL-safe alphabet, or in the standard one with `/` as `%2F`. Padding is optional.
-        4,096 bytes at most (`-max-key-bytes`).
+        The key in Base64, up to 4,096 bytes (`-max-key-bytes`). Use the URL-safe alphabet, or the standard one with `/`
+        as `%2F`. Padding is optional. `range`, `batch`, `txn` and `watch` are not canonical Base64, so those paths
+        shadow no key.
       schema:
         type: string
         minLength: 2
@@ -1384,77 +1421,92 @@ components:
       in: path
       required: true
       description: |
-        The member's `-node-id`, percent-encoded: up to 128 bytes of UTF-8 without control characters. The schema has
-        those in ASCII, where each character is a byte.
+        The member's `-node-id`, percent-encoded: up to 128 bytes of UTF-8 without control characters. The schema covers
+        only ASCII names, where each character is one byte.
       schema: {type: string, minLength: 1, maxLength: 128, pattern: '^[ -~]+$'}
       example: node4
     IfMatch:
       name: If-Match
       in: header
       description: |
-        `*`, or versions of the key as entity tags. A 412 unless the key exists, or has one of these versions. Tags that
-        a proxy has changed match nothing.
+        Returns 412 unless the key has one of the listed versions or, for `*`, exists. Tags rewritten by a proxy
+        (`W/"7"`, `"7-gzip"`) never match, and the error says so. Reading a missing key returns 404 regardless of
+        conditions. Date conditions are ignored.
       schema: {$ref: "#/components/schemas/EntityTags"}
     IfNoneMatch:
       name: If-None-Match
       in: header
-      description: "`*`, or versions of the key as entity tags. A 304 if the key exists, or has one of these versions."
+      description: |
+        Returns 304 if the key has one of the listed versions or, for `*`, exists. `W/"7"` matches version 7; `"7-gzip"`
+        does not.
       schema: {$ref: "#/components/schemas/EntityTags"}
     IfNoneMatchAny:
       name: If-None-Match
       in: header
-      description: A 412 if the key exists.
+      description: Returns 412 if the key exists.
       schema: {type: string, enum: ["*"]}
     Forward:
       name: forward
       in: query
       description: |
-        `true`: a follower passes the request on to the leader instead of redirecting the client. The default is `true`
-        under `/raw/` and with `-forward-writes`, otherwise `false`.
+        If `true`, a follower forwards the request to the leader instead of redirecting the client. If the leader
+        changes before accepting a write, the next leader gets it. A node does not forward from a connection that it
+        knows is closed.
+
+        The default is `false`, except with `-forward-writes` and under `/raw/`. Many clients can send a file or stream
+        only once, and would store an empty value after a redirect.
+
+        Without forwarding, an admin request is redirected to the leader's API address, where the caller must also be
+        local. At `-admin-addr` it gets 503 instead, because nodes do not advertise that address.
       schema: {type: boolean}
     IdempotencyKey:
       name: Idempotency-Key
       in: header
       description: |
-        However often a write with the same key is sent, to whichever nodes, it takes effect once. Quotes around the key
-        do not count.
+        Makes the write take effect once, however often and wherever it is sent. The key is 1 to 255 ASCII characters;
+        surrounding quotes are ignored. The header has no effect on reads or outside `/kv` and `/raw`.
       schema: {type: string, minLength: 1, maxLength: 255, pattern: '^[!#-~]([ -~]*[!#-~])?$'}
       example: 3b241101-e2bb-4255-8caf-4136c566a962
     IdempotencySince:
       name: Idempotency-Since
       in: header
       description: |
-        A `version` that the client had seen before it sent the write first. Makes it a 410 if nobody knows any more
-        whether it was carried out.
+        Any `version` that the client saw before its first attempt. If the cluster may have forgotten the idempotency
+        key since then, the write returns 410 with the outcome `unknown` instead of running again.
       schema: {type: integer, format: int64, minimum: 0, maximum: 4611686018427387904}
     Consistency:
       name: consistency
       in: query
       description: |
-        `linearizable` sees every write that was acknowledged before; `stale` reads what the node has, without a
-        majority. The default is `-read-consistency`.
+        The default is set by `-read-consistency`.
+
+        - `linearizable` sees every previously acknowledged write. The node gets the leader's commit index, confirmed by
+          a majority, and waits until it has applied that index.
+        - `stale` reads local state immediately, without a majority. While a snapshot is arriving, it sees the old data.
+
+        Both return 503 if the node has not joined its cluster or is installing a snapshot.
       schema: {type: string, enum: [linearizable, stale]}
     MinIndex:
       name: min_index
       in: query
-      description: A `version` or `index` of an earlier answer. The node waits until it has applied that much.
+      description: A `version` or `index` from an earlier response. The node waits until it has applied that index.
       schema: {type: integer, format: int64, minimum: 0, maximum: 4611686018427387904}
     Start:
       name: start
       in: query
-      description: First key. Empty or missing, from the first one.
+      description: Inclusive start. If empty or missing, the range starts at the first key.
       schema: {$ref: "#/components/schemas/Bound"}
       example: key2
     End:
       name: end
       in: query
-      description: End of the range, itself left out. Empty or missing, to the last key.
+      description: Exclusive end. If empty or missing, the range includes the last key.
       schema: {$ref: "#/components/schemas/Bound"}
       example: key4
     Prefix:
       name: prefix
       in: query
-      description: All keys that begin so, in place of `start` and `end`.
+      description: Selects all keys with this prefix. Replaces `start` and `end`.
       schema: {$ref: "#/components/schemas/Bound"}
     Encoding:
       name: encoding
@@ -1464,15 +1516,17 @@ components:
 
   headers:
     ETag:
-      description: The key's version in quotes.
+      description: |
+        The key's version in quotes. Under `/kv/`, responses with the same tag can differ in `index`; under `/raw/`,
+        their bodies are identical.
       required: true
       schema: {type: string, pattern: '^"[0-9]+"$'}
     Location:
-      description: The same request at the other node.
+      description: The URL of the same request on the other node, built from the address that node advertises.
       required: true
       schema: {type: string, format: uri}
     RetryAfter:
-      description: Seconds. Only if the same request may succeed in a moment.
+      description: Seconds to wait. Present only if a retry may succeed soon.
       schema: {type: integer, minimum: 1}
 
   responses:
@@ -1494,8 +1548,9 @@ components:
           example: {success: true, message: key stored successfully, version: 2}
     Range:
       description: |
-        A page of the range. Only a page without `more` is the last; one with `more` may be empty. It ends after `limit`
-        items or 4 MiB.
+        One page of the range. It ends after `limit` items, after 4 MiB of keys and values (but at least one item), or
+        after skipping 100,000 tombstones and old versions. A page with `more` may therefore be empty; only a page
+        without `more` is the last.
       content:
         application/json:
           schema:
@@ -1508,7 +1563,7 @@ components:
               success: {const: true}
               items:
                 type: array
-                description: In the order of their keys' bytes.
+                description: Sorted by key, in byte order.
                 items:
                   type: object
                   required: [key, version]
@@ -1516,18 +1571,18 @@ components:
                     key: {$ref: "#/components/schemas/Key"}
                     value:
                       $ref: "#/components/schemas/Value"
-                      description: Left out with `keys_only`.
+                      description: Omitted with `keys_only`.
                     version: {$ref: "#/components/schemas/Version"}
                     expires_in: {$ref: "#/components/schemas/ExpiresIn"}
                     lease: {$ref: "#/components/schemas/LeaseID"}
-              count: {type: integer, minimum: 0, maximum: 100000, description: With `count_only` in place of `items`.}
+              count: {type: integer, minimum: 0, maximum: 100000, description: Replaces `items` with `count_only`.}
               index: {$ref: "#/components/schemas/ReadIndex"}
               more: {$ref: "#/components/schemas/More"}
               next: {$ref: "#/components/schemas/Next"}
               next_path: {$ref: "#/components/schemas/NextPath"}
           example: {success: true, items: [{key: a2V5Mg==, value: dmFsdWUy, version: 4}], index: 4}
     Changed:
-      description: Done; a change of members is committed.
+      description: Success. For a membership change, the entry at `version` is committed.
       content:
         application/json:
           schema:
@@ -1538,11 +1593,13 @@ components:
               version: {$ref: "#/components/schemas/Version"}
           example: {success: true, version: 1003}
     NotModified:
-      description: The client has this version already.
+      description: The client already has this version.
       headers:
         ETag: {$ref: "#/components/headers/ETag"}
     NotLeader:
-      description: "`not_leader`: another node leads. Send the same request there."
+      description: |
+        `not_leader`: another node is the leader. Send the same request there. A follower redirects a write before
+        reading its body, unless it is a transaction.
       headers:
         Location: {$ref: "#/components/headers/Location"}
       content:
@@ -1564,8 +1621,8 @@ components:
             properties: {code: {const: bad_request}}
     Forbidden:
       description: |
-        `forbidden`: only for callers on the node's own machine or at its `-admin-addr`, or a web page, a proxy or an
-        unknown host name is involved.
+        `forbidden`: an admin request came from the wrong address or through a proxy, or the origin or host name is not
+        allowed.
       content:
         application/json:
           schema:
@@ -1580,7 +1637,7 @@ components:
             properties: {code: {const: key_not_found}}
           example: {success: false, error: key not found, code: key_not_found}
     LeaseNotFound:
-      description: "`lease_not_found`: there is no such lease, or it is over."
+      description: "`lease_not_found`: the lease does not exist or has ended. Nothing was written."
       content:
         application/json:
           schema:
@@ -1594,24 +1651,24 @@ components:
             $ref: "#/components/schemas/Failure"
             properties: {code: {const: member_not_found}}
     BodyTooSlow:
-      description: "`body_too_slow`: the body came too slowly."
+      description: "`body_too_slow`: the body arrived too slowly."
       content:
         application/json:
           schema:
             $ref: "#/components/schemas/Failure"
             properties: {code: {const: body_too_slow}}
     Conflict:
-      description: "`conflict`: the change makes no sense, or would leave too few voters that answer."
+      description: "`conflict`: the change is invalid or would leave too few reachable voters."
       content:
         application/json:
           schema:
             $ref: "#/components/schemas/Failure"
             properties: {code: {const: conflict}}
     PreconditionFailed:
-      description: "`precondition_failed`: the key has another version than the request asks for, or exists or not."
+      description: "`precondition_failed`: the `If-Match` or `If-None-Match` condition does not hold."
       headers:
         ETag:
-          description: The key's version in quotes, if there is such a key.
+          description: The key's version in quotes, if the key exists.
           schema: {type: string, pattern: '^"[0-9]+"$'}
       content:
         application/json:
@@ -1626,21 +1683,21 @@ components:
             version: 7
             outcome: not_applied
     IdempotencyKeyForgotten:
-      description: "`idempotency_key_forgotten`: nobody knows any more whether the request was carried out before."
+      description: "`idempotency_key_forgotten`: the cluster can no longer tell whether the request already ran."
       content:
         application/json:
           schema:
             $ref: "#/components/schemas/Failure"
             properties: {code: {const: idempotency_key_forgotten}}
     IdempotencyKeyReused:
-      description: "`idempotency_key_reused`: the key belongs to another request."
+      description: "`idempotency_key_reused`: the key was used with a different path, condition or body."
       content:
         application/json:
           schema:
             $ref: "#/components/schemas/Failure"
             properties: {code: {const: idempotency_key_reused}}
     TooLarge:
-      description: "`too_large`: something exceeds its limit. `error` names the limit and its flag."
+      description: "`too_large`: the request exceeds a limit. `error` names the limit and its flag."
       content:
         application/json:
           schema:
@@ -1651,14 +1708,15 @@ components:
             error: the key is 5000 bytes, the limit is 4096 (-max-key-bytes at most)
             code: too_large
     UnsupportedMediaType:
-      description: "`unsupported_media_type`: the body is compressed, or not JSON although it has to be."
+      description: |
+        `unsupported_media_type`: the body is compressed, or is not declared as JSON where that is required.
       content:
         application/json:
           schema:
             $ref: "#/components/schemas/Failure"
             properties: {code: {const: unsupported_media_type}}
     ExpectationFailed:
-      description: "`expectation_failed`: `Expect` asks for anything but `100-continue`."
+      description: "`expectation_failed`: `Expect` is not `100-continue`."
       content:
         application/json:
           schema:
@@ -1666,8 +1724,11 @@ components:
             properties: {code: {const: expectation_failed}}
     Overloaded:
       description: |
-        `overloaded`: the node has too much to do or to keep; `error` says of what. `too_many_idempotency_keys`: the
-        cluster remembers as many as it may.
+        - `overloaded`: there are too many pending requests, watchers, incoming bodies or unread responses, or flushes
+          and merges are behind; `error` says which. Watchers and memory are limited per HTTP thread. Bodies under 16
+          KiB and responses under 64 KiB do not count. At a memory limit, a large body or response is rejected if its
+          client address would become the largest user; concurrent range reads queue instead.
+        - `too_many_idempotency_keys`: `-max-idempotency-keys` is reached, and no key is 10 minutes old yet.
       headers:
         Retry-After: {$ref: "#/components/headers/RetryAfter"}
       content:
@@ -1676,15 +1737,16 @@ components:
             $ref: "#/components/schemas/Failure"
             properties: {code: {enum: [overloaded, too_many_idempotency_keys]}}
     HeadTooLarge:
-      description: |
-        `head_too_large`: the target has more than 40 KiB, or the header more than 64 fields or 16 KiB.
+      description: "`head_too_large`: the target exceeds 40 KiB, or the headers exceed 64 fields or 16 KiB."
       content:
         application/json:
           schema:
             $ref: "#/components/schemas/Failure"
             properties: {code: {const: head_too_large}}
     NotEnabled:
-      description: "`not_enabled`: some member runs a version that does not know this request yet."
+      description: |
+        `not_enabled`: a member runs a build that does not support this feature (conditions, transactions, times to
+        live, leases or idempotency keys).
       content:
         application/json:
           schema:
@@ -1692,15 +1754,17 @@ components:
             properties: {code: {const: not_enabled}}
     Unavailable:
       description: |
-        - `no_leader`: no majority answers, or no leader is known.
-        - `leader_unreachable`: the leader announces an address to which nobody can be redirected.
-        - `behind`: the node has not applied yet what the read must see.
-        - `not_ready`: the node joins, stops or hangs.
-        - `busy`: another change of the members or the leader is under way.
-        - `timed_out`: the node did not answer in time.
-        - `outcome_unknown`: the write, or the change, may still take effect.
-        - `too_many_connections`: the node has as many connections as it may (`-max-connections`).
-        - `node_failed`: a disk has failed, or a file is damaged.
+        - `no_leader`: no majority is reachable, or no leader is known.
+        - `leader_unreachable`: the node cannot redirect to the leader, for example because members advertise each
+          other's addresses and the redirect would loop. `error` names the leader's address. There is no `Retry-After`.
+        - `behind`: the node has not yet applied the entries that the read must see.
+        - `not_ready`: the node is joining, stopping or hung.
+        - `busy`: another membership change, leadership transfer or backup is in progress.
+        - `timed_out`: the node did not respond in time.
+        - `outcome_unknown`: the write or change may still take effect.
+        - `too_many_connections`: `-max-connections` is reached. Reserved connections still serve probes, `/metrics` and
+          `-admin-addr`, and close after one response.
+        - `node_failed`: a disk has failed, or a file is corrupt.
       headers:
         Retry-After: {$ref: "#/components/headers/RetryAfter"}
       content:
@@ -1730,23 +1794,27 @@ components:
   schemas:
     TimeToLive:
       type: number
-      description: Seconds, with up to three digits of a fraction.
+      description: Seconds, with up to three decimal places.
       minimum: 1
       maximum: 315360000
     KeepTimeToLive:
       type: boolean
-      description: "`true`: the key ends when it would have ended anyway."
+      description: |
+        If `true`, the key keeps its current expiry. If it has already expired, the new key is permanent; add `If-Match:
+        *` to update only an existing key.
     ExpiresIn:
       type: integer
-      description: Whole seconds that are left. Only of keys with a time to live.
+      description: |
+        Whole seconds until expiry, present only with a time to live. It can briefly be 0: a key stays visible, to
+        transactions too, until it is deleted.
       minimum: 0
     RenewIn:
       type: number
-      description: Seconds after which to renew, so that there is time for another try.
+      description: Seconds until the next renewal is due. This leaves time for a retry.
     LeaseID:
       type: integer
       format: int64
-      description: Names a lease.
+      description: Identifies a lease. It is a log index, so it is never reused.
       minimum: 1
       maximum: 4611686018427387904
     Lease:
@@ -1758,10 +1826,13 @@ components:
         expires_in: {$ref: "#/components/schemas/ExpiresIn"}
     ClusterToken:
       type: string
-      description: Names a cluster to those who watch it.
+      description: Identifies a cluster to its watchers.
       pattern: "^[0-9a-f]{16}$"
     WatchEvent:
       type: object
+      description: |
+        One log entry. If it writes a key several times, `changes` lists each write. A delete may be reported even if
+        the key did not exist.
       required: [type, id, changes]
       properties:
         type: {const: change}
@@ -1778,7 +1849,22 @@ components:
               value: {$ref: "#/components/schemas/Base64"}
               reason: {type: string, description: "Why a key was deleted: `delete`, `expired` or `lease`."}
     WatchLine:
-      description: One line of a stream.
+      description: |
+        One line of a stream. `type` is one of:
+
+        - `created`: the first line. The stream starts after this `id`.
+        - `change`: the changes made by one log entry.
+        - `progress`: there is nothing more to report up to this `id`.
+        - `reset`: discard your copy. The current state follows.
+        - `item`: one key of that state, with its `version`.
+        - `synced`: the state is complete as of this `id`. Changes follow.
+        - `end`: the node is closing the stream. Wait `retry_ms`, then resume on another node.
+
+        The `code` of an `end` line is one of:
+
+        - `closing`: the node is stopping.
+        - `unavailable`: the node has not heard from a majority for 30 s, or needs the slot for another client address.
+        - `gone`: the client read so slowly that the next entry is no longer in the log.
       oneOf:
         - $ref: "#/components/schemas/WatchEvent"
         - type: object
@@ -1794,7 +1880,7 @@ components:
             retry_ms: {type: integer, minimum: 0}
     Base64:
       type: string
-      description: Standard Base64 with padding.
+      description: Standard Base64 with padding. Non-canonical encodings return 400.
       contentEncoding: base64
       pattern: "^([0-9A-Za-z+/]{4})*([0-9A-Za-z+/]{2}[AEIMQUYcgkosw048]=|[0-9A-Za-z+/][AQgw]==)?$"
     Key:
@@ -1808,19 +1894,22 @@ components:
       maxLength: 1398104
     StartKey:
       $ref: "#/components/schemas/Base64"
-      description: First key, in Base64. Empty or missing, from the first one.
+      description: Inclusive start, in Base64. If empty or missing, the range starts at the first key.
       maxLength: 5464
     EndKey:
       $ref: "#/components/schemas/Base64"
-      description: End of the range, itself left out, in Base64. Empty or missing, to the last key.
+      description: Exclusive end, in Base64. If empty or missing, the range includes the last key.
       maxLength: 5464
     KeyPrefix:
       $ref: "#/components/schemas/Base64"
-      description: All keys that begin so, in Base64, in place of `start_key` and `end_key`.
+      description: Selects all keys with this Base64 prefix. Replaces `start_key` and `end_key`.
       maxLength: 5464
     Bound:
       type: string
-      description: The key's own bytes, percent-encoded; a bare `+` is a 400. 4,096 bytes at most.
+      description: |
+        A percent-encoded key of up to 4,096 bytes. Write `+` as `%2B`, a space as `%20` and `;` as `%3B`. An unescaped
+        `+` returns 400, because form encoders (`curl --data-urlencode`, Python's `urlencode`) use it for a space. With
+        `encoding=base64`, `+` is a Base64 digit.
       maxLength: 5464
     EntityTags:
       type: string
@@ -1837,7 +1926,7 @@ components:
       description: Index of the log entry that made the change.
     ReadIndex:
       $ref: "#/components/schemas/Index"
-      description: Log index that the read was answered at.
+      description: Log index at which the read was served.
     NodeID:
       type: string
       description: A `-node-id`.
@@ -1858,21 +1947,21 @@ components:
       maximum: 10000
       default: 1000
     More:
-      description: Only if something was left out.
+      description: Present only if the range continues on another page.
       const: true
     Next:
       $ref: "#/components/schemas/Base64"
-      description: With `more`, where the next page starts; in descending order the key before which it ends.
+      description: With `more`, the start key of the next page or, in descending order, its exclusive end.
     NextPath:
       type: string
       format: uri-reference
-      description: With `more`, the relative URL of the next page.
+      description: The relative URL of the next page, if there is one. It needs no further escaping.
 
     Transaction:
       type: object
       description: |
-        128 conditions and operations at most (`-max-txn-operations`), 16 of them `delete_range`, with 8 MiB of keys and
-        values (`-max-batch-bytes`).
+        Up to 128 conditions and operations (`-max-txn-operations`, at most 1,000), including up to 16 `delete_range`
+        operations, and up to 8 MiB of keys and values (`-max-batch-bytes`).
       additionalProperties: false
       properties:
         if:
@@ -1902,8 +1991,10 @@ components:
         key: {$ref: "#/components/schemas/Key"}
         target:
           description: |
-            What is compared: the key's version; the version with which it began to exist (`created`); how often it was
-            written since (`writes`); its value; whether it exists.
+            The property to compare. `created` is the version that created the key, and `writes` is its write count
+            since then. For a missing key, `version`, `created` and `writes` are 0, and every `value` comparison is
+            false. A plain `PUT` does not read the old record, so it resets `created` to its own version and `writes` to
+            1. If you rely on them, write the key only with transactions or conditions.
           enum: [version, created, writes, value, exists]
         op:
           enum: ["==", "!=", "<", ">"]
@@ -1946,7 +2037,10 @@ components:
             previous: {$ref: "#/components/schemas/Previous"}
         - title: delete_range
           type: object
-          description: 1,000 keys at most, with all ranges. `prefix` stands in place of `start_key` and `end_key`.
+          description: |
+            All ranges of a transaction may delete 1,000 keys in total; beyond that, it returns 413. A range full of
+            recently deleted keys returns 429. In both cases nothing changes. `prefix` replaces `start_key` and
+            `end_key`.
           required: [op]
           additionalProperties: false
           properties:
@@ -1954,7 +2048,7 @@ components:
             start_key: {$ref: "#/components/schemas/StartKey"}
             end_key: {$ref: "#/components/schemas/EndKey"}
             prefix: {$ref: "#/components/schemas/KeyPrefix"}
-            all: {type: boolean, default: false, description: Says that every key is meant if there are no bounds.}
+            all: {type: boolean, default: false, description: Required to delete an unbounded range.}
         - title: get
           type: object
           required: [op, key]
@@ -1965,7 +2059,7 @@ components:
     Previous:
       type: boolean
       default: false
-      description: Asks for what was there before.
+      description: Returns the key's previous record.
     OperationResult:
       oneOf:
         - title: put or delete
@@ -1986,19 +2080,21 @@ components:
           properties: {op: {const: get}}
     Record:
       type: object
-      description: A key's value and history. Without such a key the value is `null` and the numbers are 0.
+      description: A key's value and history. For a missing key, the value is `null` and the numbers are 0.
       properties:
         value:
           oneOf:
             - $ref: "#/components/schemas/Value"
             - type: "null"
         version: {$ref: "#/components/schemas/Version"}
-        created: {$ref: "#/components/schemas/Index", description: Version with which the key began to exist.}
-        writes: {type: integer, minimum: 0, description: How often the key was written since.}
+        created: {$ref: "#/components/schemas/Index", description: The version that created the key.}
+        writes: {type: integer, minimum: 0, description: Number of writes since the key was created.}
         expires_in: {$ref: "#/components/schemas/ExpiresIn"}
         lease: {$ref: "#/components/schemas/LeaseID"}
         omitted:
-          description: In place of the others if the answer would have more than 4 MiB of values, or the node is busy.
+          description: |
+            Replaces the other fields if the response would exceed 4 MiB of values, the node is short of memory for
+            responses, or the response is replayed.
           const: true
       oneOf:
         - required: [value, version, created, writes]
@@ -2013,7 +2109,7 @@ components:
         wal_size: {type: integer, minimum: 0, description: Bytes.}
         sstable_count: {type: integer, minimum: 0}
         role:
-          description: "`unknown`: the node hangs."
+          description: "`unknown` means that the node is hung."
           enum: [leader, follower, candidate, unknown, single-node]
         error: {type: string, description: Why the node cannot serve.}
     ClusterStatus:
@@ -2045,41 +2141,45 @@ components:
           properties:
             replication: {const: true}
             is_leader: {type: boolean}
-            stale: {const: true, description: "Only if the node hangs: then it names no leader."}
-            term: {$ref: "#/components/schemas/Index", description: Raft's term.}
+            stale:
+              const: true
+              description: |
+                Present only if the node's loop has stalled for 2 s. The response then names no leader, `is_leader` is
+                `false` and `role` is `unknown`.
+            term: {$ref: "#/components/schemas/Index", description: The Raft term.}
             node_id: {type: string}
             role: {enum: [leader, follower, candidate, unknown]}
             leader_id: {$ref: "#/components/schemas/LeaderID"}
             leader_address:
               type: [string, "null"]
-              description: Where the leader serves clients; `null` if no leader is known.
+              description: The leader's API address; `null` if no leader is known.
             leader_url:
               type: [string, "null"]
               format: uri
             commit_index: {$ref: "#/components/schemas/Index"}
             applied_index: {$ref: "#/components/schemas/Index"}
-            last_index: {$ref: "#/components/schemas/Index", description: Last entry that the node's log holds.}
-            first_index: {$ref: "#/components/schemas/Index", description: First entry that the node's log holds.}
+            last_index: {$ref: "#/components/schemas/Index", description: Last entry in the node's log.}
+            first_index: {$ref: "#/components/schemas/Index", description: First entry in the node's log.}
             level:
               type: integer
               minimum: 1
-              description: What the cluster may use of its members' builds.
+              description: The feature level that the cluster has enabled, limited by its members' builds.
             incoming_snapshot_percent:
               type: integer
-              description: Only while a snapshot arrives.
+              description: Present only while a snapshot is arriving.
               minimum: 0
               maximum: 100
             members:
               type: array
               items: {$ref: "#/components/schemas/Member"}
             peer_security:
-              description: What other nodes must show.
+              description: The credentials that peers must present.
               enum: [none, secret, certificate, secret and certificate]
             plain_peers:
               type: array
-              description: Only with `-accept-plain-peers`. Members that are connected without encryption.
+              description: Members connected without encryption. Present only with `-accept-plain-peers`.
               items: {type: string}
-            trouble: {type: string, description: Only if something keeps the node from serving.}
+            trouble: {type: string, description: Why the node cannot serve. Absent if it can.}
     Member:
       type: object
       required: [node_id, member_id, address, api_address, api_url, role, leads]
@@ -2089,29 +2189,39 @@ components:
         address: {type: string, description: Replication address.}
         api_address:
           type: [string, "null"]
-          description: Where the member serves clients; `null` if this node has not met it.
+          description: The member's advertised API address; `null` if this node has not been in contact with it.
         api_url:
           type: [string, "null"]
           format: uri
         api_address_shared:
-          description: Only if another member announces the same address, so that nobody is redirected there.
+          description: |
+            Present only if another member advertises the same address, so clients cannot be redirected to either. Give
+            each its own `-advertise-addr`.
           const: true
         role:
-          description: "`learner-to-voter`: it becomes a voter once it has caught up."
+          description: |
+            A `voter` counts toward the majority. A `learner` receives the log and serves reads, but does not vote. A
+            `learner-to-voter` becomes a voter once it has caught up: it lacks at most 1,024 committed entries, or keeps
+            receiving new ones within the shortest `-election-timeout`.
           enum: [voter, learner, learner-to-voter]
         leads: {type: boolean}
         match_index:
           $ref: "#/components/schemas/Index"
-          description: How much of the log the member has. This and the rest only at the leader, for the others.
+          description: |
+            The last entry replicated to the member. Only the leader reports this and the following fields, and only for
+            other members.
         lag: {type: integer, minimum: 0, description: How many entries the member lacks.}
-        last_contact_ms: {type: integer, minimum: 0, description: When something last came from the member.}
+        last_contact_ms:
+          type: integer
+          minimum: 0
+          description: Milliseconds since the member's last message. Absent until this leader has received one.
         silent_ms:
           type: integer
-          description: The same; if nothing has come yet, the time since the leader was elected.
+          description: Milliseconds since the member's last message or, if there is none yet, since the election.
           minimum: 0
         snapshot_percent:
           type: integer
-          description: Only while the leader sends the member a snapshot.
+          description: Present only while the leader is sending the member a snapshot.
           minimum: 0
           maximum: 100
 
@@ -2130,20 +2240,23 @@ components:
           minimum: 1
         lease:
           $ref: "#/components/schemas/LeaseID"
-          description: With `precondition_failed`, the lease that the key ends with, if it does.
+          description: With `precondition_failed`, the key's lease, if any.
         outcome:
           description: |
-            Of a write: `not_applied` if it had no effect and never will, `unknown` if it may take effect, now or later.
+            For writes: `not_applied` if it had no effect and never will, `unknown` if it may take effect, now or later.
           enum: [not_applied, unknown]
         replayed: {$ref: "#/components/schemas/Replayed"}
     Replayed:
-      description: Only if this is the answer to an earlier request with the same `Idempotency-Key`.
+      description: |
+        Present only if this replays the response to an earlier request with the same `Idempotency-Key`, including a 412
+        or an `else` branch. It describes the past: a lock taken by the original request may have expired since. Values
+        that a transaction read are not kept and appear as `omitted`.
       const: true
     Hint:
       type: string
-      description: Only if the path has a word that is Base64 by chance, such as `greeting`.
+      description: Present only if the key in the path is a word that happens to be valid Base64, such as `greeting`.
     FailureCode:
-      description: For programs. A code never changes its meaning.
+      description: A machine-readable error code. Its meaning never changes.
       enum:
         - not_leader
         - other_node

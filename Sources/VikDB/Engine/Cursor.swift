@@ -5,10 +5,9 @@ import VikWire
 ///
 /// `key` and `value` point into memory that the cursor keeps alive, and are valid until it moves.
 ///
-/// This is a class and not a protocol because ``MergeCursor`` reads the key of every source on every step: a stored
-/// property costs a load there, a protocol witness a call. Exclusivity checking is off for the state of cursors, since
-/// it took half the time of a step. It is safe: one thread moves a cursor, and nothing that a cursor calls leads back
-/// to it.
+/// This is a class rather than a protocol because ``MergeCursor`` reads the key of every source on every step: a stored
+/// property costs a load, whereas a protocol witness costs a call. Exclusivity checking is off for cursor state because
+/// it took half the time of a step. This is safe because only one thread moves a cursor, and calls never re-enter it.
 package class Cursor {
     @exclusivity(unchecked) package final var isValid = false
     @exclusivity(unchecked) package final var key = UnsafeRawBufferPointer(start: nil, count: 0)
@@ -16,7 +15,7 @@ package class Cursor {
 
     /// Moves to the first key that is not less than `target`.
     ///
-    /// - Throws: like every move, ``StorageError`` if a table cannot be read or is damaged.
+    /// - Throws: ``StorageError`` if a table cannot be read or is damaged. This applies to every move.
     package func seek(_ target: UnsafeRawBufferPointer) throws(StorageError) {
         preconditionFailure("every cursor overrides seek")
     }
@@ -42,9 +41,9 @@ package class Cursor {
     }
 }
 
-/// What one memtable or table says about a key.
+/// The result of looking up a key in one memtable or table.
 package enum Lookup {
-    /// It has no visible version; an older memtable or table may have one.
+    /// There is no visible version; an older memtable or table may have one.
     case absent
     /// The newest visible version is a tombstone.
     case deleted

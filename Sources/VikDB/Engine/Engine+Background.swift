@@ -4,8 +4,8 @@ import VikWire
 /// One piece of work for the background lane: a flush, a slice of a merge, or something small. The caller runs one at a
 /// time, and takes the next one when it is done.
 ///
-/// After ``StorageError/full(path:)`` the engine goes on as before, and the job can be taken again. After any other
-/// error, above all a failed sync, the node must stop (invariant 23).
+/// After ``StorageError/full(path:)`` the engine remains usable and the job can be retried. After any other error,
+/// especially a failed sync, the node must stop (invariant 23).
 package struct BackgroundJob: Sendable {
     enum Kind {
         case flush
@@ -27,40 +27,40 @@ package struct BackgroundJob: Sendable {
         }
     }
 
-    /// Whether the job seals a small memtable for the sake of its tombstones.
+    /// Whether the job seals a small memtable because of its tombstones.
     package var reclaims: Bool {
         if case .sealTombstones = kind { true } else { false }
     }
 
     /// Runs the job.
     ///
-    /// - Returns: false if a merge is due but does not fit on the disk, and was not begun.
+    /// - Returns: false if a merge is due but does not fit on the disk, and was not started.
     /// - Throws: ``StorageError/full(path:)`` if the disk filled up, and ``StorageError`` if a file cannot be read or
     ///   written.
     package func runIfThereIsRoom() throws(StorageError) -> Bool {
         try engine.run(kind)
     }
 
-    /// The same, but also throws ``StorageError/full(path:)`` if a merge that is due does not fit.
+    /// Like ``runIfThereIsRoom()``, but also throws ``StorageError/full(path:)`` if a merge that is due does not fit.
     package func run() throws(StorageError) {
         guard try runIfThereIsRoom() else { throw .full(path: engine.storage.directory) }
     }
 }
 
 extension Engine {
-    /// The next thing to do: a flush, else a merge, else the removal of files. Nil if there is nothing to do.
+    /// Returns the next job, or nil if there is none. Flushes come first, then merges, then file removal.
     ///
     /// - Parameters:
-    ///   - probesDisk: true if the disk has refused a file. If there is nothing else to do, the job finds out whether
-    ///     it still does.
-    ///   - reclaims: whether a small memtable may be flushed for the sake of its tombstones. That pays off only if they
-    ///     hide as much as estimated, so the caller, who has a clock, limits how often it happens.
+    ///   - probesDisk: true if a write has failed on a full disk. If there is nothing else to do, the job checks
+    ///     whether the disk is still full.
+    ///   - reclaims: whether a small memtable may be flushed because of its tombstones. That pays off only if they hide
+    ///     as much as estimated, so the caller, which has a clock, limits how often it happens.
     package func takeBackgroundJob(probesDisk: Bool = false, reclaims: Bool = true) -> BackgroundJob? {
         published.withLock { published in
             let kind: BackgroundJob.Kind
-            // A sweep for space comes first, because a flush may need the room that it makes. One that an operator
-            // requested waits until all memtables that it must cover are flushed, and until the sweep before it is
-            // done. It does not wait for a flush that the full disk holds up.
+            // A sweep for space comes first, because a flush may need the space it frees. A sweep requested by an
+            // operator waits until all the memtables it must cover are flushed and the previous sweep is done. It does
+            // not wait for a flush that is blocked by a full disk.
             if let cause = published.requestedSweep,
                 cause == .space || probesDisk
                     || published.state.sealed.isEmpty && !published.maintenance.isSweeping
@@ -85,7 +85,7 @@ extension Engine {
     }
 
     /// Requests a sweep on behalf of an operator: a flush, and merges until the tables have only the newest version of
-    /// each key and no tombstones. Merges that do not fit on the disk are skipped. For any thread.
+    /// each key and no tombstones. Merges that do not fit on the disk are skipped. Safe on any thread.
     package func requestMerge() {
         published.withLock { published in
             // A sweep that covers everything applied so far may be under way, or be about to begin.
@@ -95,8 +95,8 @@ extension Engine {
         }
     }
 
-    /// Requests a sweep because the disk is nearly full. Does nothing if no entry was applied since the last sweep. For
-    /// any thread.
+    /// Requests a sweep because the disk is nearly full. Does nothing if no entry was applied since the last sweep.
+    /// Safe on any thread.
     package func requestSpace() {
         published.withLock { published in
             guard !published.maintenance.isSweeping, published.requestedSweep == nil,
@@ -106,7 +106,7 @@ extension Engine {
         }
     }
 
-    /// Whether the tombstones of a memtable hide enough to flush it, however small it is.
+    /// Whether a memtable's tombstones hide enough data to justify flushing it, however small it is.
     private func isWorthFlushing(_ memtable: Memtable) -> Bool {
         memtable.tombstones >= tombstoneLimit.load(ordering: .relaxed)
     }
@@ -123,9 +123,9 @@ extension Engine {
         case .flush, .merge, .removeFiles, .probe: break
         }
         return try maintenance.withLock { maintenance throws(StorageError) in
-            // After an error too: a merge that failed is no longer in progress.
+            // Publish even after an error: a failed merge is no longer in progress.
             defer { publish(maintenance) }
-            // With every job, so that files are also removed while one job follows another.
+            // Done in every job, so that files are removed even when the lane is never idle.
             try storage.removeObsolete()
             maintenance.effectsFloor = effectsFloor.load(ordering: .relaxed)
             switch kind {
@@ -134,7 +134,7 @@ extension Engine {
                 do throws(StorageError) {
                     try maintenance.flush(oldest)
                 } catch {
-                    // A merge may make the room that the flush lacks.
+                    // A merge may free the space that the flush needs.
                     if case .full = error { try maintenance.mergeWhatFits() }
                     throw error
                 }
@@ -170,7 +170,7 @@ extension Engine {
         }
     }
 
-    /// Shows readers the version that a background job has left.
+    /// Makes the version produced by a background job visible to readers.
     private func publish(_ maintenance: borrowing TableMaintenance) {
         let version = maintenance.version
         let status = maintenance.status
@@ -182,7 +182,7 @@ extension Engine {
             return previous
         }
         tombstoneLimit.store(version.metadata.tombstonesWorthFlushing(options), ordering: .relaxed)
-        // Released here and not under the lock: returning a memtable's memory takes a while.
+        // Released outside the lock, because freeing a memtable's memory is slow.
         withExtendedLifetime(previous) {}
     }
 }

@@ -3,17 +3,17 @@ import Synchronization
 import VikWire
 
 /// The storage of the state machine: an LSM tree of memtables over levels of tables (O'Neil et al., "The Log-Structured
-/// Merge-Tree", 1996), and the index up to which the log is applied to it.
+/// Merge-Tree", 1996), and the index of the last log entry applied to it.
 ///
-/// The engine owns no threads. Committed entries are applied on the apply lane, or a few of them at once by a caller
-/// that must not wait; the background lane runs flushes and merges; any thread may open views and ask for statistics.
-/// Each lane has a mutex that only it holds for long. What readers see is one reference behind a third mutex, which is
-/// held just to read or replace it.
+/// The engine owns no threads. Committed entries are applied on the apply lane or, in small batches, inline by a caller
+/// that must not block. The background lane runs flushes and merges. Any thread may open views and read statistics.
+/// Each lane has a mutex that no other thread holds for long. Readers see a single reference guarded by a third mutex,
+/// which is held only to read or replace it.
 ///
-/// The tables know up to which entry they are complete (``flushed``), and after a restart the log is applied from
-/// there. So data and applied index cannot diverge (invariant 18).
+/// The tables record the last entry they fully contain (``flushed``), and a restart replays the log from there, so the
+/// data and the applied index cannot diverge (invariant 18).
 package final class Engine: Sendable {
-    /// What applying entries changes.
+    /// The state that changes as entries are applied.
     struct Writer {
         var memtable: Memtable
         /// The last entry applied.
@@ -24,28 +24,28 @@ package final class Engine: Sendable {
         var unsealedLogBytes = 0
         /// Bytes of keys and values in all commands applied since the engine was opened.
         var appliedBytes: UInt64 = 0
-        /// What deletes of ranges need not step over again.
+        /// Runs of deleted keys that range deletes can skip.
         var gaps: KeyGaps
-        /// That of the newest configuration applied; nil until a transaction needs it.
+        /// The level of the newest configuration applied; nil until a transaction needs it.
         var level: Level?
-        /// As of the last entry applied; nil until somebody needs it.
+        /// As of the last entry applied; nil until first needed.
         var clock: ClusterClock?
-        /// That of the entry that is being applied.
+        /// The earliest deadline added by the entry being applied.
         var firstNewDeadline = UInt64.max
-        /// Keys that ended by themselves since the engine was opened.
+        /// The number of keys that have expired since the engine was opened.
         var endedKeys: UInt64 = 0
         /// As of the last entry applied.
         var memory = IdempotencyMemory()
-        /// Whether memory or clock have changed since they were published.
+        /// Whether `memory` or `clock` has changed since it was last published.
         var hasNews = false
         /// Why an entry could not be applied. Nothing may be applied after it.
         var failure: StorageError?
     }
 
-    /// What all threads see.
+    /// The state visible to all threads.
     struct Published {
         var state: ReadState
-        /// As of the last entry applied, or of the next one, which learns only what was so before it.
+        /// As of the last entry applied, or the next one. An entry only discovers gaps that existed before it.
         var gaps = KeyGaps()
         /// The cluster's idempotency keys and clock, for metrics.
         var memory = IdempotencyMemory()
@@ -56,7 +56,7 @@ package final class Engine: Sendable {
         var requestedSweep: MergeCause?
         /// The applied index at which the last sweep began; nil if that did not cover everything applied by then.
         var sweptIndex: LogIndex?
-        /// The same if an operator had requested that sweep, and nil otherwise.
+        /// Equal to `sweptIndex` if an operator requested that sweep; nil otherwise.
         var operatorSweptIndex: LogIndex?
     }
 
@@ -70,7 +70,7 @@ package final class Engine: Sendable {
     private let endedKeys = Atomic<UInt64>(0)
     /// Merges drop the effects of transactions up to this log index.
     let effectsFloor = Atomic<LogIndex>(0)
-    /// Signed, because `Atomic.min` takes a large unsigned number for a negative one (Swift 6.3).
+    /// Signed, because `Atomic.min` treats a large unsigned number as negative (Swift 6.3).
     let firstNewDeadline = Atomic<Int64>(.max)
     /// How many tombstones in the active memtable make its flush worthwhile, however small it is.
     let tombstoneLimit: Atomic<Int>
@@ -78,8 +78,8 @@ package final class Engine: Sendable {
     /// Opens the engine in `directory`, or creates an empty one there.
     ///
     /// - Throws: ``StorageError/corrupt(path:offset:reason:)`` if files are missing or damaged,
-    ///   ``StorageError/incompatible(path:reason:)`` if another version of the engine wrote them, and the file system's
-    ///   own errors.
+    ///   ``StorageError/incompatible(path:reason:)`` if another version of the engine wrote them, and any file system
+    ///   error.
     package static func open(
         directory: String, fileSystem: any FileSystem, options: EngineOptions = EngineOptions()
     ) throws(StorageError) -> Engine {
@@ -90,7 +90,8 @@ package final class Engine: Sendable {
         return engine
     }
 
-    /// Finds out what metrics tell of the cluster's records. A damaged table is found by whoever needs more of it.
+    /// Loads the cluster records that metrics report. Errors are ignored: a damaged table is reported by the next read
+    /// that depends on it.
     func readRecords(_ writer: inout Writer) {
         let view = view()
         writer.clock = try? view.clock()
@@ -128,12 +129,11 @@ package final class Engine: Sendable {
 
     // MARK: Applying
 
-    /// Applies consecutive entries, of which the first is `appliedIndex + 1`. It may leave the last ones for the next
-    /// call, so that transactions, which read, do not hold up what else waits for this lane's results.
+    /// Applies consecutive entries, starting at `appliedIndex + 1`. It may leave some for the next call, so that the
+    /// reads made by transactions do not delay other work that is waiting for this lane's results.
     ///
-    /// - Parameter along: what clients of this node want to read along with their transactions, by the index of the
-    ///   entry.
-    /// - Returns: for each entry applied the result of its command or transaction, and nil for one of another kind.
+    /// - Parameter along: the reads that this node's clients attached to their transactions, by entry index.
+    /// - Returns: the command or transaction result of each entry applied; nil for other kinds of entry.
     /// - Throws: ``StorageError/incompatible(path:reason:)`` if a command does not decode. The entries before it are
     ///   applied; each further call throws the same error.
     package func apply(
@@ -142,10 +142,10 @@ package final class Engine: Sendable {
         try writer.withLock { writer throws(StorageError) in try apply(entries, along, &writer) }
     }
 
-    /// The same for entries with a few operations, on a thread that must not wait.
+    /// Like ``apply(_:reading:)``, but for entries with few operations, on a thread that must not block.
     ///
-    /// - Returns: nil if another thread is busy with the memtable, or if its next bytes are in memory that the system
-    ///   has yet to provide; nothing is applied then.
+    /// - Returns: nil, without applying anything, if another thread is using the memtable or the write would touch a
+    ///   page that the kernel has not allocated yet.
     package func applyAtOnce(_ entries: [Entry], operations: Int) throws(StorageError) -> [CommandResult?]? {
         let bytes = entries.reduce(0) { $0 + $1.bytes.readableBytes }
         let room = Memtable.roomNeeded(payloadBytes: bytes, operations: operations)
@@ -173,10 +173,10 @@ package final class Engine: Sendable {
                 throw error
             }
             writer.applied = FlushedPosition(index: entry.index, term: entry.term)
-            // First, so that no view has both a new key and a gap where it is.
+            // Publish the gaps first, so that no view sees a new key inside a gap.
             if let gaps = writer.gaps.takeChanged() { published.withLock { $0.gaps = gaps } }
             applied.store(entry.index, ordering: .releasing)
-            // Later, so that whoever hears of a deadline finds it in the list.
+            // Announce the deadline after the index, so that any thread that sees it also finds it in the list.
             if writer.firstNewDeadline < .max {
                 firstNewDeadline.min(Int64(writer.firstNewDeadline), ordering: .releasing)
                 writer.firstNewDeadline = .max
@@ -192,7 +192,7 @@ package final class Engine: Sendable {
         return results
     }
 
-    /// Seals the active memtable if it has anything, so that the next background job flushes it.
+    /// Seals the active memtable unless it is empty, so that the next background job flushes it.
     package func requestFlush() {
         writer.withLock { writer in
             guard writer.applied.index > writer.sealedIndex, writer.failure == nil else { return }
@@ -200,7 +200,7 @@ package final class Engine: Sendable {
         }
     }
 
-    /// - Parameter reads: grows by the keys that a transaction looks up.
+    /// - Parameter reads: incremented by the number of keys that a transaction looks up.
     private func apply(
         _ entry: Entry, _ along: [LogIndex: TransactionReads], _ writer: inout Writer, _ reads: inout Int
     ) throws(StorageError) -> CommandResult? {
@@ -267,14 +267,14 @@ package final class Engine: Sendable {
         )
     }
 
-    /// Makes sure that the active memtable can take a whole entry. One that is larger than a memtable gets its own.
+    /// Ensures that the active memtable can hold a whole entry. An oversized entry gets a memtable of its own.
     func makeRoom(payloadBytes: Int, operations: Int, _ writer: inout Writer) {
         let room = Memtable.roomNeeded(payloadBytes: payloadBytes, operations: operations)
         guard !writer.memtable.hasRoom(for: room) else { return }
         seal(&writer, capacity: max(options.memtableMaxBytes, Memtable.capacity(forRoom: room)))
     }
 
-    /// Puts an empty memtable of `capacity` bytes in the place of the active one, which waits for its flush.
+    /// Queues the active memtable for flushing and replaces it with an empty one of `capacity` bytes.
     func seal(_ writer: inout Writer, capacity: Int) {
         let memtable = Memtable(capacity: capacity)
         let full = writer.memtable
@@ -294,10 +294,10 @@ package final class Engine: Sendable {
     /// The last entry whose operations are all visible.
     package var appliedIndex: LogIndex { applied.load(ordering: .acquiring) }
 
-    /// The last entry that the tables hold completely; a restart applies the log from there.
+    /// The last entry that the tables fully contain. A restart replays the log from there.
     package var flushed: FlushedPosition { published.withLock { $0.state.version.metadata.flushed } }
 
-    /// How far flushes and merges are behind at this moment.
+    /// How far behind flushes and merges currently are.
     package var pressure: WritePressure {
         published.withLock {
             let level0 = $0.state.version.levels[0].count
@@ -308,7 +308,7 @@ package final class Engine: Sendable {
         }
     }
 
-    /// Whether nothing should be applied now.
+    /// Whether applying entries should pause.
     package var isStalled: Bool { pressure == .stall }
 
     /// The state as of the current applied index.
@@ -317,7 +317,7 @@ package final class Engine: Sendable {
         published.withLock { EngineView(index: applied.load(ordering: .acquiring), state: $0.state, gaps: $0.gaps) }
     }
 
-    /// Whether `views` keep so many memtables that were flushed since that there are more than writes alone would need.
+    /// Whether `views` pin so many flushed memtables that memory use exceeds what writes alone could need.
     package func isShortOfMemory(because views: [EngineView]) -> Bool {
         ReadState.memtableBytes(of: [published.withLock { $0.state }] + views.map(\.state)) > options.allMemtablesBytes
     }
@@ -329,7 +329,7 @@ package final class Engine: Sendable {
         try view().get(.system, ClusterRecord.configuration.key)
     }
 
-    /// Nil: none since the engine was opened.
+    /// The most recent merge; nil if none has finished since the engine was opened.
     package var lastMerge: FinishedMerge? { published.withLock { $0.maintenance.lastMerge } }
 
     package var statistics: EngineStatistics {

@@ -1,11 +1,11 @@
 import VikWire
 
-/// Verifies all files of a stopped engine, and changes none of them. A problem is whatever a start or a later read
-/// would refuse.
+/// Verifies all files of a stopped engine without changing them. Anything that would make startup or a later read fail
+/// is reported as a problem.
 package struct EngineCheck {
     package private(set) var current = Findings("CURRENT")
     package private(set) var manifest = Findings("manifest")
-    /// Whether the tables that the manifest names are there.
+    /// Whether the tables listed in the manifest exist.
     package private(set) var names = Findings("files of the manifest")
     package private(set) var tables = Findings("tables")
     package private(set) var leftovers = Findings("leftovers")
@@ -44,11 +44,11 @@ package struct EngineCheck {
             return current
         }
         guard let read else {
-            manifest.summary = "not checked, CURRENT would name it"
+            manifest.summary = "not checked because CURRENT cannot be read"
             return nil
         }
         guard let current = read else {
-            self.current.summary = "none yet, the next start makes it"
+            self.current.summary = "none yet; the next start creates it"
             manifest.summary = "none yet"
             return (VersionMetadata(), 0)
         }
@@ -65,7 +65,7 @@ package struct EngineCheck {
         if loaded.tornBytes > 0 {
             manifest.note(
                 "\(EngineFile.manifest(current.manifest).path(in: path)), offset \(loaded.end): the last "
-                    + "\(loaded.tornBytes) bytes are no whole record; a crash leaves this, and nothing was built on it"
+                    + "\(loaded.tornBytes) bytes are an incomplete record left by a crash; nothing depends on it"
             )
         }
         return (loaded.metadata, current.manifest)
@@ -83,7 +83,7 @@ package struct EngineCheck {
             .map { "\($0.element.count) on level \($0.offset)" }
         names.summary = levels.isEmpty ? "no table" : "tables: " + levels.joined(separator: ", ")
         for file in listing.leftovers(tables: Set(live.map(\.number)), manifest: manifest) {
-            leftovers.note("\(file.path(in: path)): the manifest does not name it, the next start removes it")
+            leftovers.note("\(file.path(in: path)): not in the manifest; the next start removes it")
         }
     }
 

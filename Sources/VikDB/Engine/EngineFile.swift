@@ -6,7 +6,8 @@ enum EngineFile: Equatable {
     case table(UInt64)
 
     private static let digits = 6
-    /// The highest file number that a start accepts. No counter gets this far, and from here none can overflow.
+    /// The highest file number accepted at startup. No counter gets this far, and counting up from here cannot
+    /// overflow.
     static let maxNumber: UInt64 = 1 << 62
 
     var name: String {
@@ -25,7 +26,7 @@ enum EngineFile: Equatable {
         }
     }
 
-    /// Nil for a file that is not the engine's.
+    /// Returns nil if `name` is not an engine file.
     init?(name: String) {
         let file: EngineFile
         if name == "CURRENT" {
@@ -54,7 +55,7 @@ enum EngineFile: Equatable {
 /// The engine's files that were found in a directory.
 struct DirectoryListing {
     let path: String
-    /// Sorted by name. Files that are not the engine's are left out.
+    /// Sorted by name. Unrelated files are left out.
     let files: [EngineFile]
 
     /// - Throws: ``StorageError`` if the directory cannot be listed.
@@ -63,7 +64,7 @@ struct DirectoryListing {
         files = try fileSystem.list(path).compactMap(EngineFile.init(name:))
     }
 
-    /// Numbers of the tables.
+    /// The file numbers of the tables.
     var tables: [UInt64] {
         files.compactMap { if case .table(let number) = $0 { number } else { nil } }
     }
@@ -71,12 +72,12 @@ struct DirectoryListing {
     /// Greater than every number in use. ``checkNumbers()`` must have passed.
     var nextNumber: UInt64 { (files.compactMap(\.number).max() ?? 0) + 1 }
 
-    /// - Throws: ``StorageError/incompatible(path:reason:)`` if a file has a number that no engine gives out.
+    /// - Throws: ``StorageError/incompatible(path:reason:)`` if a file number is out of range.
     func checkNumbers() throws(StorageError) {
         for file in files {
             guard let number = file.number, number > EngineFile.maxNumber else { continue }
             throw .incompatible(
-                path: file.path(in: path), reason: "no file is given a number above \(EngineFile.maxNumber)")
+                path: file.path(in: path), reason: "file numbers cannot exceed \(EngineFile.maxNumber)")
         }
     }
 

@@ -1,16 +1,17 @@
 /// The limits of one engine.
 package struct EngineOptions: Sendable {
-    /// Memory of a memtable in bytes; at least ``minMemtableBytes``.
+    /// The size of a memtable in bytes; at least ``minMemtableBytes``.
     package var memtableMaxBytes = 104_857_600
-    /// A memtable is also sealed once it stands for this many bytes of the log, so that a log of small entries can be
-    /// cut.
+    /// A memtable is also sealed once it covers this many bytes of the log, so that a log of small entries can be
+    /// compacted.
     package var maxUnflushedLogBytes = 256 << 20
-    /// Sealed memtables at which the engine counts as stalled.
+    /// The number of sealed memtables at which the engine counts as stalled.
     package var maxSealedMemtables = 2
-    /// Bytes of data blocks in the block cache. Filters and indexes are not in it.
+    /// The capacity of the block cache in bytes. It holds data blocks, but not filters or indexes.
     package var blockCacheBytes = 128 << 20
-    /// How many tables stay open, and the bytes that their filters and indexes may take up. Those used last stay, at
-    /// least one. For a table of small values, filter and index are about a sixtieth of its size.
+    /// Limits on the number of open tables and on the memory used by their filters and indexes. The most recently used
+    /// tables stay open, and always at least one. In a table of small values, the filter and index make up about a
+    /// sixtieth of the size.
     package var maxOpenTables = 256
     package var maxOpenTableBytes = 128 << 20
     /// A data block ends with the entry that takes it to this many bytes.
@@ -19,27 +20,27 @@ package struct EngineOptions: Sendable {
     package var compression = BlockCompression.none
     /// Size in bytes at which a merge begins its next table.
     package var maxTableBytes: UInt64 = 64 << 20
-    /// Tables on level 0 at which a merge is due, writes are slowed down, and writes are stalled.
+    /// The number of level 0 tables at which a merge is due, writes are slowed down, and writes are stalled.
     package var level0MergeTables = 4
     package var level0SlowdownTables = 12
     package var level0StallTables = 20
     /// Size limit of level 1 in bytes. Each lower level may be `levelRatio` times as large as the one above it.
     package var level1Bytes: UInt64 = 256 << 20
     package var levelRatio: UInt64 = 10
-    /// The fewest bytes that a flush or merge must be expected to free if tombstones are its only reason.
+    /// The minimum number of bytes that a flush or merge must be expected to free to run just for its tombstones.
     package var minReclaimedBytes: UInt64 = 4 << 20
-    /// Free bytes of the disk that merges leave alone, so that deletes can still be written to make room.
+    /// Disk space that merges leave free, so that deletes can still be written to make room.
     package var reservedBytes: UInt64 = 0
-    /// Keys that transactions look up, after which a run of applied entries ends.
+    /// A batch of applied entries ends once its transactions have looked up this many keys.
     package var maxReadsPerRun = 1_000
-    /// Deleted keys, one after the other, after which the gap that they leave is remembered.
+    /// The number of consecutive deleted keys needed for a gap to be recorded.
     package var minGapSteps = 64
-    /// Bytes that a merge reads in one slice. Between slices a waiting flush gets its turn.
+    /// Bytes that a merge reads in one slice. A pending flush can run between slices.
     package var mergeSliceBytes = 16 << 20
 
     package init() {}
 
-    /// Memory of all memtables in bytes: the one that is being filled, and those that wait for their flush.
+    /// The memory budget in bytes for the active memtable and those waiting to be flushed.
     package var allMemtablesBytes: Int { (1 + maxSealedMemtables) * memtableMaxBytes }
 
     package static let minMemtableBytes = 65_536

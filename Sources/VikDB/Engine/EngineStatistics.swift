@@ -1,4 +1,4 @@
-/// What an engine holds at one moment, for `/health` and metrics.
+/// A point-in-time summary of an engine's contents, for `/health` and metrics.
 package struct EngineStatistics: Equatable, Sendable {
     package struct Level: Equatable, Sendable {
         package var tables: Int
@@ -9,7 +9,7 @@ package struct EngineStatistics: Equatable, Sendable {
 
     package var appliedIndex: UInt64
     package var flushed: FlushedPosition
-    /// Memory of the active and the sealed memtables, in bytes.
+    /// Memory used by the active and the sealed memtables, in bytes.
     package var memtableBytes: Int
     package var sealedMemtables: Int
     package var levels: [Level]
@@ -18,7 +18,7 @@ package struct EngineStatistics: Equatable, Sendable {
     package var counters: EngineCounters
     /// A sweep through all levels is requested or under way.
     package var isSweeping: Bool
-    /// Those that the cluster remembers, and the age of the oldest one.
+    /// The number of idempotency keys that the cluster remembers, and the age of the oldest.
     package var idempotencyKeys: UInt64
     package var idempotencyMilliseconds: UInt64
 
@@ -26,13 +26,13 @@ package struct EngineStatistics: Equatable, Sendable {
     package var tableBytes: UInt64 { levels.reduce(0) { $0 + $1.bytes } }
 }
 
-/// What an engine has done since it was opened, for metrics.
+/// Totals since the engine was opened, for metrics.
 package struct EngineCounters: Equatable, Sendable {
     /// Bytes of keys and values in the commands applied.
     package var appliedBytes: UInt64 = 0
-    /// Keys that ended by themselves, or with their lease.
+    /// Keys that expired, or were deleted when their lease ended.
     package var endedKeys: UInt64 = 0
-    /// Memtables flushed, and the size of the tables that this wrote.
+    /// Memtables flushed, and the size of the tables written.
     package var flushes: UInt64 = 0
     package var flushWrittenBytes: UInt64 = 0
     /// Merges finished, and the size of the tables that they replaced and wrote.
@@ -40,13 +40,13 @@ package struct EngineCounters: Equatable, Sendable {
     package var mergeReadBytes: UInt64 = 0
     package var mergeWrittenBytes: UInt64 = 0
     package var mergesByCause: [MergeCause: UInt64] = [:]
-    /// Times that tables changed their level without being rewritten.
+    /// The number of times tables were moved to another level without being rewritten.
     package var moves: UInt64 = 0
 
     package init() {}
 }
 
-/// How far flushes and merges have fallen behind, which tells whoever applies entries how fast to go.
+/// How far flushes and merges have fallen behind. Callers use this to pace how fast they apply entries.
 package enum WritePressure: Int, Comparable, Sendable {
     case none
     /// Level 0 is growing. Entries should be applied slowly, so that merges catch up before writes have to stop.

@@ -1,10 +1,10 @@
 import VikWire
 
-/// Pages of ranges.
+/// Paginated range queries.
 extension EngineView {
-    /// How many tombstones and old versions one page steps over.
+    /// The maximum number of tombstones and old versions skipped for one page.
     private static let maxSkipped = 100_000
-    /// After so many, an ascending page looks whether its range has ended.
+    /// An ascending scan checks for the end of its range each time it has skipped this many entries.
     private static let skippedAtOnce = 1_000
 
     package func page(_ query: RangeQuery) throws(StorageError) -> RangePage {
@@ -69,7 +69,7 @@ extension EngineView {
 private struct PageBuilder {
     private let query: RangeQuery
     private(set) var page = RangePage(items: [], next: nil)
-    /// Of keys and values.
+    /// The total size of the keys and values.
     private var bytes = 0
 
     init(_ query: RangeQuery) {

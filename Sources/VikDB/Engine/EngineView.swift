@@ -1,18 +1,18 @@
 import VikWire
 
-/// The state at one applied index, unchanged by whatever follows (a snapshot in LevelDB). For any thread.
+/// The state at one applied index, unaffected by later writes (a snapshot in LevelDB). Safe on any thread.
 ///
 /// A view keeps memtables and files alive, so it should be short-lived. It must be released before the directory is
-/// opened again, because that removes files that the manifest no longer names.
+/// opened again, because that removes files that the manifest no longer lists.
 package struct EngineView: Sendable {
     package let index: LogIndex
     let state: ReadState
-    /// Some of the places where nothing exists at ``index``.
+    /// Key ranges known to be empty at ``index``. There may be others.
     let gaps: KeyGaps
 
-    /// Answers a client's query, which sees the user space only.
+    /// Executes a client's query, which sees only the user space.
     ///
-    /// - Throws: like all reads, ``StorageError`` if a table cannot be read or is damaged.
+    /// - Throws: ``StorageError`` if a table cannot be read or is damaged. This applies to every read.
     package func execute(_ query: Query) throws(StorageError) -> QueryResult {
         switch query {
         case .get(let key):
@@ -23,10 +23,10 @@ package struct EngineView: Sendable {
             return .page(try page(range))
         case .stateHash:
             return .stateHash(try stateHash())
-        case .stream, .changes: preconditionFailure("the shell answers it")
+        case .stream, .changes: preconditionFailure("the shell handles this query")
         case .pinned(_, let range): return .page(try page(range))
         case .decide(let transaction, let along):
-            // It writes nothing, so no level decides what it may do.
+            // The transaction writes nothing, so the cluster's level does not restrict it.
             var evaluation = TransactionEvaluation(state, at: index + 1, .newest, time: try clock().time)
             let decision = try evaluation.decide(transaction, along)
             return .decided(decision, evaluation.results)
@@ -37,7 +37,7 @@ package struct EngineView: Sendable {
         }
     }
 
-    /// Walks all replicated keys without ever pausing. Reads tables, so it needs a thread that may block.
+    /// Walks all replicated keys without ever pausing. Reads tables, so it may block.
     package func cursor() -> VisibleCursor {
         VisibleCursor(state.cursor(fillCache: true), bound: index, maxSkipped: .max)
     }
@@ -52,7 +52,7 @@ package struct EngineView: Sendable {
         return try state.find(target)
     }
 
-    /// Loads into the cache what a search for `key` needs that wants so many bytes of its value.
+    /// Loads the cache with the blocks needed to look up `key` and read the first `valueBytes` bytes of its value.
     func warm(_ key: [UInt8], valueBytes: Int) throws(StorageError) {
         _ = try state.find(SearchKey(.user, key, bound: index, valueBytes: valueBytes))
     }

@@ -1,9 +1,9 @@
 import NIOCore
 import VikWire
 
-/// What became of a write with an idempotency key when it was carried out.
+/// The outcome of the first execution of a write with an idempotency key.
 package struct FirstRun: Equatable {
-    /// That of its entry.
+    /// The index of the write's log entry.
     package let index: LogIndex
     package let digest: UInt64
     package let decision: Decision
@@ -21,7 +21,7 @@ package struct FirstRun: Equatable {
         return Array(buffer.readableBytesView)
     }
 
-    /// Nil: these are not its bytes.
+    /// Returns nil if `bytes` is not a valid encoding.
     package init?(_ bytes: some Collection<UInt8>) {
         var buffer = ByteBuffer(bytes: bytes)
         guard let (index, digest) = buffer.readMultipleIntegers(as: (LogIndex, UInt64).self),
@@ -32,9 +32,9 @@ package struct FirstRun: Equatable {
     }
 }
 
-/// An idempotency key in the list of those that are remembered.
+/// An item in the list of remembered idempotency keys.
 package struct RememberedKey: Equatable {
-    /// When it came, and when the cluster may forget it, in milliseconds of its clock.
+    /// When the key was recorded and when it expires, in milliseconds on the cluster's clock.
     package let time: UInt64
     package let end: UInt64
     package let key: [UInt8]
@@ -49,7 +49,7 @@ package struct RememberedKey: Equatable {
         [time, end].flatMap { number in withUnsafeBytes(of: number.bigEndian) { Array($0) } } + key
     }
 
-    /// Nil: these are not its bytes.
+    /// Returns nil if `bytes` is not a valid encoding.
     package init?(_ bytes: some Collection<UInt8>) {
         var buffer = ByteBuffer(bytes: bytes)
         guard let (time, end) = buffer.readMultipleIntegers(as: (UInt64, UInt64).self), time <= WireLimits.maxTime,
@@ -59,16 +59,16 @@ package struct RememberedKey: Equatable {
     }
 }
 
-/// Which idempotency keys the cluster remembers: all but the oldest ones.
+/// A summary of the idempotency keys that the cluster remembers. The oldest are forgotten first.
 package struct IdempotencyMemory: Equatable, Sendable {
     package internal(set) var count: UInt64 = 0
-    /// It remembers none of an entry up to this one.
+    /// The keys of all entries up to this index have been forgotten.
     package internal(set) var forgotten: LogIndex = 0
-    /// When the oldest one came, and when it may go.
+    /// When the oldest key was recorded and when it expires.
     var oldest: UInt64 = 0
     var end: UInt64 = 0
 
-    /// When to look for some that may go: not for each of them, but for those of a thousandth of their time.
+    /// When to remove expired keys. Waiting an extra thousandth of their lifetime lets them be removed in batches.
     var deadline: Deadline { Deadline(end + (end - oldest) / 1_000, .idempotencyKeys) }
 
     init() {}
@@ -77,7 +77,7 @@ package struct IdempotencyMemory: Equatable, Sendable {
         [count, forgotten, oldest, end].flatMap { number in withUnsafeBytes(of: number.bigEndian) { Array($0) } }
     }
 
-    /// Nil: these are not its bytes.
+    /// Returns nil if `bytes` is not a valid encoding.
     package init?(_ bytes: some Collection<UInt8>) {
         var buffer = ByteBuffer(bytes: bytes)
         guard buffer.readableBytes == 32,

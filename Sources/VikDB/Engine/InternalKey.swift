@@ -1,21 +1,21 @@
 import Glibc
 import VikWire
 
-/// Who a key belongs to. It is the first byte of every internal key, so no range spans two spaces.
+/// The namespace a key belongs to. It is the first byte of every internal key, so no range spans two spaces.
 package enum KeySpace: UInt8, Sendable, CaseIterable {
-    /// What the cluster remembers of itself: see ``ClusterRecord``.
+    /// The cluster's own metadata: see ``ClusterRecord``.
     case system = 0
     /// Keys written by clients.
     case user = 1
-    /// What each transaction did, by the index of its entry. It is this node's own record for as long as its log has
-    /// the entry: it is neither in snapshots nor in the hash of the state, and no ``VisibleCursor`` gets here.
+    /// The effects of each transaction, by entry index. These records are local to the node and are kept while its log
+    /// holds the entry. Snapshots, the state hash and ``VisibleCursor`` all exclude them.
     case effects = 2
 
-    /// The spaces from here on are this node's own. Only what is before them is replicated.
+    /// The first space that is local to this node. Only the spaces before it are replicated.
     package static let firstLocal = KeySpace.effects
 }
 
-/// What one version of a key does.
+/// The operation that a version of a key represents.
 enum VersionKind: UInt8, Sendable {
     case put = 1
     case delete = 2
@@ -97,7 +97,7 @@ package enum InternalKey {
         return order != 0 ? Int(order) : left.count - right.count
     }
 
-    /// The same for keys as clients write them, which may be empty.
+    /// Like ``compareStems(_:_:)``, but for user keys, which may be empty.
     static func compareUserKeys(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer) -> Int {
         left.isEmpty || right.isEmpty ? left.count - right.count : compareStems(left, right)
     }
@@ -167,21 +167,21 @@ extension InternalKey {
         left.span.withUnsafeBytes { left in right.span.withUnsafeBytes { compare(left, $0) < 0 } }
     }
 
-    /// Whether the stem of `left` sorts before that of `right`.
+    /// Whether the stem of `left` sorts before the stem of `right`.
     static func stemPrecedes(_ left: [UInt8], _ right: [UInt8]) -> Bool {
         left.span.withUnsafeBytes { left in right.span.withUnsafeBytes { compareStems(stem(left), stem($0)) < 0 } }
     }
 }
 
 extension [UInt8] {
-    /// In the order of keys as clients write them, and of values.
+    /// Compares in byte order, as used for user keys and values.
     func precedes(_ other: [UInt8]) -> Bool {
         withUnsafeBytes { left in other.withUnsafeBytes { InternalKey.compareUserKeys(left, $0) < 0 } }
     }
 }
 
 /// An internal key to search for. It sorts before every version of its key that is visible at a log index, and after
-/// the later ones. Owns its bytes for as long as one search takes.
+/// the later ones. Owns its bytes for the duration of one search.
 package struct SearchKey: ~Copyable {
     package let bytes: UnsafeRawBufferPointer
     /// How many bytes of the value are copied.
@@ -203,12 +203,12 @@ package struct SearchKey: ~Copyable {
         self = key.span.withUnsafeBytes { SearchKey(space, $0, bound: bound, valueBytes: valueBytes) }
     }
 
-    /// Sorts before every key of both spaces.
+    /// Sorts before every key in every space.
     package static func first() -> SearchKey {
         SearchKey(.system, UnsafeRawBufferPointer(start: nil, count: 0), bound: .max)
     }
 
-    /// - Parameter stem: that of a key in a memtable or a block, which all have a known space.
+    /// - Parameter stem: the stem of a key from a memtable or block, so its space is known to be valid.
     package init(stem: UnsafeRawBufferPointer, bound: LogIndex) {
         let space = KeySpace(rawValue: stem[0])!
         self.init(space, UnsafeRawBufferPointer(rebasing: stem.dropFirst()), bound: bound)

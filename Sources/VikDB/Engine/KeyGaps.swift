@@ -1,66 +1,66 @@
 import NIOCore
 import VikWire
 
-/// Places where no client's key exists, although deleted ones lie there that merges have not dropped yet. Whoever
-/// deletes or reads a range jumps over them, so that a deleted key is stepped over once, and not each time again.
+/// Key ranges that contain no live user keys, only deleted keys that merges have not dropped yet. Range reads and range
+/// deletes jump over these gaps, so each deleted key is scanned once rather than every time.
 ///
-/// What an entry does is the same with and without them, only how long it takes is not. ``Engine/Writer`` keeps them,
-/// and there are none unless ranges are deleted that have such places. Each view has those of its moment.
+/// Gaps affect only how long an entry takes to apply, never its result. ``Engine/Writer`` maintains them, and only
+/// range deletes discover them. Each view has the gaps that were known when it was opened.
 struct KeyGaps: Sendable {
     private struct Gap: Sendable {
         var start: [UInt8]
-        /// The first key behind it; empty if nothing follows.
+        /// The first key after the gap; empty if nothing follows.
         var end: [UInt8]
-        /// About how many steps it saves.
+        /// Roughly how many cursor steps the gap saves.
         var steps: Int
     }
 
     private static let maxCount = 250
-    /// After so many entries without a deleted range, plain writes no longer pay for what only such ranges need.
+    /// Gaps are dropped after this many entries without a range delete, so that plain writes stop paying for them.
     private static let unusedEntries: LogIndex = 100_000
 
-    /// After so many steps over deleted keys, one looks whether the rest of the way is known.
+    /// After stepping over this many deleted keys, a scan checks whether it is inside a known gap.
     let minSteps: Int
     /// In ascending order. No two overlap or touch.
     private var gaps: [Gap] = []
     private var usedAt: LogIndex = 0
-    /// Whether readers have yet to see what has changed.
+    /// Whether there are changes that have not been published to readers.
     private var isChanged = false
 
-    /// - Parameter minSteps: by default there are never so many, for a reader that looks just once.
+    /// - Parameter minSteps: the default is never reached, which suits a one-off reader.
     init(minSteps: Int = .max) {
         self.minSteps = minSteps
     }
 
     var isEmpty: Bool { gaps.isEmpty }
 
-    // MARK: Looking
+    // MARK: Lookups
 
-    /// Where to look for the first key in `[start, end)`, of which an empty `end` means no upper bound; nil if there is
-    /// none.
+    /// Returns where to start looking for the first key in `[start, end)`, or nil if the range is known to be empty. An
+    /// empty `end` means no upper bound.
     func beginning(of start: [UInt8], to end: [UInt8]) -> [UInt8]? {
         guard let next = start.withUnsafeBytes({ self.end(around: $0) }) else { return start }
         return next.isEmpty || !end.isEmpty && !next.precedes(end) ? nil : next
     }
 
-    /// The end of the gap that `key` lies in, empty if nothing follows; nil if it lies in none that is known.
+    /// The end of the gap that contains `key`, which is empty if nothing follows; nil if `key` is not in a known gap.
     func end(around key: UnsafeRawBufferPointer) -> [UInt8]? {
         position(around: key).map { gaps[$0].end }
     }
 
-    // MARK: Learning
+    // MARK: Updates
 
-    /// A range is deleted.
+    /// Records that the entry at `index` deletes a range.
     mutating func noteUse(at index: LogIndex) { usedAt = index }
 
-    /// What readers are to see from now on; nil if that is what they have.
+    /// Returns the gaps to publish to readers, or nil if they have not changed.
     mutating func takeChanged() -> KeyGaps? {
         guard isChanged else { return nil }
         isChanged = false
         return self
     }
 
-    /// Nothing exists in `[start, end)`; an empty `end` means no upper bound.
+    /// Records that no key exists in `[start, end)`; an empty `end` means no upper bound.
     mutating func insert(from start: [UInt8], to end: [UInt8], steps: Int) {
         isChanged = true
         var first = start.withUnsafeBytes { count(notAfter: $0) }
@@ -78,7 +78,7 @@ struct KeyGaps: Sendable {
         forgetLeast()
     }
 
-    /// The keys that `command` puts exist now.
+    /// Records that the keys put by `command` now exist.
     mutating func fill(by command: ByteBuffer, at index: LogIndex) {
         // The engine has applied it, so it decodes.
         _ = try? Command.forEachOperation(in: command) { _, key, value in
@@ -86,7 +86,7 @@ struct KeyGaps: Sendable {
         }
     }
 
-    /// `key` exists now. What lies on either side of it is still empty.
+    /// Records that `key` now exists. The parts of its gap on either side remain empty.
     mutating func fill(_ key: UnsafeRawBufferPointer, at index: LogIndex) {
         guard index < usedAt + Self.unusedEntries else {
             (gaps, isChanged) = ([], true)
@@ -105,7 +105,7 @@ struct KeyGaps: Sendable {
         forgetLeast()
     }
 
-    /// Makes room by forgetting those that save the fewest steps.
+    /// Makes room by dropping the gaps that save the fewest steps.
     private mutating func forgetLeast() {
         guard gaps.count > Self.maxCount else { return }
         let limit = gaps.map(\.steps).sorted()[Self.maxCount / 4]

@@ -6,7 +6,7 @@ package final class MergeCursor: Cursor {
     private let sources: [Cursor]
     /// The valid sources, as a heap.
     @exclusivity(unchecked) private var heap: [Cursor] = []
-    /// The direction of the last move. All other sources stand beyond the top in that direction.
+    /// The direction of the last move. All other sources are positioned beyond the top in that direction.
     private var isReversed = false
 
     package init(_ sources: [Cursor]) {

@@ -1,7 +1,7 @@
 import VikWire
 
 /// Everything that a read has to look at, as of one moment: memtables and a version. Immutable except for the active
-/// memtable, of which a view sees only what its index bounds.
+/// memtable, in which a view sees only the entries up to its index.
 final class ReadState: Sendable {
     let active: Memtable
     /// Oldest first.
@@ -14,8 +14,8 @@ final class ReadState: Sendable {
         self.version = version
     }
 
-    /// The newest version of the key of `target` within its bound; nil if there is none, or if it is a tombstone.
-    /// Searches from the newest data to the oldest, and stops at the first place that has the key.
+    /// The newest version of `target`'s key within its bound; nil if there is none, or if it is a tombstone. Searches
+    /// from the newest data to the oldest, and stops at the first place that has the key.
     ///
     /// - Throws: ``StorageError`` if a table cannot be read or is damaged.
     func find(_ target: borrowing SearchKey) throws(StorageError) -> StoredValue? {
@@ -34,7 +34,7 @@ final class ReadState: Sendable {
         MergeCursor(cursors(fillCache: fillCache))
     }
 
-    /// One cursor for each sorted run: each memtable, each table of level 0 and each lower level.
+    /// One cursor for each sorted run: each memtable, each level 0 table and each lower level.
     func cursors(fillCache: Bool) -> [Cursor] {
         let memtables = [MemtableCursor(active)] + sealed.map { MemtableCursor($0.memtable) }
         return memtables + version.cursors(fillCache: fillCache)
@@ -43,7 +43,7 @@ final class ReadState: Sendable {
     /// Memory that all memtables use, in bytes.
     var memtableBytes: Int { sealed.reduce(active.bytes) { $0 + $1.memtable.bytes } }
 
-    /// The same for several states, which may share memtables.
+    /// Memory used by the memtables of several states, in bytes. Shared memtables count once.
     static func memtableBytes(of states: [ReadState]) -> Int {
         var counted: Set<ObjectIdentifier> = []
         return states.flatMap { [$0.active] + $0.sealed.map(\.memtable) }

@@ -1,12 +1,12 @@
 import NIOCore
 import VikWire
 
-/// All work that changes the tables: flushes, merges, and the installation of snapshots. Used by the background lane
-/// alone; after each job the engine publishes ``version`` and ``status``.
+/// All work that changes the tables: flushes, merges, and the installation of snapshots. Used only by the background
+/// lane; after each job the engine publishes ``version`` and ``status``.
 struct TableMaintenance {
-    /// What other threads need to know between two jobs.
+    /// The state published to other threads between jobs.
     struct Status {
-        /// There is a merge in progress, due, or left of a sweep.
+        /// Whether a merge is in progress or due, or a sweep is unfinished.
         var needsMerge = false
         var isSweeping = false
         var counters = EngineCounters()
@@ -23,7 +23,7 @@ struct TableMaintenance {
     /// See ``Engine/forgetEffects(through:)``.
     var effectsFloor: LogIndex = 0
 
-    /// Opens the tables in `directory`. - Throws: as ``VersionSet/init(directory:fileSystem:options:)`` does.
+    /// Opens the tables in `directory`. Throws the same errors as ``VersionSet/init(directory:fileSystem:options:)``.
     init(directory: String, fileSystem: any FileSystem, options: EngineOptions) throws(StorageError) {
         self.options = options
         versions = try VersionSet(directory: directory, fileSystem: fileSystem, options: options)
@@ -47,7 +47,7 @@ struct TableMaintenance {
 
     // MARK: Flushes
 
-    /// Writes a sealed memtable as a table of level 0, or only moves the flushed position if it holds no operation.
+    /// Writes a sealed memtable as a level 0 table, or only moves the flushed position if it holds no operations.
     ///
     /// - Throws: ``StorageError/full(path:)`` if the table does not fit on the disk; ``StorageError`` if the table or
     ///   the manifest cannot be written.
@@ -65,7 +65,7 @@ struct TableMaintenance {
 
     // MARK: Merges
 
-    /// Begins a sweep through all levels. One that is under way starts over.
+    /// Starts a sweep through all levels, or restarts the one in progress.
     mutating func beginSweep(_ cause: MergeCause) {
         scheduler.beginSweep(cause)
     }
@@ -132,8 +132,8 @@ struct TableMaintenance {
                 added: tables.map { VersionEdit.AddedTable(level: plan.outputLevel, table: $0) }))
     }
 
-    /// The tables that have nothing but effects of transactions which the log no longer has. On level 0 most effects
-    /// share a table with keys; merges drop those.
+    /// The tables that contain only the effects of transactions no longer in the log. On level 0, most effects share a
+    /// table with keys and are dropped by merges instead.
     private func outdatedEffects(except busy: [UInt64]) -> [UInt64] {
         guard effectsFloor > 0 else { return [] }
         return version.metadata.levels.joined().filter { table in
@@ -151,17 +151,17 @@ struct TableMaintenance {
 
     // MARK: Snapshots
 
-    /// Replaces all tables by those of `snapshot`, which hold the log up to `position`.
+    /// Replaces all tables with those of `snapshot`, which hold the log up to `position`.
     ///
     /// - Throws: ``StorageError`` if the last table or the manifest cannot be written. The old tables stay.
     mutating func install(_ snapshot: SnapshotWriter, at position: FlushedPosition) throws(StorageError) {
         try versions.renewManifestIfNeeded()
-        // A merge that went on would bring back what is about to be replaced.
+        // If the merge continued, it would bring back the data that is about to be replaced.
         abandonMerge(isDiskFull: false)
         scheduler.endSweep()
         let tables = try snapshot.finish()
-        // On the lowest level they are never merged again for their size, and tombstones above them can be dropped
-        // there.
+        // On the lowest level, the tables never trigger a merge by size, and tombstones merged into them can be
+        // dropped.
         let lowest = VersionMetadata.levelCount - 1
         try apply(
             VersionEdit(
@@ -170,7 +170,7 @@ struct TableMaintenance {
                 added: tables.map { VersionEdit.AddedTable(level: lowest, table: $0) }))
     }
 
-    /// Keeps all tables and goes on after `position`, with another configuration of the cluster.
+    /// Keeps all tables and continues after `position` with a new cluster configuration.
     ///
     /// - Throws: ``StorageError`` if the table with the configuration, or the manifest, cannot be written.
     mutating func beginAnew(after position: FlushedPosition, configuration: ByteBuffer) throws(StorageError) {

@@ -1,15 +1,15 @@
 import VikWire
 
-/// What a transaction remembers of a key besides its value. It is stored in front of the value, in versions of the kind
+/// The metadata that a transaction records for a key. It is stored in front of the value, in versions of the kind
 /// ``VersionKind/putWithHead``.
 ///
 ///     offset size
 ///     0      1    length N of the fields
 ///     1      N    fields: tag (1), number (8)
 ///
-/// Tags: 1 = index of the entry that created the key, 2 = how many times it was written since, 3 = when the key ends,
-/// on the cluster's clock in milliseconds, 4 = the lease that it ends with. A plain put has no head, because it does
-/// not read what was there: with it the key begins anew, and lasts.
+/// Tags: 1 = index of the entry that created the key, 2 = number of writes since then, 3 = expiry time in milliseconds
+/// on the cluster's clock, 4 = the lease that the key is attached to. A plain put has no head because it does not read
+/// the previous version, so the key counts as newly created and never expires.
 struct ValueHead: Equatable {
     private enum Tag: UInt8 {
         case created = 1
@@ -19,7 +19,7 @@ struct ValueHead: Equatable {
     }
 
     private static let fieldBytes = 9
-    /// The longest head that there can be.
+    /// The maximum size of a head.
     static let maxBytes = 1 + Int(UInt8.max)
 
     var created: LogIndex
@@ -32,7 +32,7 @@ struct ValueHead: Equatable {
         self.ending = ending
     }
 
-    /// The head of a stored value; nil if it is damaged, or if only a later build knows its fields.
+    /// Parses the head of a stored value. Returns nil if it is damaged or has fields that this build does not know.
     init?(of stored: UnsafeRawBufferPointer) {
         guard let length = stored.first.map(Int.init), length % Self.fieldBytes == 0, length < stored.count else {
             return nil
@@ -52,23 +52,23 @@ struct ValueHead: Equatable {
         self.init(created: created, writes: writes, ending: ending)
     }
 
-    /// Whether every build that knows heads knows that of this stored value.
+    /// Whether this value's head can be read by every build that supports heads.
     @inline(__always)
     static func isOld(_ stored: UnsafeRawBufferPointer) -> Bool { stored[0] <= 2 * fieldBytes }
 
-    /// The value behind the head of a stored value that was checked before.
+    /// The bytes after the head of a stored value, which must already have been validated.
     @inline(__always)
     static func value(of stored: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(rebasing: stored.dropFirst(1 + Int(stored[0])))
     }
 
-    /// `value` with this head.
+    /// Returns `value` prefixed with this head.
     func with(_ value: [UInt8]) -> [UInt8] {
         var fields = [(Tag.created, created), (Tag.writes, writes)]
         switch ending {
         case .at(let time): fields.append((.deadline, time))
         case .withLease(let lease): fields.append((.lease, lease))
-        case .after: preconditionFailure("the state says when a key ends")
+        case .after: preconditionFailure("stored expiry times are absolute")
         case nil: break
         }
         var stored: [UInt8] = [UInt8(fields.count * Self.fieldBytes)]

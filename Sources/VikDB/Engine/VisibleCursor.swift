@@ -1,10 +1,10 @@
 import Glibc
 import VikWire
 
-/// Walks the keys that exist at one log index (`DBIter` in LevelDB): of each key the newest version within the bound,
-/// unless that is a tombstone. It ends with the last client's key. Used by one thread.
+/// Walks the keys that exist at one log index (`DBIter` in LevelDB). For each key it yields the newest version within
+/// the bound, unless that is a tombstone. It stops after the last user key. Used by one thread.
 package struct VisibleCursor: ~Copyable {
-    /// After this many steps within one key, a search skips its other versions.
+    /// After this many steps within one key, a seek skips its other versions.
     private static let maxStepsPerKey = 8
 
     private let merge: MergeCursor
@@ -16,14 +16,15 @@ package struct VisibleCursor: ~Copyable {
     /// The stem of the last key looked at. Further versions of it are older, and hidden.
     private var seen: UnsafeRawBufferPointer
     private var isReversed = false
-    /// Backwards, the oldest version of a key comes first. The newest is known only once the merge has left the key, so
-    /// the cursor returns copies. The copied key is in `stemStorage`.
+    /// When moving backwards, the oldest version of a key comes first. The newest is known only once the merge has
+    /// moved past the key, so the cursor returns copies. The copied key is in `stemStorage`.
     private var heldKey = UnsafeRawBufferPointer(start: nil, count: 0)
     private var heldValue = UnsafeRawBufferPointer(start: nil, count: 0)
     private var heldValueStorage: UnsafeMutableRawBufferPointer?
 
     package private(set) var isValid = false
-    /// The cursor has stepped over `maxSkipped` entries. The next page begins at `stem`, or backwards ends before it.
+    /// The cursor has stepped over `maxSkipped` entries. The next page begins at `stem`, or ends before it when moving
+    /// backwards.
     private(set) var isPaused = false
 
     init(_ merge: MergeCursor, bound: LogIndex, maxSkipped: Int) {
@@ -42,14 +43,14 @@ package struct VisibleCursor: ~Copyable {
     /// The key without its space.
     package var userKey: UnsafeRawBufferPointer { InternalKey.userKey(key) }
     var stem: UnsafeRawBufferPointer { InternalKey.stem(key) }
-    /// As it is stored, with its head if it has one.
+    /// The value as stored, including its head if it has one.
     var storedValue: UnsafeRawBufferPointer { isReversed ? heldValue : merge.value }
-    /// As the client wrote it.
+    /// The value as the client wrote it.
     package var value: UnsafeRawBufferPointer {
         InternalKey.hasHead(key) ? ValueHead.value(of: storedValue) : storedValue
     }
     var index: LogIndex { InternalKey.index(key) }
-    /// When a client's key ends by itself; nil: never.
+    /// When the current user key expires; nil if it never does.
     var ending: Ending? { InternalKey.hasHead(key) ? ValueHead(of: storedValue)?.ending : nil }
 
     /// Moves to the first key at or after `key`.
@@ -61,17 +62,16 @@ package struct VisibleCursor: ~Copyable {
         try settle()
     }
 
-    /// The same with a key that owns its bytes.
+    /// Moves to the first key at or after `key`, given as an array.
     mutating func seek(_ space: KeySpace, _ key: [UInt8]) throws(StorageError) {
         try key.span.withUnsafeBytes { key throws(StorageError) in try seek(space, key) }
     }
 
-    /// Goes on after a pause in a walk forwards, until the next one: from the end of the gap that it has come to, if
-    /// that is known.
+    /// Resumes a paused forward scan until the next pause. If the cursor is in a known gap, it jumps to the gap's end.
     mutating func resume(over gaps: KeyGaps) throws(StorageError) {
         (skipped, isPaused) = (0, false)
         guard let end = gaps.end(around: userKey) else { return try settle() }
-        // Else nothing follows, and the cursor stays invalid.
+        // An empty end means that nothing follows, so the cursor stays invalid.
         if !end.isEmpty { try seek(.user, end) }
     }
 
@@ -113,7 +113,7 @@ package struct VisibleCursor: ~Copyable {
             if stepsInKey <= Self.maxStepsPerKey {
                 try merge.next()
             } else {
-                // A search costs more than a step, but a key may have any number of versions.
+                // A seek costs more than a step, but a key may have any number of versions.
                 let target = SearchKey(stem: stem, bound: isOlderVersion ? 0 : bound)
                 try merge.seek(target.bytes)
                 stepsInKey = 0
@@ -148,8 +148,7 @@ extension VisibleCursor {
         try settleBackward()
     }
 
-    /// Finds the next key that exists. The merge stands at the oldest version of a key that was not looked at yet, or
-    /// is at its end.
+    /// Finds the next live key. `merge` must be at the oldest version of a key not yet visited, or exhausted.
     private mutating func settleBackward() throws(StorageError) {
         isValid = false
         while merge.isValid && !isValid {
@@ -170,7 +169,7 @@ extension VisibleCursor {
         var steps = 0
         repeat {
             if steps == Self.maxStepsPerKey {
-                // As in ``settle()``: searches cost more than a step, but a key may have any number of versions.
+                // As in ``settle()``: seeks cost more than a step, but a key may have any number of versions.
                 let newest = SearchKey(stem: seen, bound: bound)
                 try merge.seek(newest.bytes)
                 if isAtSeen { exists = holdIfVisible() ?? exists }
@@ -190,7 +189,7 @@ extension VisibleCursor {
         merge.isValid && InternalKey.compareStems(InternalKey.stem(merge.key), seen) == 0
     }
 
-    /// Copies the version at which the merge stands.
+    /// Copies the version that `merge` is positioned at.
     ///
     /// - Returns: false if it is a tombstone; nil if it is not visible.
     private mutating func holdIfVisible() -> Bool? {

@@ -1,7 +1,7 @@
 import NIOCore
 import VikWire
 
-/// Prints a file of a store as text: `vikdb dump`. It reads files with the same code as a starting node.
+/// Prints a store file as text: `vikdb dump`. It reads files with the same code as a starting node.
 package struct FileDump {
     /// How much to print.
     package struct Limits: Sendable {
@@ -27,9 +27,9 @@ package struct FileDump {
 
     /// Passes the file at `path` to `out`, line by line.
     ///
-    /// - Returns: False, without calling `out`, if this is no file of a store.
-    /// - Throws: `.corrupt` or `.incompatible` if the file cannot be read in full, after everything that could be read;
-    ///   or an error of the file system.
+    /// - Returns: False, without calling `out`, if this is not a store file.
+    /// - Throws: `.corrupt` or `.incompatible` if the file cannot be read in full, after printing everything readable;
+    ///   or a file system error.
     package static func run(
         _ path: String, fileSystem: any FileSystem, limits: Limits, out: @escaping (String) -> Void
     ) throws(StorageError) -> Bool {
@@ -48,7 +48,7 @@ package struct FileDump {
         return true
     }
 
-    /// Recognizes the kind by the magic number at the start or end of the file, or by its name if that is damaged.
+    /// Identifies the file by the magic number at its start or end, or by its name if the magic number is damaged.
     private static func kind(of file: any File) throws(StorageError) -> Kind? {
         switch try file.bytes(at: 0, count: 8).getInteger(at: 0, as: UInt64.self) {
         case LogSegment.magic: return .segment
@@ -95,7 +95,7 @@ package struct FileDump {
     func internalKey(_ key: some RandomAccessCollection<UInt8>) -> String {
         Array(key).withUnsafeBytes { key in
             let stem = InternalKey.stem(key)
-            // Bounds of blocks may be cut short.
+            // The separator keys in an index may be truncated.
             if stem[0] == KeySpace.effects.rawValue, stem.count == 1 + MemoryLayout<LogIndex>.size {
                 let entry = stem.loadUnaligned(fromByteOffset: 1, as: LogIndex.self).bigEndian
                 return "effects of entry \(entry)"
@@ -136,7 +136,7 @@ package struct FileDump {
         limits.items.map { count >= $0 } ?? false
     }
 
-    /// Says how many items of a list were left out.
+    /// Prints how many items of a list were left out.
     func more(_ count: Int, of items: String) {
         if count > 0 { out("… and \(count) more \(items)") }
     }

@@ -1,7 +1,7 @@
 import NIOCore
 import VikWire
 
-/// Prints the files in the directory of a log.
+/// Prints the files in a log directory.
 extension FileDump {
     func segment() throws(StorageError) {
         let header = try LogSegment(from: file, number: nil)
@@ -138,7 +138,7 @@ extension FileDump {
         case .unlimited: ""
         case .limited(let milliseconds): " for \(milliseconds) ms"
         case .leased(let lease): " with lease \(lease)"
-        case .kept: " for as long as before"
+        case .kept: " keeping its expiry"
         }
     }
 
@@ -155,7 +155,7 @@ extension FileDump {
                 start + "save \(copy.sequence), term \(copy.state.term), vote \(copy.state.vote), commit index "
                     + "\(copy.state.commit), log durable to \(copy.logDurable)")
         }
-        out("save \(try HardStateFile.newest(of: copies, path: file.path).sequence) counts")
+        out("save \(try HardStateFile.newest(of: copies, path: file.path).sequence) is current")
     }
 
     func identity() throws(StorageError) {

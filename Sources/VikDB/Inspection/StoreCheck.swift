@@ -1,6 +1,6 @@
 import VikWire
 
-/// What the check of a store found.
+/// The results of checking a store.
 package struct StoreReport: Sendable {
     /// The findings for one directory, or for two together.
     package struct Part: Sendable {
@@ -16,15 +16,14 @@ package struct StoreReport: Sendable {
 
 /// Verifies all files of a stopped node without changing them: `vikdb check`.
 ///
-/// It reads files with the same code as a starting node, so a store that passes the check will start. Unlike a start,
+/// It reads files with the same code as a starting node, so a store that passes the check will start. Unlike startup,
 /// it reads tables in full.
 package enum StoreCheck {
     /// Reads all files, and blocks until that is done.
     ///
     /// - Parameter report: Called with the percentage of the bytes that were read.
-    /// - Throws: `.locked` if the node is running, or an error of the file system if a directory cannot be listed or a
-    ///   file may not be read.
-    ///   Damage is a finding, not an error.
+    /// - Throws: `.locked` if the node is running, or a file system error if a directory cannot be listed or permission
+    ///   to read a file is denied. Damage is a finding, not an error.
     package static func run(
         _ directories: StoreDirectories, fileSystem: any FileSystem, report: @escaping (_ percent: Int) -> Void
     ) throws(StorageError) -> StoreReport {
@@ -36,7 +35,7 @@ package enum StoreCheck {
             do throws(StorageError) {
                 if let lock = try StoreIdentity.lock(directory, fileSystem) { locks.append(lock) }
             } catch {
-                // A check is worth most when something is wrong with the disk, and it changes nothing.
+                // Continue without the lock: the check is read-only, and matters most when the disk misbehaves.
                 guard error.isWithoutLocks else { throw error }
                 unlocked.insert(directory)
             }
@@ -45,7 +44,7 @@ package enum StoreCheck {
                     let size = try fileSystem.open(directory + "/" + name, .read).size()
                     if name.hasSuffix(".log") || name.hasSuffix(".sst") { bytes += size }
                 } catch {
-                    // Whoever may not read a file learns nothing about damage.
+                    // A permission error does not show whether the file is damaged.
                     if error.isDenial { throw error }
                 }
             }
@@ -101,8 +100,8 @@ package enum StoreCheck {
         if let id { identity.summary = "store \(id)" }
         if unlocked.contains(path) {
             identity.note(
-                "\(path): its file system has no locks. If a node runs here, stop it and check again: what it writes "
-                    + "meanwhile looks like damage")
+                "\(path): its file system has no locks. If a node is running here, stop it and check again: "
+                    + "concurrent writes look like damage")
         }
         return id
     }
@@ -129,7 +128,7 @@ package enum StoreCheck {
     }
 }
 
-/// The newest formats of files that this build knows. It writes these, and reads all before them.
+/// The newest file formats that this build supports. It writes these, and also reads all earlier ones.
 package enum StoreFormats {
     package static let current: [(name: String, version: UInt32)] = [
         ("log", LogSegment.version), ("tables", TableFooter.version), ("manifest", ManifestFormat.version),
@@ -137,7 +136,7 @@ package enum StoreFormats {
     ]
 }
 
-/// The directories of a stopped node that are to be checked: that of its log, that of its tables, or both.
+/// The directories to check for a stopped node: its log directory, its table directory, or both.
 package struct StoreDirectories: Equatable, Sendable {
     package var log: String?
     package var tables: String?
@@ -147,23 +146,22 @@ package struct StoreDirectories: Equatable, Sendable {
         self.tables = tables
     }
 
-    /// Adds the directory at `path`, or those directly in it, depending on the files there: `./data/wal` is the
-    /// directory of a log, and `./data` contains one.
+    /// Adds the directory at `path`, or its immediate subdirectories, depending on the files there: `./data/wal` is a
+    /// log directory, and `./data` contains one.
     ///
-    /// - Throws: `.noStore` if there are no files of a store, `.twice` if there would be two logs or two sets of
-    ///   tables.
+    /// - Throws: `.noStore` if there are no store files, `.twice` if there would be two logs or two sets of tables.
     package mutating func add(_ path: String, _ fileSystem: any FileSystem) throws(StoreDirectoriesError) {
         var path = path
         while path.count > 1, path.hasSuffix("/") { path.removeLast() }
         var found: [StoreDirectories]
-        // A directory with nothing but a store's identity has lost its files, if the store's other directory has some.
+        // A directory that holds only a store id has lost its files if the store's other directory is not empty.
         var emptied: String?
         do throws(StorageError) {
             found = [try Self.kinds(of: path, fileSystem)]
             if found == [StoreDirectories()] {
                 for name in try fileSystem.list(path) {
                     let child = path + "/" + name
-                    // Not a directory, if it cannot be listed.
+                    // Assume that anything that cannot be listed is not a directory.
                     guard let kinds = try? Self.kinds(of: child, fileSystem) else { continue }
                     found.append(kinds)
                     if kinds == StoreDirectories(), StoreIdentity.isIn(child, fileSystem) { emptied = child }
@@ -183,7 +181,7 @@ package struct StoreDirectories: Equatable, Sendable {
         if log == nil { log = emptied } else if tables == nil { tables = emptied }
     }
 
-    /// Whether `path` itself is the directory of a log, of tables, or both.
+    /// Whether `path` itself is a log directory, a table directory, or both.
     private static func kinds(
         of path: String, _ fileSystem: any FileSystem
     ) throws(StorageError) -> StoreDirectories {
@@ -203,7 +201,7 @@ package enum StoreDirectoriesError: Error, Equatable, Sendable, CustomStringConv
     package var description: String {
         switch self {
         case .storage(let error): "\(error)"
-        case .noStore(let path): "\(path) has no files of a log or of tables"
+        case .noStore(let path): "\(path) contains no log or table files"
         case .twice(let first, let second): "\(first) and \(second) are of the same kind: check one node at a time"
         }
     }

@@ -1,7 +1,7 @@
 import NIOCore
 import VikWire
 
-/// Prints the files in the directory of the tables.
+/// Prints the files in a table directory.
 extension FileDump {
     func table() throws(StorageError) {
         let table = try TableFile(file, expecting: nil)
@@ -108,7 +108,7 @@ extension FileDump {
         return "put \(quoted(ValueHead.value(of: value))), created by entry \(head.created), write \(head.writes)" + end
     }
 
-    /// Nil: the record's value says nothing that its key does not.
+    /// Returns nil if the record's value adds no information to its key.
     private func text(of key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> String? {
         switch ClusterRecord(key: InternalKey.userKey(key)) {
         case .clock: ClusterClock(value).map { "put \($0.time) ms" }
@@ -153,7 +153,7 @@ extension FileDump {
         }
         more(hidden, of: "records")
         let torn = UInt64(bytes.readableBytes) - end
-        out("offset \(end): " + (torn == 0 ? "the end" : "\(torn) bytes that are no intact record"))
+        out("offset \(end): " + (torn == 0 ? "the end" : "\(torn) bytes that are not an intact record"))
         out(
             "tables of entries up to \(catalog.flushed.index), term \(catalog.flushed.term)"
                 + (catalog.installed > 0 ? "; a snapshot of \(catalog.installed) was installed" : ""))

@@ -18,10 +18,10 @@ struct HardStateFile: Sendable {
 
     /// One copy of a saved state.
     struct Copy {
-        /// The number of the save.
+        /// The sequence number of the save.
         var sequence: UInt64
         var state: HardState
-        /// How far the log was durable when the state was saved. A log that ends before this place has lost data.
+        /// How far the log was durable when the state was saved. A log that ends before this position has lost data.
         var logDurable: LogPosition
 
         /// Used to read a log that has no hard state.
@@ -33,7 +33,7 @@ struct HardStateFile: Sendable {
 
     /// Creates the file with the initial state, under a temporary name until it is complete.
     ///
-    /// - Throws: Any ``StorageError`` of the file system.
+    /// - Throws: Any ``StorageError`` from the file system.
     init(creatingIn directory: String, _ fileSystem: any FileSystem) throws(StorageError) {
         let path = directory + "/" + Self.fileName
         let temporary = path + ".tmp"
@@ -50,7 +50,7 @@ struct HardStateFile: Sendable {
     }
 
     /// - Throws: `.corrupt` if a slot has no intact copy or a save is missing, `.incompatible` if a newer build wrote
-    ///   the file, or an error of the file system.
+    ///   the file, or a file system error.
     init(openingIn directory: String, _ fileSystem: any FileSystem) throws(StorageError) {
         file = try fileSystem.open(directory + "/" + Self.fileName, .readWrite)
         current = try Self.newest(of: try Self.copies(in: file), path: file.path)
@@ -58,8 +58,8 @@ struct HardStateFile: Sendable {
 
     /// Saves `state`, which is durable when this returns.
     ///
-    /// - Throws: `.full` if there is no room: the state before is still whole, and this may be repeated. Any other
-    ///   error of the file system is final.
+    /// - Throws: `.full` if there is no room, in which case the previous state is intact and the save can be retried.
+    ///   Any other file system error is permanent.
     mutating func save(_ state: HardState, logDurable: LogPosition) throws(StorageError) {
         let next = Copy(sequence: current.sequence + 1, state: state, logDurable: logDurable)
         try Self.write(next, to: file)
@@ -121,7 +121,7 @@ struct HardStateFile: Sendable {
     ) throws(StorageError) -> Copy {
         guard let newest = copies.compactMap(\.self).max(by: { $0.sequence < $1.sequence }) else {
             throw .corrupt(
-                path: path, offset: offset(slot: slot), reason: "neither copy of the hard state is whole")
+                path: path, offset: offset(slot: slot), reason: "neither copy of the hard state is intact")
         }
         return newest
     }

@@ -1,7 +1,7 @@
 import Synchronization
 import VikWire
 
-/// Maps the entries of the log to their places on disk, for reading and discarding them.
+/// Maps the entries of the log to their positions on disk, for reading and discarding them.
 ///
 /// The log lane updates it, any thread reads it, and its lock is never held during I/O. Segments are discarded on the
 /// log lane; their files are removed on another one.
@@ -20,7 +20,7 @@ final class LogCatalog: Sendable {
         var entries: ClosedRange<LogIndex>
         var lastTerm: Term
         var position: LogPosition
-        /// The offset just behind the record.
+        /// The offset just past the record.
         var end: UInt32
     }
 

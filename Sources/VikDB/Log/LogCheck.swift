@@ -1,21 +1,22 @@
 import VikWire
 
-/// Verifies all files of a log that is not in use, without changing them. Whatever recovery would refuse is a problem.
+/// Verifies all files of a log that is not in use, without changing them. Anything that recovery would reject is
+/// reported as a problem.
 package struct LogCheck {
     package private(set) var hardState = Findings("hard state")
     package private(set) var segments = Findings("log segments")
     package private(set) var leftovers = Findings("leftovers")
-    /// The log that recovery would find, which is empty if there is none yet; nil if recovery would refuse it.
+    /// The log that recovery would find, which is empty if there is none yet; nil if recovery would reject it.
     package private(set) var log: RecoveredLog?
 
-    /// - Throws: An error of the file system if the directory cannot be listed. All else is a finding.
+    /// - Throws: A file system error if the directory cannot be listed. All other errors are reported as findings.
     package init(
         directory path: String, fileSystem: any FileSystem, progress: CheckProgress
     ) throws(StorageError) {
         let directory = try LogDirectory(path, fileSystem)
         for name in directory.temporaries { leftovers.note("\(path)/\(name): left behind by a crash") }
         guard let saved = readHardState(directory, fileSystem) else {
-            // The segments may be intact all the same.
+            // The segments may still be intact.
             if !directory.segments.isEmpty { readSegments(directory, fileSystem, .none, progress) }
             log = hardState.isOK ? Self.emptyLog(HardState()) : nil
             return
@@ -97,7 +98,7 @@ package struct LogCheck {
         }
     }
 
-    /// Reads each segment on its own: without the newest header nothing says which of them belong to the log.
+    /// Reads each segment on its own, because only the newest header shows which of them belong to the log.
     private mutating func readSegmentsAlone(
         _ directory: LogDirectory, _ fileSystem: any FileSystem, _ progress: CheckProgress
     ) {

@@ -3,11 +3,11 @@ import VikWire
 
 /// A record of a segment: consecutive entries, or the mark of a clean close.
 ///
-/// Its checksum covers its position, so that data from another place or file is never taken for a record. The layout is
-/// in docs/storage-format.md.
+/// Its checksum covers its position, so that data from another offset or file is never mistaken for a record. The
+/// layout is in docs/storage-format.md.
 struct LogRecord {
     static let headerBytes = 32
-    /// Records start at multiples of this many bytes, which speeds up the search for records behind a damaged one.
+    /// Records start at multiples of this many bytes, which speeds up the search for records after a damaged one.
     static let alignment = 8
     /// Entries share a record up to this many bytes; a larger entry gets a record of its own.
     static let targetBodyBytes = 1 << 20
@@ -15,7 +15,7 @@ struct LogRecord {
 
     enum Kind: UInt8 {
         case entries = 1
-        /// The mark of a clean close. Everything before it was durable, so damage there is no torn write.
+        /// The mark of a clean close. Everything before it was durable, so damage there is not a torn write.
         case endMark = 2
     }
 
@@ -25,7 +25,7 @@ struct LogRecord {
     let kind: Kind
     let body: ByteBuffer
 
-    /// The offset just behind the record.
+    /// The offset just past the record.
     var end: UInt32 { position.offset + UInt32(Self.size(bodyBytes: body.readableBytes)) }
 
     /// The size on disk of a record with a body of this size, in bytes.
@@ -39,7 +39,7 @@ struct LogRecord {
         into buffer: inout ByteBuffer
     ) {
         let size = size(bodyBytes: bodyBytes)
-        // One write for all, as for an entry: records are small, and each group writes one.
+        // Use a single buffer write, as for an entry: records are small, and every group writes one.
         buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: size) { space in
             let record = UnsafeMutableRawBufferPointer(rebasing: space[..<size])
             record.storeBytes(of: UInt32(bodyBytes).bigEndian, toByteOffset: 4, as: UInt32.self)
@@ -79,7 +79,7 @@ struct LogRecord {
                 throw .corrupt(path: path, offset: offset, reason: error.description)
             }
             if entries.count > 1, entries[entries.count - 1].index != entries[entries.count - 2].index + 1 {
-                throw .corrupt(path: path, offset: offset, reason: "the entry's index does not follow")
+                throw .corrupt(path: path, offset: offset, reason: "the entry's index is out of sequence")
             }
         }
         return entries
@@ -92,7 +92,7 @@ struct LogRecordReader {
         case record(LogRecord)
         /// No record starts here: there are zeros, or there is no space for one.
         case end
-        /// Something else than a record starts here, for this reason.
+        /// The bytes here are not a valid record, for the given reason.
         case damaged(String)
     }
 
@@ -106,7 +106,7 @@ struct LogRecordReader {
     private var windowStart: UInt32 = 0
 
     /// - Parameters:
-    ///   - limit: The offset at which records end at the latest.
+    ///   - limit: The offset that no record may extend past.
     ///   - windowBytes: The number of bytes to read from the file at a time.
     init(file: any File, segment: UInt32, from offset: UInt32, limit: UInt32, windowBytes: Int) {
         self.file = file
@@ -116,7 +116,7 @@ struct LogRecordReader {
         self.windowBytes = windowBytes
     }
 
-    /// - Throws: `.incompatible` for a record of a kind that this build does not know, or an error of the file system.
+    /// - Throws: `.incompatible` for a record of a kind that this build does not know, or a file system error.
     mutating func next() throws(StorageError) -> Step {
         let step = try record(at: offset)
         if case .record(let record) = step { offset = record.end }
@@ -130,7 +130,7 @@ struct LogRecordReader {
             at: header.readerIndex, as: (UInt32, UInt32, UInt64, UInt64, UInt8, UInt8, UInt16, UInt32).self)!
         if position == 0, header.readableBytesView.allSatisfy({ $0 == 0 }) { return .end }
         let here = LogPosition(segment: segment, offset: start)
-        guard position == here.rawValue else { return .damaged("the record is not of this place") }
+        guard position == here.rawValue else { return .damaged("the record belongs at a different position") }
         let bodyBytes = Int(bodyLength)
         guard bodyBytes <= LogRecord.maxBodyBytes else { return .damaged("the record is longer than its limit") }
         guard let whole = try bytes(at: start, count: LogRecord.size(bodyBytes: bodyBytes)) else {
@@ -159,7 +159,7 @@ struct LogRecordReader {
     }
 }
 
-/// A place in the log: a segment and a byte offset in it, ordered as the log grows. Takes eight bytes on disk.
+/// A position in the log: a segment and a byte offset in it, ordered as the log grows. Takes eight bytes on disk.
 struct LogPosition: Comparable, Sendable, CustomStringConvertible {
     let segment: UInt32
     let offset: UInt32

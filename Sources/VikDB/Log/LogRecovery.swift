@@ -8,14 +8,14 @@ enum LogRecovery {
     /// Opens the log in `directory`, or creates one if there is none.
     ///
     /// - Throws: `.corrupt` if something that was durable is damaged or missing, `.incompatible` if a newer build wrote
-    ///   the log, or an error of the file system.
+    ///   the log, or a file system error.
     static func open(
         directory: String, fileSystem: any FileSystem, options: LogOptions
     ) throws(StorageError) -> (LogWriter, LogCatalog, RecoveredLog) {
         try fileSystem.createDirectory(directory)
         var files = try LogDirectory(directory, fileSystem)
         for name in files.temporaries { try fileSystem.remove(directory + "/" + name) }
-        // A killed process may have left names that are not durable yet.
+        // A killed process may have left directory entries that are not durable yet.
         try fileSystem.syncDirectory(directory)
 
         let hardState: HardStateFile

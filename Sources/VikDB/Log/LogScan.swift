@@ -4,9 +4,9 @@ import VikWire
 /// Reads the records of a log in order and finds its end, without changing anything. Both recovery and ``LogCheck``
 /// build on it.
 ///
-/// A damaged record is either torn or corrupt. It is torn if a crash came before its group was synced: then neither the
-/// record nor anything behind it was ever acknowledged. It is corrupt if the log was once durable beyond it, as shown
-/// by an intact record behind it, a later segment, or the hard state.
+/// A damaged record is either torn or corrupt. It is torn if a crash happened before its group was synced: then neither
+/// the record nor anything after it was ever acknowledged. It is corrupt if the log was once durable beyond it, as
+/// shown by an intact record after it, a later segment, or the hard state.
 struct LogScan {
     /// An open segment.
     struct Segment {
@@ -21,7 +21,7 @@ struct LogScan {
         /// The offset of the last group. It may have been read from the page cache without being on disk.
         var lastGroup: UInt32
         var hasEndMark = false
-        /// Whether there is data behind the end.
+        /// Whether there is data past the end.
         var isTorn: Bool
     }
 
@@ -39,14 +39,14 @@ struct LogScan {
     private let fileSystem: any FileSystem
     private let mode: OpenMode
     private let hardState: HardStateFile.Copy
-    /// The segment that was opened last.
+    /// The most recently opened segment.
     private var opened: Segment?
-    /// Whether the records before the next one are damaged or missing, so that it may start with any entry.
+    /// Whether earlier records are damaged or missing, in which case the next record may start at any index.
     private var hasGap = false
 
     /// - Parameter mode: How to open the segments.
     /// - Throws: `.corrupt` if the newest segment is missing or its header is damaged, `.incompatible` if a newer build
-    ///   wrote it, or an error of the file system.
+    ///   wrote it, or a file system error.
     init(
         _ directory: LogDirectory, _ fileSystem: any FileSystem, _ hardState: HardStateFile.Copy, mode: OpenMode
     ) throws(StorageError) {
@@ -93,8 +93,8 @@ struct LogScan {
 
     /// Reads all records of the next segment and passes those with entries to `visit`.
     ///
-    /// - Throws: `.corrupt` or `.incompatible` at the first record that cannot be read, or an error of the file system.
-    ///   The segments after it can still be read.
+    /// - Throws: `.corrupt` or `.incompatible` at the first record that cannot be read, or a file system error. The
+    ///   segments after it can still be read.
     mutating func read(
         _ segment: Segment, _ visit: (LogCatalog.Record) -> Void
     ) throws(StorageError) {
@@ -143,8 +143,8 @@ struct LogScan {
         }
     }
 
-    /// Reads a segment up to the end of its intact records. If `known`, or an intact record behind that place, says
-    /// that the log was durable beyond it, the segment is corrupt.
+    /// Reads a segment up to the end of its intact records. If `known`, or an intact record past that point, shows that
+    /// the log was durable beyond it, the segment is corrupt.
     private mutating func readToEnd(
         _ segment: Segment, durable known: LogPosition, _ visit: (LogCatalog.Record) -> Void
     ) throws(StorageError) -> Tail {
@@ -177,8 +177,8 @@ struct LogScan {
         return Tail(end: end.offset, lastGroup: durable.offset, hasEndMark: hasEndMark, isTorn: behind.hasBytes)
     }
 
-    /// Searches everything behind the last record for bytes other than zero, and for intact records that say how far
-    /// the log was durable.
+    /// Searches everything after the last record for nonzero bytes, and for intact records that show how far the log
+    /// was durable.
     private func lookBehind(
         _ segment: Segment, _ reader: inout LogRecordReader
     ) throws(StorageError) -> (hasBytes: Bool, durable: LogPosition) {
@@ -189,7 +189,7 @@ struct LogScan {
             let chunk = try segment.file.bytes(
                 at: UInt64(offset), count: min(Self.windowBytes, Int(segment.header.size - offset)))
             guard chunk.readableBytes > 0 else { break }
-            // Bytes 8 to 15 of a record are its own position. Only where they match is the rest examined.
+            // Bytes 8 to 15 of a record are its own position. The rest is examined only if they match.
             var candidates: [UInt32] = []
             chunk.withUnsafeReadableBytes { bytes in
                 for place in stride(from: 0, through: bytes.count - 8, by: LogRecord.alignment) {

@@ -4,7 +4,7 @@ import VikWire
 /// The header of a segment file. It is written and synced before the file gets its name, so a segment without an intact
 /// header is corrupt. The layout is in docs/storage-format.md.
 struct LogSegment: Equatable, Sendable {
-    /// The size of the header in bytes; records start behind it.
+    /// The size of the header in bytes; records start after it.
     static let headerBytes: UInt32 = 64
     static let magic: UInt64 = 0x56_69_6b_44_42_6c_6f_67  // "VikDBlog"
     static let version: UInt32 = 1
@@ -15,7 +15,7 @@ struct LogSegment: Equatable, Sendable {
     var size: UInt32
     /// The oldest segment that belongs to the log; files with lower numbers are leftovers.
     var oldest: UInt32
-    /// The offset at which the records of the previous segment end, all of them durable. Anything behind it is not part
+    /// The offset at which the records of the previous segment end, all of them durable. Anything after it is not part
     /// of the log; it may be a torn write.
     var predecessorEnd: UInt32
     /// The entry just before the first one of the log.
@@ -25,7 +25,7 @@ struct LogSegment: Equatable, Sendable {
         String(number, width: 8) + ".log"
     }
 
-    /// The number in a segment's file name, or nil if the file is no segment.
+    /// The number in a segment's file name, or nil if the file is not a segment.
     static func number(fileName: String) -> UInt32? {
         guard fileName.hasSuffix(".log"), let number = UInt32(fileName.dropLast(4)) else { return nil }
         return Self.fileName(number) == fileName ? number : nil
@@ -40,10 +40,10 @@ struct LogSegment: Equatable, Sendable {
         return buffer
     }
 
-    /// Reads and checks the header of `file`, which must be segment `number`, unless that is nil.
+    /// Reads and checks the header of `file`, which must be segment `number` if a number is given.
     ///
-    /// - Throws: `.corrupt` if the header is damaged or of another segment, or if the file is shorter than it says;
-    ///   `.incompatible` if a newer build wrote it; or an error of the file system.
+    /// - Throws: `.corrupt` if the header is damaged or belongs to another segment, or if the file is shorter than the
+    ///   header says; `.incompatible` if a newer build wrote it; or a file system error.
     init(from file: any File, number: UInt32?) throws(StorageError) {
         let path = file.path
         func corrupt(_ reason: String, at offset: UInt64 = 0) -> StorageError {
@@ -65,12 +65,12 @@ struct LogSegment: Equatable, Sendable {
             throw .incompatible(
                 path: path, reason: "log format \(version) is not known, this build reads \(Self.version)")
         }
-        guard number == nil || found == number else { throw corrupt("the header is that of segment \(found)") }
+        guard number == nil || found == number else { throw corrupt("the header belongs to segment \(found)") }
         guard oldest >= 1, oldest <= found, size >= Self.headerBytes, baseIndex <= WireLimits.maxIndex else {
             throw corrupt("the segment's header contradicts itself")
         }
         let fileSize = try file.size()
-        guard fileSize >= UInt64(size) else { throw corrupt("the file ends before its segment", at: fileSize) }
+        guard fileSize >= UInt64(size) else { throw corrupt("the file is shorter than its header says", at: fileSize) }
         self.init(
             number: found, size: size, oldest: oldest, predecessorEnd: predecessorEnd,
             base: LogBase(index: baseIndex, term: baseTerm))
@@ -85,13 +85,13 @@ struct LogSegment: Equatable, Sendable {
     }
 }
 
-/// The segments of the log, oldest first, with what is needed to tell which of them the log may start with instead.
+/// The segments of the log, oldest first, with the information needed to decide how many can be discarded.
 struct LiveSegments {
     private struct Segment {
         let number: UInt32
         let size: UInt32
         /// The entry just before the first record. Nil if there is no record, or if the first one supersedes earlier
-        /// entries: the term of the entry before it is not known then.
+        /// entries, in which case the preceding entry's term is unknown.
         var base: LogBase?
         /// The lowest index that any record starts with.
         var lowest = LogIndex.max
@@ -133,11 +133,12 @@ struct LiveSegments {
         return removed.map { ($0.number, $0.size) }
     }
 
-    /// The newest segment that the log may start with if entries through `limit` are not needed, and the log's base
-    /// then.
+    /// The newest segment that the log may start with if entries through `limit` are not needed, and the resulting
+    /// base.
     ///
-    /// The records from that segment on must yield the same entries after its base as all records do. They do if none
-    /// of them starts at or before the base: such a record would supersede the base itself, or need entries before it.
+    /// Replaying from that segment must yield the same entries after its base as replaying all records. This holds if
+    /// none of the remaining records starts at or before the base: such a record would supersede the base itself, or
+    /// depend on entries before it.
     func newestStart(through limit: LogIndex) -> (segment: UInt32, base: LogBase)? {
         var lowest = LogIndex.max
         for segment in segments.reversed() {
@@ -151,7 +152,8 @@ struct LiveSegments {
     /// with `lastIndex`.
     ///
     /// A log whose base is below that index keeps all of these segments. None of their records starts before the index,
-    /// so the log has never ended before it since the first of them, and no later segment has a lower base.
+    /// so the log has not been truncated below it since the first of them was written, and no later segment has a lower
+    /// base.
     func firstIndex(keepingBytes bytes: Int, lastIndex: LogIndex) -> LogIndex {
         var first = lastIndex + 1
         var kept = 0

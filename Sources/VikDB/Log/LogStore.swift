@@ -23,10 +23,10 @@ package final class LogStore: Sendable {
         self.catalog = catalog
     }
 
-    /// Opens the log in `directory`, or creates one if there is none. The caller must hold the lock of the store.
+    /// Opens the log in `directory`, or creates one if there is none. The caller must hold the store's lock.
     ///
     /// - Throws: `.corrupt` if something that was durable is damaged or missing, `.incompatible` if a newer build wrote
-    ///   the log, or an error of the file system.
+    ///   the log, or a file system error.
     package static func open(
         directory: String, fileSystem: any FileSystem, options: LogOptions
     ) throws(StorageError) -> (LogStore, RecoveredLog) {
@@ -38,8 +38,8 @@ package final class LogStore: Sendable {
     /// Writes consecutive entries that follow the last one or supersede a part of the log. They are durable after
     /// ``sync()``.
     ///
-    /// - Throws: `.full` if there is no space for them or for a new segment; the append may then be repeated. Any other
-    ///   error is final: every later call throws it again.
+    /// - Throws: `.full` if there is no space for them or for a new segment; the append may then be retried. Any other
+    ///   error is permanent: every later call throws it again.
     package func append(_ entries: [Entry]) throws(StorageError) {
         try writer.withLock { writer throws(StorageError) in
             try writer.append(entries)
@@ -49,26 +49,26 @@ package final class LogStore: Sendable {
 
     /// Whether an append that failed with `.full` would find space now.
     ///
-    /// - Throws: Any error but `.full`; it is final, as in ``append(_:)``.
+    /// - Throws: Any error but `.full`; it is permanent, as in ``append(_:)``.
     package func hasRoomForSegment() throws(StorageError) -> Bool {
         try writer.withLock { writer throws(StorageError) in try writer.hasRoomForSegment() }
     }
 
     /// Makes all appended entries durable.
     ///
-    /// - Throws: An error of the file system, which is final: nothing is known about the unsynced group after it.
+    /// - Throws: A file system error, which is permanent: the state of the unsynced group is then unknown.
     package func sync() throws(StorageError) {
         try writer.withLock { writer throws(StorageError) in try writer.sync() }
     }
 
-    /// Saves the hard state, which is durable when this returns. On a full disk that may take until there is room.
+    /// Saves the hard state, which is durable when this returns. On a full disk this may block until there is room.
     ///
-    /// - Throws: An error of the file system, which is final.
+    /// - Throws: A file system error, which is permanent.
     package func save(_ state: HardState) throws(StorageError) {
         try writer.withLock { writer throws(StorageError) in try writer.save(state) }
     }
 
-    /// The same, but does not wait.
+    /// Like ``save(_:)``, but does not wait for disk space.
     ///
     /// - Returns: false if there is no room, and nothing was saved.
     @discardableResult
@@ -79,7 +79,8 @@ package final class LogStore: Sendable {
     /// Discards the whole log, which continues with entry `index + 1` (invariant 18). The files remain until
     /// ``removeDiscarded()``.
     ///
-    /// - Throws: `.full` if there is no space for a new segment; the log is unchanged then. Any other error is final.
+    /// - Throws: `.full` if there is no space for a new segment, in which case the log is unchanged. Any other error is
+    ///   permanent.
     package func reset(toFollow index: LogIndex, term: Term) throws(StorageError) {
         try writer.withLock { writer throws(StorageError) in try writer.reset(toFollow: index, term: term) }
     }
@@ -97,9 +98,9 @@ package final class LogStore: Sendable {
         writer.withLock { $0.allowDiscard(through: index) }
     }
 
-    /// The lowest index that may be kept so that the log retains at least `bytes` bytes of records for slow followers:
-    /// the first entry of the newest segments that hold that much, or of the whole log if it is smaller. Safe on any
-    /// thread.
+    /// The index from which entries must be kept so that the log retains at least `bytes` bytes of records for slow
+    /// followers: the first entry of the newest segments that hold that much, or of the whole log if it is smaller.
+    /// Safe on any thread.
     package func firstIndex(keepingBytes bytes: Int) -> LogIndex {
         catalog.firstIndex(keepingBytes: bytes)
     }
@@ -114,9 +115,9 @@ package final class LogStore: Sendable {
     /// Removes the files of segments that are no longer part of the log. Files that a crash leaves behind are removed
     /// when the log is opened.
     ///
-    /// Only one thread at a time may call this. Do not use the log lane: removing a large file takes long.
+    /// Only one thread at a time may call this. Do not use the log lane: removing a large file is slow.
     ///
-    /// - Throws: An error of the file system. The remaining files can be removed by another call.
+    /// - Throws: A file system error. The remaining files can be removed by another call.
     package func removeDiscarded() throws(StorageError) {
         try catalog.removeDiscarded()
     }
@@ -133,7 +134,7 @@ package final class LogStore: Sendable {
     /// empty only if the log does not hold `first`, perhaps because it was superseded or discarded in the meantime.
     /// Safe on any thread.
     ///
-    /// - Throws: `.corrupt` or `.incompatible` if a record cannot be read, or an error of the file system.
+    /// - Throws: `.corrupt` or `.incompatible` if a record cannot be read, or a file system error.
     package func read(
         from first: LogIndex, through last: LogIndex, maxBytes: Int
     ) throws(StorageError) -> [Entry] {
@@ -150,7 +151,7 @@ package final class LogStore: Sendable {
                 let offset = reader.offset
                 guard case .record(let record) = try reader.next() else {
                     throw .corrupt(
-                        path: file.path, offset: UInt64(offset), reason: "the record of entry \(next) is not whole")
+                        path: file.path, offset: UInt64(offset), reason: "the record of entry \(next) is damaged")
                 }
                 for entry in try record.entries(path: file.path)
                 where entry.index == next && next <= extent.entries.upperBound {

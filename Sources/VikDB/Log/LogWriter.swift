@@ -5,17 +5,17 @@ import VikWire
 
 /// Appends records to the log and saves the hard state; used on the log lane only.
 ///
-/// The first failure after which the contents of the disk are uncertain is final: every later call throws it again.
-/// After a failed fdatasync, a retry may succeed although data is lost (invariant 23). A write that finds no room is no
-/// such failure. That can happen anywhere, also where space was reserved: file systems that copy on write put even the
-/// same bytes in a new place.
+/// Any error that leaves the contents of the disk uncertain is permanent: every later call throws it again. After a
+/// failed fdatasync, a retry may succeed even though data was lost (invariant 23). A write that runs out of space is
+/// not such an error. That can happen anywhere, even in preallocated space, because copy-on-write file systems allocate
+/// new blocks for every overwrite.
 struct LogWriter: Sendable {
     /// Records are buffered up to this many bytes before they are written; a single record may be larger.
     private static let maxBufferedBytes = 4 << 20
-    /// Zeros are written ahead up to the next multiple of this. Fewer bytes spare fewer syncs, more of them delay one
-    /// sync longer.
+    /// Zeros are written ahead up to the next multiple of this size. A smaller size speeds up fewer syncs; a larger one
+    /// adds more delay to the sync that writes the zeros.
     private static let aheadBytes = 128 << 10
-    /// How often the hard state is tried while the disk is full, and how many times: a week long.
+    /// The retry interval and retry limit for saving the hard state on a full disk: one week in total.
     private static let pauseMicroseconds: UInt32 = 100_000
     private static let maxPauses = 6_048_000
 
@@ -31,14 +31,14 @@ struct LogWriter: Sendable {
     private var end: UInt32
     /// How far the log is durable.
     private var durable: LogPosition
-    /// Up to here the blocks of the segment hold data; nil if it does not matter to the file system.
+    /// The offset up to which the segment's blocks have been written; nil if that does not matter on this file system.
     private var writtenEnd: UInt32?
     private var hasEndMark: Bool
     private var failure: StorageError?
-    /// Whether there was no space for a write or the next segment. The log is unchanged then, and the call may be
-    /// repeated.
+    /// Whether there was no space for a write or the next segment. If so, the log is unchanged and the call may be
+    /// retried.
     private var foundNoSpace = false
-    /// Records for which there was no room. A part of them may lie behind ``end``.
+    /// Records whose write ran out of space. They may have been partly written past ``end``.
     private var remnant: ByteBuffer?
     /// Entries through this one may be discarded.
     private var discardable: LogIndex = 0
@@ -103,8 +103,8 @@ struct LogWriter: Sendable {
         }
     }
 
-    /// Term and vote cannot be told before they are saved, and a node that ended would not be back before there is
-    /// room. So this waits, as for a slow disk.
+    /// The term and vote must be saved before they are sent to peers, and a node that exited could not restart until
+    /// there was room. So this waits, treating a full disk like a slow one.
     private mutating func saveHardState(_ state: HardState) throws(StorageError) {
         var pauses = 0
         while try !saveIfThereIsRoom(state) {
@@ -130,8 +130,8 @@ struct LogWriter: Sendable {
         }
     }
 
-    /// Syncs the log and marks its end, so that later damage before the mark is never taken for a torn write. On a full
-    /// disk it goes without the mark.
+    /// Syncs the log and marks its end, so that later damage before the mark is never mistaken for a torn write. On a
+    /// full disk the mark is omitted.
     mutating func close() throws(StorageError) {
         try checkUsable()
         do throws(StorageError) {
@@ -155,13 +155,13 @@ struct LogWriter: Sendable {
         if let failure { throw failure }
     }
 
-    /// Runs `body` and makes a failure final, unless there was no space for a write or the next segment.
+    /// Runs `body` and makes any error permanent, unless there was no space for a write or the next segment.
     private mutating func latchingFailure(_ body: (inout Self) throws(StorageError) -> Void) throws(StorageError) {
         do throws(StorageError) {
             try body(&self)
         } catch {
             if foundNoSpace {
-                // If a part of the append was written, repeating the append supersedes it.
+                // If the append was partly written, the retry supersedes that part.
                 foundNoSpace = false
                 throw error
             }
@@ -231,8 +231,8 @@ struct LogWriter: Sendable {
         do throws(StorageError) {
             try file.write(buffer, at: UInt64(end))
         } catch {
-            // On NFS a write may report that there was no room for an earlier one, and no sync reports it again. So
-            // this can be repeated only if nothing but this write is at stake.
+            // On NFS, a write may report that an earlier write ran out of space, and no sync reports it again. A retry
+            // is therefore safe only if all earlier writes are durable.
             if case .full = error, durable == position { foundNoSpace = true }
             remnant = buffer
             buffer = ByteBuffer()
@@ -246,9 +246,9 @@ struct LogWriter: Sendable {
         if buffer.capacity > 2 * Self.maxBufferedBytes { buffer = ByteBuffer() } else { buffer.clear() }
     }
 
-    /// Adds zeros behind records that reach blocks without data, so that the next records overwrite those. The zeros
-    /// are there already, but only as a note of the file system, which each sync would have to change. That pays where
-    /// few records share a sync.
+    /// Appends zeros to records that extend into unwritten blocks, so that later records overwrite existing data.
+    /// Preallocated blocks already read as zeros, but only through file system metadata that each sync would have to
+    /// update. This pays off when few records share a sync.
     private mutating func writeAhead(of next: UInt32) {
         guard let writtenEnd, next > writtenEnd else { return }
         guard durable == position, buffer.readableBytes < Self.aheadBytes / 2 else {
@@ -260,12 +260,12 @@ struct LogWriter: Sendable {
         self.writtenEnd = UInt32(limit)
     }
 
-    /// Clears the place where a write found no room, which may hold whole records. If others were written there first,
-    /// those might follow them after a crash.
+    /// Zeroes the region where a write ran out of space, since it may hold intact records. Otherwise, after a crash,
+    /// those stale records could appear to follow the new records written there.
     private mutating func removeRemnant() throws(StorageError) {
         guard let remnant else { return }
         do throws(StorageError) {
-            // Where zeros take no space, only the records themselves show whether there is room for them.
+            // On file systems where zeros take no space, only writing the records shows whether they fit.
             try file.write(remnant, at: UInt64(end))
             try file.write(ByteBuffer(repeating: 0, count: remnant.readableBytes), at: UInt64(end))
         } catch {
@@ -321,8 +321,8 @@ struct LogWriter: Sendable {
         return PreparedSegment(segment: next, temporary: temporary)
     }
 
-    /// Whether there is space now for what was refused, and for the next segment, whose file is created and removed
-    /// again.
+    /// Whether there is now space for the failed write and for the next segment. Creates the segment's file as a test
+    /// and then removes it.
     mutating func hasRoomForSegment() throws(StorageError) -> Bool {
         try checkUsable()
         do throws(StorageError) {
@@ -344,8 +344,8 @@ struct LogWriter: Sendable {
         }
     }
 
-    /// Continues the log in the next segment, and discards the segments that its header no longer includes. That comes
-    /// last: by then the name of the new segment is durable, and its loss would be noticed.
+    /// Continues the log in the next segment, and discards the segments that its header no longer includes. Discarding
+    /// comes last: by then the name of the new segment is durable, and its loss would be noticed.
     private mutating func adopt(_ next: PreparedSegment) throws(StorageError) {
         try syncSegment()
         let path = path(next.segment.number)
@@ -368,7 +368,7 @@ struct LogWriter: Sendable {
         hasEndMark = false
         remnant = nil
         catalog.add(segment, file)
-        // From now on, the hard state shows if this segment is missing.
+        // From now on, the hard state reveals whether this segment is missing.
         try saveHardState(hardState.current.state)
         catalog.discard(before: segment.oldest, base: segment.base)
     }
@@ -401,7 +401,7 @@ struct LogWriter: Sendable {
     }
 
     /// Records that everything recovered is durable. After a torn write the log continues in a new segment, because the
-    /// end of the current one holds other data.
+    /// end of the current one holds leftover data.
     mutating func start(afterTornWrite isTorn: Bool) throws(StorageError) {
         if isTorn {
             try adopt(try prepare(successor(for: 0, first: catalog.lastIndex + 1)))
@@ -417,7 +417,7 @@ package struct LogOptions: Sendable {
     package let segmentBytes: Int
 
     package init(segmentBytes: Int = 64 << 20) {
-        precondition(segmentBytes >= 4096 && segmentBytes <= 1 << 30, "segments have 4 KiB to 1 GiB")
+        precondition(segmentBytes >= 4096 && segmentBytes <= 1 << 30, "segments are 4 KiB to 1 GiB in size")
         self.segmentBytes = segmentBytes
     }
 }

@@ -3,9 +3,9 @@ import VikWire
 
 /// Why a backup cannot be read.
 package enum BackupError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// The file ends early, is damaged, or is no backup. `offset` is where what is wrong begins, in bytes.
+    /// The file is truncated, damaged, or not a backup. `offset` is the byte at which the problem starts.
     case damaged(offset: UInt64, String)
-    /// The file cannot be read, or the store that is made from it cannot be written.
+    /// The file cannot be read, or the store being restored from it cannot be written.
     case storage(StorageError)
 
     package var description: String {
@@ -16,14 +16,14 @@ package enum BackupError: Error, Equatable, Sendable, CustomStringConvertible {
     }
 }
 
-/// Reads a backup from front to back, and verifies all of it on the way: every checksum, every record, and the totals
-/// at the end. Needs the memory of a few chunks.
+/// Reads a backup sequentially and verifies it along the way: every checksum, every record, and the totals at the end.
+/// Needs memory for a few chunks.
 package struct BackupReader: ~Copyable {
-    /// Returns the next bytes, as many as it likes; none at the end.
+    /// Returns the next bytes in a buffer of any size, or an empty buffer at the end.
     package typealias Source = () throws(BackupError) -> ByteBuffer
 
     package let header: BackupHeader
-    /// Says at which index the state is, and how large about.
+    /// The index and approximate size of the state.
     package let offer: SnapshotOffer
     private let source: Source
     private var buffer: ByteBuffer
@@ -31,18 +31,18 @@ package struct BackupReader: ~Copyable {
     private var decoder: SnapshotDecoder
     private var records: SnapshotRecords
     private var nextSequence: UInt64 = 1
-    /// Of what was read from ``buffer``.
+    /// The number of bytes consumed from ``buffer``.
     private var offset: UInt64
     private var isOver = false
-    /// What the cluster's clock said. Its record comes before all clients' keys.
+    /// The cluster's time when the backup was taken. The clock record precedes all user keys.
     private var time: UInt64 = 0
 
-    /// - Throws: ``BackupError``, as every call.
+    /// - Throws: ``BackupError``, as do all methods.
     package init(_ source: @escaping Source) throws(BackupError) {
         var buffer = ByteBuffer()
         while buffer.readableBytes < BackupHeader.byteCount {
             var more = try source()
-            guard more.readableBytes > 0 else { throw .damaged(offset: 0, "it has no whole header") }
+            guard more.readableBytes > 0 else { throw .damaged(offset: 0, "its header is incomplete") }
             buffer.writeBuffer(&more)
         }
         let header: BackupHeader
@@ -50,14 +50,14 @@ package struct BackupReader: ~Copyable {
             header = try BackupHeader(from: &buffer)
         } catch {
             if case .unknown(field: "kind of file", _) = error {
-                throw .damaged(offset: 0, "this is no backup of VikDB")
+                throw .damaged(offset: 0, "this is not a VikDB backup")
             }
             throw .damaged(offset: 0, "\(error)")
         }
         var offset = UInt64(BackupHeader.byteCount)
         let frames = FrameDecoder(mode: .messages(.snapshot))
         guard case .snapshotOffer(let offer) = try Self.next(frames, from: &buffer, &offset, source) else {
-            throw .damaged(offset: UInt64(BackupHeader.byteCount), "it does not say of which state it is")
+            throw .damaged(offset: UInt64(BackupHeader.byteCount), "it does not identify the state it contains")
         }
         self.header = header
         self.offer = offer
@@ -69,22 +69,22 @@ package struct BackupReader: ~Copyable {
         records = SnapshotRecords(of: offer.index)
     }
 
-    /// Clients' keys so far.
+    /// The number of user keys read so far.
     package private(set) var keyCount: UInt64 = 0
-    /// Bytes of the file so far.
+    /// The number of bytes read from the file so far.
     package var bytesRead: UInt64 { offset }
 
-    /// The cluster's configuration, which the first chunk has.
+    /// The cluster's configuration, which is in the first chunk.
     package var configuration: Configuration? {
         records.configuration.flatMap { try? Configuration(from: ByteBuffer(bytes: $0)) }
     }
 
-    /// Returns the records of the next chunk; nil at the end, once everything is known to be there.
+    /// Returns the records of the next chunk; nil at the end, once the backup is known to be complete.
     package mutating func next() throws(BackupError) -> ByteBuffer? {
         try next { _, _, _ in }
     }
 
-    /// The same, and calls `body` with each key that a client wrote, its value, and when it ends by itself.
+    /// Like ``next()``, but also calls `body` with each user key, its value and its expiry.
     package mutating func next(
         _ body: (_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, _ ending: Ending?) -> Void
     ) throws(BackupError) -> ByteBuffer? {
@@ -102,13 +102,13 @@ package struct BackupReader: ~Copyable {
             }
         case .snapshotEnd(let end) where end.transfer == offer.transfer:
             guard decoder.matches(end, records: records.count) else {
-                throw .damaged(offset: start, "what came before does not match the totals at the end")
+                throw .damaged(offset: start, "its contents do not match the totals at the end")
             }
             guard configuration != nil else {
-                throw .damaged(offset: start, "it has no configuration of the cluster")
+                throw .damaged(offset: start, "it has no cluster configuration")
             }
             guard buffer.readableBytes == 0, try source().readableBytes == 0 else {
-                throw .damaged(offset: offset, "something follows its end")
+                throw .damaged(offset: offset, "there is extra data after its end")
             }
             isOver = true
             return nil

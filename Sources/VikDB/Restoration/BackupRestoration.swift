@@ -1,13 +1,13 @@
 import NIOCore
 import VikWire
 
-/// Makes the stores of a new cluster from a backup.
+/// Creates the stores of a new cluster from a backup.
 package struct BackupRestoration {
-    /// A store to make.
+    /// A store to create.
     package struct Place: Equatable, Sendable {
         package var logDirectory: String
         package var tableDirectory: String
-        /// The replication address of the member; empty for a node alone.
+        /// The replication address of the member; empty for a standalone node.
         package var address: String
 
         package init(logDirectory: String, tableDirectory: String, address: String = Member.loneAddress) {
@@ -31,7 +31,8 @@ package struct BackupRestoration {
     private let engineOptions: EngineOptions
     private let report: (_ passes: Int, _ bytes: UInt64) -> Void
 
-    /// - Parameter report: called with the number of times that the backup was read, and how far it is being read now.
+    /// - Parameter report: called with the number of completed passes over the backup and the bytes read in the current
+    ///   pass.
     package init(
         _ places: [Place], fileSystem: any FileSystem, logOptions: LogOptions = LogOptions(),
         engineOptions: EngineOptions = EngineOptions(), report: @escaping (_ passes: Int, _ bytes: UInt64) -> Void
@@ -46,11 +47,11 @@ package struct BackupRestoration {
     /// Reads the backup once to verify it, before anything is written, and once more for each store. Blocks until
     /// everything is durable.
     ///
-    /// If this is interrupted, no node starts on the stores, and it can be run again.
+    /// If the restore is interrupted, nodes refuse to start on the stores, and it can be run again.
     ///
     /// - Parameters:
-    ///   - seconds: the time, since 1970.
-    ///   - floor: an index that the new cluster's log begins above.
+    ///   - seconds: the current Unix time.
+    ///   - floor: the new cluster's log starts above this index.
     ///   - open: opens the backup from its beginning.
     /// - Throws: ``BackupError``. Damage is found before any directory is touched.
     package func run(
@@ -88,8 +89,8 @@ package struct BackupRestoration {
         }
     }
 
-    /// An earlier run may have been interrupted after it had finished some of its stores. Unless a node has
-    /// begun to write there, this run makes them anew with the others.
+    /// An earlier run may have been interrupted after it had finished some of its stores. Unless a node has begun to
+    /// write there, this run recreates them along with the others.
     private func takeBackFinished() throws(StorageError) {
         var unfinished: Set<StoreID> = []
         for directory in places.flatMap({ [$0.logDirectory, $0.tableDirectory] }) {
@@ -106,11 +107,11 @@ package struct BackupRestoration {
                 logOptions: logOptions, engineOptions: engineOptions)
             let members = node.state.configurations.last?.configuration.members.map(\.store) ?? []
             guard unfinished.isSubset(of: members), node.state.lastIndex == node.state.baseIndex else {
-                throw .incompatible(path: place.logDirectory, reason: "holds a store already")
+                throw .incompatible(path: place.logDirectory, reason: "already holds a store")
             }
             finished.append(store)
         }
-        // Not before all of them are known to be unused.
+        // Do this only once all of them are known to be unused.
         for store in finished { try store.begin() }
     }
 
@@ -146,12 +147,12 @@ package struct BackupRestoration {
             case .storage(let error): throw error
             case .damaged:
                 throw .incompatible(
-                    path: store.tableDirectory, reason: "the backup changed while it was read: \(error)")
+                    path: store.tableDirectory, reason: "the backup changed while it was being read: \(error)")
             }
         }
         let (log, _) = try LogStore.open(
             directory: store.logDirectory, fileSystem: fileSystem, options: logOptions)
-        // The tables' term must not be later than the one that the node knows.
+        // The tables' term must not be later than the node's current term.
         guard try log.saveIfThereIsRoom(HardState(term: term)) else { throw .full(path: store.logDirectory) }
         try Succession.begin(configuration, after: FlushedPosition(index: index, term: term), engine, log)
         try log.close()

@@ -1,10 +1,10 @@
 import NIOCore
 import VikWire
 
-/// What is left of a cluster that has lost its majority for good: the store of a stopped member. It can go on alone, as
-/// the only member of a new cluster with the same data.
+/// The store of a stopped member whose cluster has permanently lost its majority. It can continue as the only member of
+/// a new cluster with the same data.
 ///
-/// Used by one thread. Holds the locks of the store until it is released.
+/// Used by one thread. Holds the store's locks until it is released.
 package final class Survivor {
     private let store: UnfinishedStore
     private let recovered: RecoveredNode
@@ -12,13 +12,13 @@ package final class Survivor {
     private let logOptions: LogOptions
     /// The newest configuration in the log, committed or not.
     package let configuration: Configuration
-    /// This store's own member.
+    /// The member that this store belongs to.
     package let member: Member
 
     /// Opens the store as a node does when it starts, and changes nothing else.
     ///
-    /// - Throws: ``StorageError``: `.locked` if the node runs, `.corrupt` and `.incompatible` as at its start, and
-    ///   `.incompatible` if the store was never a member of a cluster.
+    /// - Throws: ``StorageError``: `.locked` if the node is running, `.corrupt` and `.incompatible` as at node startup,
+    ///   and `.incompatible` if the store was never a member of a cluster.
     package static func open(
         logDirectory: String, tableDirectory: String, fileSystem: any FileSystem,
         logOptions: LogOptions = LogOptions(), engineOptions: EngineOptions = EngineOptions()
@@ -34,7 +34,7 @@ package final class Survivor {
         guard let member = configuration.members.first(where: { $0.store == store.id }) else {
             throw .incompatible(
                 path: logDirectory,
-                reason: "this is not, or no longer, the store of a member, so it may lack any of the cluster's writes")
+                reason: "this store does not belong to a current member, so any of the cluster's writes may be missing")
         }
         return Survivor(store, recovered, configuration, member, fileSystem, logOptions)
     }
@@ -51,26 +51,26 @@ package final class Survivor {
         self.logOptions = logOptions
     }
 
-    /// Whether a recovery was begun here, and interrupted.
+    /// Whether an earlier recovery of this store was interrupted.
     package var isInterrupted: Bool { store.isBegun }
     package var logDirectory: String { store.logDirectory }
     package var tableDirectory: String { store.tableDirectory }
-    /// The last entry, committed or not. Among several survivors the one with the greatest has the most.
+    /// The last entry, committed or not. The survivor with the highest value is the most up to date.
     package var last: LogPlace {
         let state = recovered.state
         return LogPlace(term: state.termRuns.last?.term ?? state.baseTerm, index: state.lastIndex)
     }
-    /// The last entry that is known here to be committed.
+    /// The last entry that this store knows to be committed.
     package var committed: LogIndex { recovered.state.hardState.commit }
 
     /// Makes this store the only member of a new cluster, with everything in its log, committed or not. Blocks until
     /// that is durable.
     ///
-    /// If this is interrupted, no node starts on the store, and it can be run again.
+    /// If the recovery is interrupted, nodes refuse to start on the store, and it can be run again.
     ///
     /// - Parameters:
-    ///   - seconds: the time, since 1970.
-    ///   - floor: an index that the new cluster's log begins above.
+    ///   - seconds: the current Unix time.
+    ///   - floor: the new cluster's log starts above this index.
     /// - Returns: the index that the new cluster's log follows.
     /// - Throws: ``StorageError`` if an entry cannot be read or applied, or a file cannot be written.
     package func standAlone(
@@ -93,7 +93,7 @@ package final class Survivor {
         return index
     }
 
-    /// Applies the whole log, and flushes what that wrote.
+    /// Applies the whole log and flushes the result.
     private func applyAll() throws(StorageError) {
         let (engine, log) = (recovered.engine, recovered.log)
         while engine.appliedIndex < last.index {
@@ -103,9 +103,9 @@ package final class Survivor {
                 throw .incompatible(path: logDirectory, reason: "its log lacks entry \(engine.appliedIndex + 1)")
             }
             _ = try engine.apply(entries)
-            // As a node does, so that memtables do not pile up.
+            // Run background jobs as a node would, so that memtables do not pile up.
             while engine.pressure != .none, let job = engine.takeBackgroundJob() {
-                // A merge that does not fit has time.
+                // A merge that does not fit can wait.
                 guard try job.runIfThereIsRoom() else { break }
             }
         }
@@ -115,8 +115,8 @@ package final class Survivor {
         }
     }
 
-    /// Once the work has begun, no node starts on the store before it is finished. So there must be room for the log's
-    /// next segment, and for what the tables lack.
+    /// Once recovery has begun, no node can start on the store until it finishes. So check first that there is room for
+    /// the next log segment and for the entries that are not in the tables yet.
     private func checkRoom() throws(StorageError) {
         let state = recovered.state
         let entries = max(1, state.lastIndex - state.baseIndex)
@@ -128,8 +128,8 @@ package final class Survivor {
     }
 }
 
-/// An entry's place in all logs of a cluster. Of two logs, the one that ends at the later place has the most (Raft
-/// §5.4.1).
+/// An entry's position, comparable across all logs of a cluster. Of two logs, the one that ends at the later position
+/// is more up to date (Raft §5.4.1).
 package struct LogPlace: Comparable, Sendable {
     package var term: Term
     package var index: LogIndex
@@ -139,41 +139,42 @@ package struct LogPlace: Comparable, Sendable {
     }
 }
 
-/// How a new cluster takes over the data of another one: same keys, another cluster id, and a log that begins far
-/// beyond everything that the other ever wrote. So nothing of the former life comes again: no version, no entity tag,
-/// no entry ([reasons](../../../docs/decisions/0018-a-new-cluster-from-old-data.md)).
+/// How a new cluster takes over an old cluster's data: it has the same keys, a new cluster id, and a log that starts
+/// far beyond anything the old cluster wrote. As a result, no version, entity tag or entry index is ever reused
+/// ([reasons](../../../docs/decisions/0018-a-new-cluster-from-old-data.md)).
 package enum Succession {
     /// 2026-01-01, in seconds since 1970.
     private static let epoch: UInt64 = 1_767_225_600
-    /// Indexes for each second since then: more than a cluster writes entries, even for years.
+    /// Indexes allotted per second since the epoch. This exceeds the rate at which a cluster writes entries, even over
+    /// years.
     private static let indexesPerSecond: UInt64 = 1 << 17
-    /// What chance adds at most, so that clusters of one moment begin at different places: four seconds' worth. Two of
-    /// different moments keep their order.
+    /// The maximum random offset, four seconds' worth. Clusters created at the same time start at different indexes,
+    /// while clusters created at different times stay in order.
     private static let spread = 4 * indexesPerSecond
-    /// The least leap if the clock is wrong, and the most that chance adds to it then.
+    /// The minimum jump if the clock is wrong, and the maximum random amount added to that jump.
     private static let minLeap: UInt64 = 1 << 32
-    /// What a clock that is decades ahead must leave for later successions.
+    /// Indexes kept free for later successions, even if the clock is decades ahead.
     private static let reserve: UInt64 = 1 << 44
-    /// What an operator may demand that versions begin above.
+    /// The highest floor that an operator may request for new versions.
     package static let maxFloor: LogIndex = MemberID.indexLimit - reserve
 
     /// The index that a new cluster's log follows.
     ///
-    /// A clock decides nothing here but how far to leap. It keeps all clusters with the same past in order, whichever
-    /// of them the data is from.
+    /// The clock determines only how far to jump. It keeps all clusters with a common history in order, whichever of
+    /// them the data comes from.
     ///
     /// - Parameters:
-    ///   - last: the last index that is known of the former cluster.
-    ///   - floor: an index that it is above, whatever the clock says: at most ``maxFloor``.
-    ///   - seconds: the time, since 1970.
+    ///   - last: the old cluster's last known index.
+    ///   - floor: the result is above this index regardless of the clock. At most ``maxFloor``.
+    ///   - seconds: the current Unix time.
     /// - Returns: nil if there is no index left, which takes thousands of successions.
     package static func index(
         after last: LogIndex, above floor: LogIndex = 0, at seconds: UInt64,
         using generator: inout some RandomNumberGenerator
     ) -> LogIndex? {
         let (timed, isTooLate) = (max(seconds, epoch) - epoch).multipliedReportingOverflow(by: indexesPerSecond)
-        // A clock in the first hours was never set. No cluster writes as fast as time goes by here, but one that has
-        // just begun may be ahead, by chance.
+        // A clock within hours of the epoch was never set. No cluster writes fast enough to overtake the time-based
+        // index, but a newly created one may be ahead because of its random offset.
         let isClockRight =
             !isTooLate && (minLeap..<MemberID.indexLimit - reserve).contains(timed) && last < timed + 2 * spread
         let start =
@@ -184,7 +185,7 @@ package enum Succession {
 
     /// Hands a store to the cluster of `configuration`. Everything in the log must be applied and flushed.
     ///
-    /// After a crash the store is as before, or the next recovery resets its log.
+    /// After a crash the store is either unchanged, or the next recovery resets its log.
     static func begin(
         _ configuration: Configuration, after position: FlushedPosition, _ engine: Engine, _ log: LogStore
     ) throws(StorageError) {

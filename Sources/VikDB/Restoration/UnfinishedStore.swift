@@ -1,9 +1,9 @@
 import VikWire
 
-/// A store that a command makes or changes while no node may run on it. Its id has another name until ``finish()``, so
-/// a node refuses to start on it, and the command can be run again if it is interrupted.
+/// A store that a command creates or changes while no node may run on it. Its id file has a different name until
+/// ``finish()``, so a node refuses to start on it, and the command can be run again if it is interrupted.
 ///
-/// Holds the locks of both directories until it is released. Used by one thread.
+/// Holds the locks on both directories until it is released. Used by one thread.
 package final class UnfinishedStore {
     package let id: StoreID
     package let logDirectory: String
@@ -26,17 +26,17 @@ package final class UnfinishedStore {
         self.locks = locks
     }
 
-    /// Begins a new store. Removes what an interrupted restore has left.
+    /// Starts creating a new store, and removes any files left by an interrupted restore.
     ///
-    /// - Throws: `.incompatible` if a directory holds anything else, `.locked` if another process uses it, or an error
-    ///   of the file system.
+    /// - Throws: `.incompatible` if a directory holds anything else, `.locked` if another process uses it, or a file
+    ///   system error.
     package static func new(
         logDirectory: String, tableDirectory: String, fileSystem: any FileSystem,
         using generator: inout some RandomNumberGenerator
     ) throws(StorageError) -> UnfinishedStore {
         let directories = [logDirectory, tableDirectory]
         guard fileSystem.canonicalPath(logDirectory) != fileSystem.canonicalPath(tableDirectory) else {
-            throw .incompatible(path: logDirectory, reason: "log and tables need a directory each")
+            throw .incompatible(path: logDirectory, reason: "the log and tables need separate directories")
         }
         let work = StoreIdentity.Work.restore
         var locks: [any FileLock] = []
@@ -48,10 +48,10 @@ package final class UnfinishedStore {
             try StoreIdentity.stored(in: directory, as: work.rawValue, fileSystem)
         }
         for directory in directories {
-            // The last step may have been made in one of the two.
+            // The final rename may already have happened in one of the two directories.
             if let complete = try StoreIdentity.stored(in: directory, fileSystem) {
                 guard ids.contains(complete) else {
-                    throw .incompatible(path: directory, reason: "holds a store already")
+                    throw .incompatible(path: directory, reason: "already holds a store")
                 }
                 try rename(StoreIdentity.fileName, to: work.rawValue, in: directory, fileSystem)
             }
@@ -62,7 +62,7 @@ package final class UnfinishedStore {
         return UnfinishedStore(id: id, logDirectory, tableDirectory, work, fileSystem, locks)
     }
 
-    /// Removes the files of an interrupted restore; its mark goes last.
+    /// Removes the files of an interrupted restore, leaving its marker file until last.
     private static func empty(
         _ directory: String, besides directories: [String], _ work: StoreIdentity.Work, _ fileSystem: any FileSystem
     ) throws(StorageError) {
@@ -86,8 +86,8 @@ package final class UnfinishedStore {
 
     /// Takes over an existing store. Nothing is changed before ``begin()``.
     ///
-    /// - Throws: `.incompatible` if the directories have no store, or two, `.locked` if a node runs on it, `.corrupt`
-    ///   if an id is damaged, or an error of the file system.
+    /// - Throws: `.incompatible` if the directories hold no store or two different stores, `.locked` if a node is
+    ///   running on it, `.corrupt` if an id is damaged, or a file system error.
     package static func existing(
         logDirectory: String, tableDirectory: String, fileSystem: any FileSystem,
         for work: StoreIdentity.Work = .recovery
@@ -112,7 +112,7 @@ package final class UnfinishedStore {
         try StoreIdentity.stored(in: directory, as: StoreIdentity.Work.restore.rawValue, fileSystem)
     }
 
-    /// Whether the same work was begun before, and interrupted.
+    /// Whether an earlier run of the same operation was interrupted.
     package var isBegun: Bool { directories.contains { fileSystem.exists($0 + "/" + work.rawValue) } }
 
     /// Keeps nodes from starting on an existing store.
@@ -120,7 +120,7 @@ package final class UnfinishedStore {
         try rename(StoreIdentity.fileName, to: work.rawValue)
     }
 
-    /// The store is complete: nodes may start on it.
+    /// Marks the store as complete, so that nodes may start on it.
     package func finish() throws(StorageError) {
         try rename(work.rawValue, to: StoreIdentity.fileName)
     }

@@ -1,19 +1,19 @@
 import Glibc
 import VikWire
 
-/// The time of day, for people who read logs. No running node depends on it (invariant 37).
+/// The time of day, for log timestamps. No running node depends on it (invariant 37).
 package enum WallClock {
-    /// Now, in seconds since 1970.
+    /// The current time in seconds since 1970.
     package static var seconds: UInt64 { UInt64(max(0, time(nil))) }
 
-    /// Now, in UTC with milliseconds, in the format of RFC 3339.
+    /// The current time in RFC 3339 format, in UTC with milliseconds.
     package static var timestamp: String {
         var now = timespec()
         clock_gettime(CLOCK_REALTIME, &now)
         return text(ofSecond: now.tv_sec) + "." + String(now.tv_nsec / 1_000_000, width: 3) + "Z"
     }
 
-    /// A time in seconds since 1970, in UTC and in the format of RFC 3339.
+    /// Formats a time in seconds since 1970 as RFC 3339, in UTC.
     package static func text(ofSecond second: UInt64) -> String {
         text(ofSecond: Int(clamping: second)) + "Z"
     }
@@ -31,7 +31,7 @@ package enum WallClock {
     }
 }
 
-/// The clock for metrics and timeouts. No decision of the consensus depends on it (invariant 37).
+/// The clock for metrics and timeouts. No consensus decision depends on it (invariant 37).
 package enum MonotonicClock {
     /// Nanoseconds since an arbitrary moment in the past.
     package static var nanoseconds: UInt64 {

@@ -10,10 +10,10 @@ package final class DescriptorShortage: Sendable {
     private static let pauseMicroseconds: UInt32 = 20_000
     /// After this many pauses, which take five minutes, the shortage becomes an error.
     private static let maxPauses = 15_000
-    /// The minimum time between two notes, for all files together.
+    /// The minimum interval between calls to `note`, across all files.
     private static let noteIntervalNanoseconds: UInt64 = 60_000_000_000
 
-    /// How often one operation has waited.
+    /// How many times one operation has waited.
     struct Wait {
         fileprivate var pauses = 0
     }

@@ -1,11 +1,10 @@
 import Glibc
 
-/// A thread that is never joined. It may hang forever without holding up anything else, not even the end of the
-/// process.
+/// A thread that is never joined. It may hang forever without holding up anything else, not even process exit.
 package enum DetachedThread {
     /// Runs `body` on a new thread with all signals blocked, so that signals to the process reach the main thread.
     ///
-    /// - Returns: False if the system cannot create a thread; `body` never runs then.
+    /// - Returns: False if the system cannot create a thread, in which case `body` never runs.
     package static func run(_ body: @escaping @Sendable () -> Void) -> Bool {
         var all = sigset_t()
         var before = sigset_t()
@@ -13,7 +12,7 @@ package enum DetachedThread {
         // The new thread inherits the mask.
         pthread_sigmask(SIG_BLOCK, &all, &before)
         defer { pthread_sigmask(SIG_SETMASK, &before, nil) }
-        // Not `pthread_attr_t()`: the compiler takes that for a member of whichever C module it loaded first.
+        // Avoid `pthread_attr_t()`: the compiler attributes it to whichever C module it loaded first.
         let attributes = UnsafeMutablePointer<pthread_attr_t>.allocate(capacity: 1)
         defer { attributes.deallocate() }
         guard pthread_attr_init(attributes) == 0 else { return false }

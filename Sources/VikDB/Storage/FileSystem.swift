@@ -1,12 +1,12 @@
 import NIOCore
 
-/// The port for all file I/O of the log and the engine. The simulator and the crash tests implement it with a disk that
-/// forgets what was not synced, and otherwise run the same code as production.
+/// The port for all file I/O in the log and the engine. The simulator and the crash tests implement it with a disk that
+/// loses unsynced data, and otherwise run the same code as production.
 ///
 /// Calls block, so they must not be made on an event loop. They are safe on any thread and throw `.io`, or `.full` if
 /// the disk or the quota is full.
 package protocol FileSystem: Sendable {
-    /// Opens a file. Symbolic links to directories are followed, one to the file itself is an error.
+    /// Opens a file. Symbolic links to directories are followed, but the file itself must not be a link.
     func open(_ path: String, _ mode: OpenMode) throws(StorageError) -> any File
     /// Creates a directory and its parents durably, unless they exist.
     func createDirectory(_ path: String) throws(StorageError)
@@ -18,7 +18,7 @@ package protocol FileSystem: Sendable {
     /// Removes a file. Durable after ``syncDirectory(_:)``.
     func remove(_ path: String) throws(StorageError)
     func exists(_ path: String) -> Bool
-    /// The canonical path of a directory, which need not exist: absolute, without links, dots and double slashes.
+    /// The canonical path of a directory, which need not exist: absolute, without links, dots or double slashes.
     func canonicalPath(_ directory: String) -> String
     /// Makes the names in `directory` durable after files were created, renamed or removed.
     func syncDirectory(_ directory: String) throws(StorageError)
@@ -27,20 +27,20 @@ package protocol FileSystem: Sendable {
     /// The number of files that can still be created on the file system of `directory`; `.max` if there is no known
     /// limit.
     func availableFiles(_ directory: String) throws(StorageError) -> UInt64
-    /// Whether the first write to a block that was reserved costs its sync more than later ones do, because the file
-    /// system then notes durably that the block holds data.
+    /// Whether syncing the first write to a preallocated block costs more than syncing later writes, because the file
+    /// system must durably record that the block now holds data.
     func notesFirstWrites(_ directory: String) -> Bool
-    /// Takes an advisory lock on the file at `path`, which is released with the result.
+    /// Takes an advisory lock on the file at `path`. The lock is held until the result is released.
     ///
-    /// - Parameter create: for who writes: creates the file if it is missing. Otherwise the file must exist, but need
-    ///   not be writable, and the lock keeps only those away who write.
-    /// - Throws: `.locked` if another process holds a lock that excludes this one; `.io` with the operation `lock` if
-    ///   the file system has no locks.
+    /// - Parameter create: true for writers, which create the file if it is missing. If false, the file must exist but
+    ///   need not be writable, and the lock excludes only writers.
+    /// - Throws: `.locked` if another process holds a conflicting lock; `.io` with the operation `lock` if the file
+    ///   system does not support locks.
     func lock(_ path: String, create: Bool) throws(StorageError) -> any FileLock
 }
 
 extension FileSystem {
-    /// Gives the file at `temporary`, whose contents are durable, the name `path`, durably, in place of any other file.
+    /// Durably renames `temporary` to `path`, replacing any existing file. Its contents must already be durable.
     package func replaceFile(at path: String, by temporary: String) throws(StorageError) {
         try rename(temporary, to: path)
         try syncDirectory(String(path[..<(path.lastIndex(of: "/") ?? path.startIndex)]))
@@ -54,7 +54,7 @@ extension FileSystem {
     package func notesFirstWrites(_ directory: String) -> Bool { false }
 }
 
-/// What to open a file for.
+/// How a file is opened.
 package enum OpenMode: Sendable {
     /// Reading an existing file.
     case read
@@ -64,27 +64,28 @@ package enum OpenMode: Sendable {
     case create
 }
 
-/// An open file, which is closed with its last reference. Any number of threads may read, but only one may write at a
-/// time.
+/// An open file, which is closed when its last reference is released. Any number of threads may read, but only one may
+/// write at a time.
 package protocol File: AnyObject, Sendable {
     var path: String { get }
     /// The size in bytes.
     func size() throws(StorageError) -> UInt64
-    /// Fills `buffer` with bytes at `offset` and returns their number, which is smaller only at the end of the file.
+    /// Fills `buffer` with bytes at `offset` and returns the number read, which falls short only at the end of the
+    /// file.
     func read(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(StorageError) -> Int
     /// Writes all of `bytes` at `offset`; the file grows as needed.
     func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(StorageError)
     /// Reserves `size` bytes, which read as zeros, so that later writes neither grow the file nor run out of space.
     func allocate(_ size: UInt64) throws(StorageError)
     func truncate(to size: UInt64) throws(StorageError)
-    /// Starts writing `count` bytes at `offset` to disk, and waits until the bytes before them are written. So a long
-    /// file never has much in the disk's queue, where the syncs of other files would wait behind it. Nothing is durable
-    /// after this. An error is as final as one of ``sync()``.
+    /// Starts writing `count` bytes at `offset` to disk, and waits until the preceding bytes are written. This keeps a
+    /// large file from filling the disk's queue and delaying the syncs of other files. It does not make anything
+    /// durable. Errors are permanent, as for ``sync()``.
     func writeBack(_ count: Int, at offset: UInt64) throws(StorageError)
-    /// Advises the system to drop this file from the page cache, as far as it is durable.
+    /// Advises the kernel to drop this file's clean pages from the page cache.
     func forgetCopies()
-    /// Makes the file's data durable (fdatasync). An error is final: the caller must not retry, but stop (invariant
-    /// 23).
+    /// Makes the file's data durable (fdatasync). An error is permanent: the caller must stop instead of retrying
+    /// (invariant 23).
     func sync() throws(StorageError)
 }
 

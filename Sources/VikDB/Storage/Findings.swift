@@ -1,9 +1,9 @@
-/// What a check found in files of one kind.
+/// The results of checking one kind of file.
 package struct Findings: Sendable {
     /// Maximum number of problems, and of notes, that are kept. A disk that returns garbage could yield millions.
     private static let maxKept = 50
 
-    /// The kind of files, such as `log segments`.
+    /// The kind of file, such as `log segments`.
     package let subject: String
     /// What the files contain, as far as they could be read.
     package var summary = ""
@@ -11,7 +11,7 @@ package struct Findings: Sendable {
     package private(set) var problems: [StorageError] = []
     /// The number of problems that were not kept.
     package private(set) var moreProblems = 0
-    /// Unusual things that do no harm.
+    /// Harmless anomalies.
     package private(set) var notes: [String] = []
     /// The number of notes that were not kept.
     package private(set) var moreNotes = 0

@@ -8,9 +8,9 @@ import Glibc
 /// waits until it can write.
 ///
 /// `@unchecked Sendable`: all variables are accessed under `monitor`, except `descriptor`, `endsMidLine` and
-/// `isFailing`, which only the thread uses.
+/// `isFailing`, which only the writer thread uses.
 package final class LineWriter: @unchecked Sendable {
-    /// Limits of the queue. When a line exceeds one, lines are dropped until half of the queue is written.
+    /// Queue limits. Once either is exceeded, lines are dropped until half of the queue is written.
     package struct Limits: Sendable {
         package var lines = 8_192
         package var bytes = 2 << 20
@@ -24,7 +24,7 @@ package final class LineWriter: @unchecked Sendable {
         case loss
     }
 
-    /// Opens a file and returns its descriptor, which the writer then owns. Nil: it cannot be opened.
+    /// Opens a file and returns its descriptor, which the writer then owns. Returns nil if the file cannot be opened.
     package typealias Opening = @Sendable () -> Int32?
 
     /// What the thread does next.
@@ -43,12 +43,12 @@ package final class LineWriter: @unchecked Sendable {
     private var items: Deque<Item> = []
     /// The size of the queued lines, in bytes.
     private var bytes = 0
-    /// Numbers of items that were ever queued, and that have left the queue.
+    /// The total number of items enqueued and dequeued.
     private var added: UInt64 = 0
     private var done: UInt64 = 0
     /// The number of dropped lines that no line has reported yet.
     private var lost = 0
-    /// The number of those that lines have reported.
+    /// The number of dropped lines already reported.
     private var told = 0
     /// Opens the file that the next line goes to.
     private var opening: Opening?
@@ -59,8 +59,9 @@ package final class LineWriter: @unchecked Sendable {
     private var isFailing = false
 
     /// - Parameters:
-    ///   - endsMidLine: Whether what was written to the file before lacks the end of its last line.
-    ///   - failed: Called on the thread, with the errno, when a line cannot be written; not again until one can be.
+    ///   - endsMidLine: Whether the file's existing contents end without a newline.
+    ///   - failed: Called on the writer thread with the errno when a line cannot be written. It is not called again
+    ///     until a write has succeeded.
     ///   - sentence: Returns the line that reports this many dropped lines.
     package init(
         descriptor: Int32, endsMidLine: Bool = false, limits: Limits = Limits(),
@@ -78,7 +79,7 @@ package final class LineWriter: @unchecked Sendable {
         write(bytes: Array((line + "\n").utf8), isUrgent: false)
     }
 
-    /// Writes a line regardless of the limits. For the few lines with which a process ends.
+    /// Writes a line regardless of the limits. Intended for the last few lines before the process exits.
     package func write(lastLine line: String) {
         write(bytes: Array((line + "\n").utf8), isUrgent: true)
     }
@@ -93,7 +94,7 @@ package final class LineWriter: @unchecked Sendable {
             if !isUrgent, isDropping || items.count >= limits.lines || bytes + new.count > limits.bytes {
                 isDropping = true
                 lost += 1
-                // Otherwise a line that is larger than the whole queue would be the last one.
+                // Otherwise a line larger than the whole queue would cause all later lines to be dropped.
                 return resumeWithRoom()
             }
             if lost > 0 { queueLoss() }
@@ -110,7 +111,7 @@ package final class LineWriter: @unchecked Sendable {
 
     /// Waits until everything queued so far is written, for at most this many milliseconds.
     ///
-    /// - Returns: Whether it is.
+    /// - Returns: Whether everything was written in time.
     @discardableResult
     package func drain(milliseconds: UInt64) -> Bool {
         let deadline = MonotonicClock.nanoseconds + milliseconds * 1_000_000
@@ -120,8 +121,8 @@ package final class LineWriter: @unchecked Sendable {
         }
     }
 
-    /// Has the thread open another file, which all lines go to that are not written yet. Without one it goes on as
-    /// before.
+    /// Makes the writer thread open another file and send all unwritten lines there. If the file cannot be opened, the
+    /// thread keeps using the current one.
     package func move(to open: @escaping Opening) {
         monitor.locked {
             opening = open
@@ -130,7 +131,7 @@ package final class LineWriter: @unchecked Sendable {
         monitor.notifyAll()
     }
 
-    /// The number of lines that were ever dropped.
+    /// The total number of lines dropped.
     package var dropped: Int { monitor.locked { lost + told } }
 
     // MARK: Under the lock
@@ -224,7 +225,7 @@ package final class LineWriter: @unchecked Sendable {
     }
 }
 
-/// Texts in the lines of a log. Names, paths and messages may be those of strangers.
+/// Sanitizes text for log lines. Names, paths and messages may come from untrusted sources.
 package enum LogText {
     /// Replaces deceptive characters.
     package static func escaped(_ text: String) -> String {
@@ -242,12 +243,12 @@ package enum LogText {
 }
 
 extension Unicode.Scalar {
-    /// Whether a text with this character can pass for something else where people read it: it ends a line, steers a
-    /// terminal, or changes the direction of letters.
+    /// Whether this character can be used to mislead a reader: it breaks a line, controls a terminal, or changes the
+    /// text direction.
     package var isDeceptive: Bool {
         switch value {
         case 0...0x1F, 0x7F...0x9F: true
-        // Line separators between the marks of bidirectional text.
+        // Bidirectional control characters, and the line and paragraph separators.
         case 0x061C, 0x200E, 0x200F, 0x2028...0x202E, 0x2066...0x2069: true
         default: false
         }

@@ -35,13 +35,13 @@ final class Monitor: @unchecked Sendable {
         return body()
     }
 
-    /// Waits for a notification. Only to be called under the lock.
+    /// Waits for a notification. The caller must hold the lock.
     func wait() {
         check(pthread_cond_wait(condition, mutex), "pthread_cond_wait")
     }
 
-    /// Waits until `isDone` returns true, or until `deadline`, in nanoseconds on ``MonotonicClock``. Only to be called
-    /// under the lock.
+    /// Waits until `isDone` returns true, or until `deadline`, in nanoseconds on ``MonotonicClock``. The caller must
+    /// hold the lock.
     ///
     /// - Returns: The last result of `isDone`.
     func wait(until deadline: UInt64, _ isDone: () -> Bool) -> Bool {
@@ -63,20 +63,20 @@ final class Monitor: @unchecked Sendable {
     }
 }
 
-/// Stops the process if a call of pthread failed, which means that it was misused.
+/// Stops the process if a pthread call failed, which means that it was misused.
 func check(_ code: Int32, _ call: StaticString) {
     precondition(code == 0, "\(call): \(errorText(code))")
 }
 
-/// Counts signals that threads wait for, like a `DispatchSemaphore`. Any thread.
+/// A counting semaphore, like `DispatchSemaphore`. Safe on any thread.
 ///
-/// On Linux a wait for that one goes by the time of day: it lasts an hour longer if the clock is set back by an hour,
-/// and ends early if it is set forward.
+/// On Linux, `DispatchSemaphore` measures timeouts on the wall clock: a wait lasts an hour longer if the clock is set
+/// back an hour, and ends early if it is set forward.
 ///
 /// `@unchecked Sendable`: `signals` is only accessed under the monitor's lock.
 package final class Semaphore: @unchecked Sendable {
     private let monitor = Monitor()
-    /// Those that nobody has taken.
+    /// The number of signals not yet consumed.
     private var signals = 0
 
     package init() {}
@@ -86,10 +86,10 @@ package final class Semaphore: @unchecked Sendable {
         monitor.notifyOne()
     }
 
-    /// Takes a signal, or waits for one.
+    /// Consumes a signal, waiting for one if necessary.
     package func wait(timeout: DispatchTime) -> DispatchTimeoutResult {
         monitor.locked {
-            // Both clocks count from the start of the machine.
+            // Both clocks count from boot.
             guard monitor.wait(until: timeout.uptimeNanoseconds, { signals > 0 }) else { return .timedOut }
             signals -= 1
             return .success
@@ -97,7 +97,7 @@ package final class Semaphore: @unchecked Sendable {
     }
 }
 
-/// An event that happens once. Any thread may wait for it, with a limit.
+/// An event that happens once. Any thread may wait for it, with a timeout.
 ///
 /// `@unchecked Sendable`: `isReached` is only accessed under the monitor's lock.
 package final class OneTimeEvent: @unchecked Sendable {

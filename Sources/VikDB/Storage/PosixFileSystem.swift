@@ -1,11 +1,11 @@
 import CLinux
 import Glibc
 
-/// The file system of production: plain system calls, which block the calling thread.
+/// The production file system: plain system calls, which block the calling thread.
 package struct PosixFileSystem: FileSystem {
     private let shortage: DescriptorShortage?
 
-    /// - Parameter shortage: Lets calls wait when there is no file descriptor left; if nil, that is an error at once.
+    /// - Parameter shortage: Lets calls wait when there is no file descriptor left; if nil, they fail immediately.
     package init(shortage: DescriptorShortage? = nil) {
         self.shortage = shortage
     }
@@ -76,11 +76,11 @@ package struct PosixFileSystem: FileSystem {
 
     package func availableFiles(_ directory: String) throws(StorageError) -> UInt64 {
         let status = try status(ofFileSystemWith: directory)
-        // A file system without a number of inodes is limited only by its space.
+        // A file system that reports no inode count is limited only by its space.
         return status.f_files == 0 ? .max : UInt64(status.f_favail)
     }
 
-    /// ext2 to ext4, and XFS. Those that copy on write put even the same bytes in a new place.
+    /// True for ext2 to ext4 and XFS. Copy-on-write file systems allocate new blocks for every overwrite anyway.
     package func notesFirstWrites(_ directory: String) -> Bool {
         var status = statfs()
         return statfs(directory, &status) == 0 && [0xef53, 0x5846_5342].contains(status.f_type)
@@ -101,7 +101,7 @@ package struct PosixFileSystem: FileSystem {
     }
 
     package func lock(_ path: String, create: Bool) throws(StorageError) -> any FileLock {
-        // NFS has no exclusive locks for files that are open for reading alone.
+        // NFS does not allow exclusive locks on files opened read-only.
         let (access, kind) = create ? (O_RDWR | O_CREAT, LOCK_EX) : (O_RDONLY, LOCK_SH)
         let lock = PosixFileLock(descriptor: try openDescriptor(path, access))
         guard flock(lock.descriptor, kind | LOCK_NB) == 0 else {
@@ -211,23 +211,23 @@ private final class PosixFile: File {
     }
 
     func writeBack(_ count: Int, at offset: UInt64) throws(StorageError) {
-        // Where this is unknown, the sync does all of the work.
+        // If this call is not supported, the sync does all the work.
         let isBegun = sync_file_range(descriptor, Int(offset), count, VIK_SYNC_FILE_RANGE_WRITE) == 0
         guard isBegun, offset > 0 else { return }
         let start = max(0, Int(offset) - 2 * count)
         let isWritten =
             sync_file_range(descriptor, start, Int(offset) - start, VIK_SYNC_FILE_RANGE_WAIT_BEFORE) == 0
-        // The system tells an error of earlier writes once, here or at the sync. gVisor knows no such wait.
+        // The kernel reports a writeback error only once, here or at the sync. gVisor does not support this wait.
         guard isWritten || [ENOSYS, EINVAL, EOPNOTSUPP].contains(errno) else { throw failure("write back", path) }
     }
 
     func forgetCopies() {
-        // Advice, which the system may ignore.
+        // This is only a hint, which the kernel may ignore.
         posix_fadvise(descriptor, 0, 0, POSIX_FADV_DONTNEED)
     }
 
     func sync() throws(StorageError) {
-        // Never retried, not even after EINTR: only the first call is certain to report an error of earlier writes.
+        // Never retried, not even after EINTR: only the first call is certain to report an error from earlier writes.
         guard fdatasync(descriptor) == 0 else { throw failure("sync", path) }
     }
 }
@@ -245,7 +245,7 @@ private final class PosixFileLock: FileLock {
     }
 }
 
-/// The error for an errno, by default that of the last call.
+/// The error for an errno, by default the current one.
 private func failure(_ operation: String, _ path: String, _ code: Int32 = errno) -> StorageError {
     StorageError(operation: operation, path: path, code: code)
 }

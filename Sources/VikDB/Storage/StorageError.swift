@@ -1,7 +1,7 @@
 import Glibc
 import NIOCore
 
-/// An error of the file system, or of the files in it.
+/// A file system error, or a problem with a file's contents.
 package enum StorageError: Error, Equatable, Sendable, CustomStringConvertible {
     /// A system call failed with the errno `code`.
     case io(operation: String, path: String, code: Int32)
@@ -23,17 +23,17 @@ package enum StorageError: Error, Equatable, Sendable, CustomStringConvertible {
             ? .full(path: path) : .io(operation: operation, path: path, code: code)
     }
 
-    /// The same, but never `.full`, which invites the caller to try again.
+    /// This error, with `.full` converted to `.io` so that the caller does not retry.
     var asFinal: StorageError {
         if case .full(let path) = self { .io(operation: "write", path: path, code: ENOSPC) } else { self }
     }
 
-    /// The process may not read or write the file.
+    /// Whether the process lacks permission to read or write the file.
     package var isDenial: Bool {
         if case .io(_, _, EACCES) = self { true } else { false }
     }
 
-    /// The file system has no locks, so nothing is known of other processes.
+    /// Whether the file system lacks lock support, so that other processes cannot be detected.
     var isWithoutLocks: Bool {
         if case .io("lock", _, _) = self { true } else { false }
     }
@@ -58,7 +58,7 @@ package func errorText(_ code: Int32) -> String {
     String(cString: strerror(code))
 }
 
-/// The description of an error for people: for a system error that of its errno, without the name of the call.
+/// A human-readable description of an error. A system error is described by its errno, without the name of the call.
 package func errorText(of error: any Error) -> String {
     if let error = error as? IOError { errorText(error.errnoCode) } else { "\(error)" }
 }

@@ -4,15 +4,15 @@ import VikWire
 /// The identity of a store: a log directory and a table directory that belong together, as shown by the random id in
 /// both (invariant 7).
 ///
-/// Holds the locks of both directories until it is released.
+/// Holds the locks on both directories until it is released.
 package final class StoreIdentity: Sendable {
-    /// What a command does to a store while no node may start on it. The id then has another name, which also keeps
-    /// builds away that do not know of this.
+    /// An offline operation during which no node may start on the store. The id file is renamed for the duration, which
+    /// also keeps out builds that predate these operations.
     package enum Work: String, CaseIterable, Sendable {
         case restore = "store-id.restoring"
         case recovery = "store-id.recovering"
 
-        /// What to do if that was interrupted.
+        /// What to do if the operation was interrupted.
         var advice: String {
             switch self {
             case .restore: "a restore was interrupted here: run vikdb restore again, or empty the directory"
@@ -35,14 +35,14 @@ package final class StoreIdentity: Sendable {
     /// without one of them, would break its promises.
     ///
     /// - Throws: `.locked` if another process uses the store; `.incompatible` if the directories do not belong
-    ///   together, if one is not empty but has no id, or if both are the same; `.corrupt` if an id is damaged; or an
-    ///   error of the file system.
+    ///   together, if one is not empty but has no id, or if both are the same; `.corrupt` if an id is damaged; or a
+    ///   file system error.
     package static func open(
         walDirectory: String, tableDirectory: String, fileSystem: any FileSystem,
         using generator: inout some RandomNumberGenerator
     ) throws(StorageError) -> StoreIdentity {
         guard fileSystem.canonicalPath(walDirectory) != fileSystem.canonicalPath(tableDirectory) else {
-            throw .incompatible(path: walDirectory, reason: "log and tables need a directory each")
+            throw .incompatible(path: walDirectory, reason: "the log and tables need separate directories")
         }
         let directories = [walDirectory, tableDirectory]
         var locks: [any FileLock] = []
@@ -56,7 +56,7 @@ package final class StoreIdentity: Sendable {
             ids.append(try stored(in: directory, fileSystem))
         }
         if let id = ids[0], id == ids[1] {
-            // A killed process may have left names that are not durable yet.
+            // A killed process may have left directory entries that are not durable yet.
             for directory in directories { try fileSystem.syncDirectory(directory) }
             return StoreIdentity(id: id, locks: locks)
         }
@@ -81,8 +81,8 @@ package final class StoreIdentity: Sendable {
         return StoreIdentity(id: id, locks: locks)
     }
 
-    /// The names of a store's files in `directory`, and of whatever else is there, without those that an empty one may
-    /// have. One of `directories`, or a link to it, may be inside the other.
+    /// The names in `directory`, whether store files or not, except those that an empty store may contain. One of
+    /// `directories`, or a link to it, may be inside the other.
     static func contents(
         of directory: String, besides directories: [String], _ fileSystem: any FileSystem
     ) throws(StorageError) -> [String] {
@@ -97,7 +97,7 @@ package final class StoreIdentity: Sendable {
     /// Takes the lock of a directory without changing anything in it. Returns nil if there is no lock file, because no
     /// node has ever run there.
     ///
-    /// - Throws: `.locked` if another process uses the directory, or an error of the file system.
+    /// - Throws: `.locked` if another process uses the directory, or a file system error.
     static func lock(_ directory: String, _ fileSystem: any FileSystem) throws(StorageError) -> (any FileLock)? {
         let path = directory + "/" + lockName
         return fileSystem.exists(path) ? try fileSystem.lock(path, create: false) : nil
@@ -111,7 +111,7 @@ package final class StoreIdentity: Sendable {
     private static let version: UInt32 = 1
     private static let byteCount = 32
 
-    /// - Parameter name: another name than ``fileName``, if no node may start on the store yet.
+    /// - Parameter name: a name other than ``fileName`` keeps nodes from starting on the store.
     static func write(
         _ id: StoreID, _ directory: String, as name: String = fileName, _ fileSystem: any FileSystem
     ) throws(StorageError) {
@@ -134,7 +134,7 @@ package final class StoreIdentity: Sendable {
 
     /// The id in a directory, or nil if there is none.
     ///
-    /// - Throws: As ``read(_:)``.
+    /// - Throws: The same errors as ``read(_:)``.
     static func stored(
         in directory: String, as name: String = fileName, _ fileSystem: any FileSystem
     ) throws(StorageError) -> StoreID? {
@@ -143,8 +143,7 @@ package final class StoreIdentity: Sendable {
         return try read(try fileSystem.open(path, .read))
     }
 
-    /// - Throws: `.corrupt` if the file is damaged, `.incompatible` if a newer build wrote it, or an error of the file
-    ///   system.
+    /// - Throws: `.corrupt` if the file is damaged, `.incompatible` if a newer build wrote it, or a file system error.
     static func read(_ file: any File) throws(StorageError) -> StoreID {
         let path = file.path
         let bytes = try file.bytes(at: 0, count: byteCount)

@@ -1,7 +1,8 @@
 import DequeModule
 import Glibc
 
-/// The threads of production: two for reads, by default, and one for each other lane. They run until ``shutdown()``.
+/// The production executor, with two threads for reads by default and one for each other lane. They run until
+/// ``shutdown()``.
 package final class ThreadExecutor: Executor {
     /// Indexed by the raw value of the lane.
     private let lanes: [LaneThreads]
@@ -18,14 +19,14 @@ package final class ThreadExecutor: Executor {
         lanes[lane.rawValue].submit(job)
     }
 
-    /// Runs all submitted jobs and then ends the threads. Must not be called by a job. Jobs submitted after the threads
-    /// of a lane have ended never run.
+    /// Runs all submitted jobs and then stops the threads. Must not be called by a job. Jobs submitted after the
+    /// threads of a lane have exited never run.
     package func shutdown() {
         for lane in lanes { lane.stop() }
         for lane in lanes { lane.join() }
     }
 
-    /// Does the same, but waits for at most this many milliseconds, because a disk may hang.
+    /// Like ``shutdown()``, but waits for at most this many milliseconds, because a disk may hang.
     ///
     /// - Returns: The lanes with a job that has not finished. Their threads are abandoned.
     package func shutdown(milliseconds: UInt64) -> [Lane] {
@@ -42,13 +43,13 @@ package final class ThreadExecutor: Executor {
 private final class LaneThreads: @unchecked Sendable {
     typealias Job = @Sendable () -> Void
 
-    /// Submitters limit their jobs to far fewer than this, so a longer queue is a bug and not a high load.
+    /// Submitters limit their jobs to far fewer than this, so a longer queue indicates a bug rather than high load.
     private static let maxQueuedJobs = 1 << 20
 
     private let name: String
     private let niceness: Int32
     private let isOrdered: Bool
-    /// Notified when there is a job, or none any more to wait for.
+    /// Notified when a job arrives or the lane is stopping.
     private let queue = Monitor()
     private var jobs = Deque<Job>()
     private var idleThreads = 0
@@ -121,7 +122,7 @@ private final class LaneThreads: @unchecked Sendable {
         ending.notifyAll()
     }
 
-    /// Waits for jobs. The thread of an ordered lane takes all that are queued, threads that share a lane take one at a
+    /// Waits for jobs. The thread of an ordered lane takes all queued jobs; threads that share a lane take one at a
     /// time.
     ///
     /// - Returns: False if the lane has stopped and there are no more jobs.
@@ -173,7 +174,7 @@ package enum Lane: Int, Sendable, CaseIterable {
     case apply
     /// Flushes and merges. Runs jobs in order.
     case background
-    /// Reads for clients, and of old log entries for slow followers. Runs jobs in any order.
+    /// Serves client reads, and reads old log entries for slow followers. Runs jobs in any order.
     case read
     /// Sends or receives a snapshot. Runs jobs in order.
     case snapshot

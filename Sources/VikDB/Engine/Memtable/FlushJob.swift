@@ -1,15 +1,15 @@
 /// Writes a sealed memtable as one table, with the newest version of each key.
 struct FlushJob {
-    /// What an entry adds to a table besides its key and value, in bytes: lengths, its bits in the filter, its part of
-    /// the index.
+    /// The bytes that an entry adds to a table besides its key and value: lengths, filter bits and its share of the
+    /// index.
     private static let overheadPerEntry: UInt64 = 12
 
     let memtable: Memtable
     let storage: TableStorage
 
-    /// - Returns: nil if the memtable holds no operation.
-    /// - Throws: ``StorageError/full(path:)`` if the table does not fit on the disk, before anything is written if that
-    ///   can be told; ``StorageError`` if it cannot be written. No file is left behind.
+    /// - Returns: nil if the memtable holds no operations.
+    /// - Throws: ``StorageError/full(path:)`` if the table does not fit on the disk, before anything is written if
+    ///   possible; ``StorageError`` if it cannot be written. No file is left behind.
     func run() throws(StorageError) -> TableMetadata? {
         try checkRoom()
         let cursor = try firstEntry()
@@ -28,11 +28,11 @@ struct FlushJob {
         }
     }
 
-    /// A flush may use all the space there is, because the log can be cut afterwards. But it does not start what it
-    /// cannot finish.
+    /// A flush may use all remaining space, because the log can be compacted afterwards. However, it does not start
+    /// unless it can finish.
     private func checkRoom() throws(StorageError) {
         let available = try storage.availableBytes()
-        // A table is smaller than its memtable. How much smaller is worth finding out only if the disk is nearly full.
+        // A table is smaller than its memtable. A closer estimate is needed only if the disk is nearly full.
         guard UInt64(memtable.bytes) > available else { return }
         let cursor = try firstEntry()
         var bytes: UInt64 = 0

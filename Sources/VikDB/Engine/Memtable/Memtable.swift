@@ -19,17 +19,17 @@ import VikWire
 /// `@unchecked Sendable`: only the writer uses `used`, `random`, `before`, `after` and `last`; everything else is
 /// immutable or atomic.
 package final class Memtable: @unchecked Sendable {
-    /// Levels of the highest node.
+    /// The maximum number of levels in a node.
     private static let maxHeight = 12
     private static let headerBytes = 8
-    /// The most bytes that an operation needs beyond its key and value: header, next offsets, space, trailer,
-    /// alignment.
+    /// The maximum number of bytes that an operation needs beyond its key and value: header, next offsets, space,
+    /// trailer, alignment.
     private static let worstOverhead = headerBytes + 4 * maxHeight + 1 + InternalKey.trailerBytes + 4
     /// Offset of the head, a node without a key.
     private static let head = 4 * maxHeight + 4
     /// Where the first node's next offsets begin.
     private static let firstFree = head + headerBytes
-    /// The most bytes that 32-bit offsets can address.
+    /// The largest size that 32-bit offsets can address.
     package static let maxCapacity = Int(UInt32.max) & ~7
 
     private let base: UnsafeMutableRawPointer
@@ -37,7 +37,7 @@ package final class Memtable: @unchecked Sendable {
     package let capacity: Int
     private var used: Int
     private static let hugePageBytes = 2 << 20
-    /// The state of ``randomHeight()``; any number but 0 can be the first.
+    /// The state of ``randomHeight()``; any nonzero seed works.
     private var random: UInt64 = 0x9e37_79b9_7f4a_7c15
     /// The neighbours of a new node on each level.
     private let before = UnsafeMutablePointer<UInt32>.allocate(capacity: Memtable.maxHeight)
@@ -50,8 +50,8 @@ package final class Memtable: @unchecked Sendable {
     package init(capacity: Int) {
         precondition(capacity > Self.firstFree && capacity <= Self.maxCapacity, "the options bound a memtable")
         self.capacity = capacity
-        // The system assigns pages only as they are written. Huge pages save TLB misses, because searches jump all over
-        // the arena. If the system has none, it uses ordinary pages.
+        // The kernel allocates pages only as they are written. Huge pages save TLB misses, because searches jump all
+        // over the arena. If none are available, ordinary pages are used.
         base = UnsafeMutableRawPointer.allocate(
             byteCount: capacity, alignment: capacity < Self.hugePageBytes ? Int(getpagesize()) : Self.hugePageBytes)
         madvise(base, capacity, MADV_HUGEPAGE)
@@ -67,18 +67,18 @@ package final class Memtable: @unchecked Sendable {
         last.deallocate()
     }
 
-    /// Bytes of the arena in use. For any thread.
+    /// Bytes of the arena in use. Safe on any thread.
     package var bytes: Int { publishedBytes.load(ordering: .relaxed) }
 
-    /// How many keys have a tombstone as their newest version, the only one that a flush writes. For any thread.
+    /// How many keys have a tombstone as their newest version, the only one that a flush writes. Safe on any thread.
     package var tombstones: Int { deletes.load(ordering: .relaxed) }
 
-    /// The most bytes that a log entry with such a payload can need.
+    /// The worst-case number of bytes needed for a log entry with this payload size and operation count.
     package static func roomNeeded(payloadBytes: Int, operations: Int) -> Int {
         payloadBytes + operations * worstOverhead
     }
 
-    /// The capacity of a memtable that takes one entry of `room` bytes.
+    /// The capacity of a memtable that can hold one entry of `room` bytes.
     package static func capacity(forRoom room: Int) -> Int {
         firstFree + room + 1
     }
@@ -87,7 +87,7 @@ package final class Memtable: @unchecked Sendable {
         capacity - used > room
     }
 
-    /// Whether the next `room` bytes are in a page that is in use already. The system may take long to find a new one.
+    /// Whether the next `room` bytes are in a page that is already in use. Faulting in a new page can be slow.
     func hasMemory(for room: Int) -> Bool {
         hasRoom(for: room) && used / Self.hugePageBytes == (used + room) / Self.hugePageBytes
     }
@@ -131,7 +131,7 @@ package final class Memtable: @unchecked Sendable {
         if change != 0 { deletes.store(count + change, ordering: .relaxed) }
     }
 
-    /// Whether the version before `node` of the same key is a tombstone. It follows `node` in the list.
+    /// Whether the previous version of `node`'s key is a tombstone. That version follows `node` in the list.
     private func hasDeleteBefore(_ node: UInt32) -> Bool {
         let older = next(node, 0)
         guard older != 0, InternalKey.isDelete(key(of: older)) else { return false }
@@ -175,8 +175,8 @@ package final class Memtable: @unchecked Sendable {
         }
     }
 
-    /// 1 with probability 3/4, 2 with 3/16 and so on. The random numbers are those of `xor64` (Marsaglia, "Xorshift
-    /// RNGs", 2003).
+    /// 1 with probability 3/4, 2 with 3/16 and so on. The random numbers come from `xor64` (Marsaglia, "Xorshift RNGs",
+    /// 2003).
     private func randomHeight() -> Int {
         random ^= random << 13
         random ^= random >> 7
@@ -186,7 +186,7 @@ package final class Memtable: @unchecked Sendable {
 
     // MARK: Reading, on any thread
 
-    /// Finds the newest version of the key of `target` within its bound.
+    /// Finds the newest version of `target`'s key within its bound.
     package func find(_ target: borrowing SearchKey) -> Lookup {
         let node = firstNode(notBefore: target.bytes)
         guard node != 0 else { return .absent }
@@ -206,7 +206,7 @@ package final class Memtable: @unchecked Sendable {
         neighbours(of: target).notBefore
     }
 
-    /// Offset of the last node whose key is less than `target`; 0 if there is none. The list has no links backwards, so
+    /// Offset of the last node whose key is less than `target`; 0 if there is none. The list has no backward links, so
     /// each step back is a search.
     func lastNode(before target: UnsafeRawBufferPointer) -> UInt32 {
         let position = neighbours(of: target).before
@@ -267,7 +267,7 @@ package final class Memtable: @unchecked Sendable {
     }
 }
 
-/// Walks a memtable, even while it is written: it may or may not see versions that are added in the meantime.
+/// Walks a memtable, even while it is being written: it may or may not see versions that are added in the meantime.
 package final class MemtableCursor: Cursor {
     private let memtable: Memtable
     @exclusivity(unchecked) private var node: UInt32 = 0
@@ -305,7 +305,7 @@ package final class MemtableCursor: Cursor {
     }
 }
 
-/// A memtable that takes no more writes and waits for its flush. No log entry is split between two memtables.
+/// A memtable that accepts no more writes and is waiting to be flushed. No log entry is split between two memtables.
 struct SealedMemtable: Sendable {
     let memtable: Memtable
     /// The last log entry in it.

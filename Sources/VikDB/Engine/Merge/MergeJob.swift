@@ -2,18 +2,18 @@ import Glibc
 import VikWire
 
 /// A merge in progress: reads the tables of a plan, and writes the newest version of each key into new tables. Runs in
-/// slices, so that flushes get their turn in between. Used by the background lane alone.
+/// slices, so that flushes can run in between. Used only by the background lane.
 final class MergeJob {
     let plan: MergePlan
     private let cursor: MergeCursor
     /// The tables below the output level. A tombstone must stay while one of them may have its key.
     private let below: [[Table]]
     private let sliceBytes: Int
-    /// What transactions up to this log index did is no longer needed.
+    /// The effects of transactions up to this log index are no longer needed.
     private let effectsFloor: LogIndex
     private var output: MultiTableWriter
     private let stemStorage = UnsafeMutableRawPointer.allocate(byteCount: InternalKey.maxBytes, alignment: 8)
-    /// The stem of the last key that was looked at; further versions of it are older.
+    /// The stem of the last key seen; further versions of it are older.
     private var seen: UnsafeRawBufferPointer
     private var isStarted = false
 
@@ -42,8 +42,9 @@ final class MergeJob {
 
     /// Merges the next slice.
     ///
-    /// - Returns: nil, or after the last slice the new tables. Their contents are durable, their names are not yet.
-    /// - Throws: ``StorageError`` if a table cannot be read or written. Call ``abandon()`` then.
+    /// - Returns: the new tables after the last slice, and nil until then. Their contents are durable, but their
+    ///   directory entries are not yet.
+    /// - Throws: ``StorageError`` if a table cannot be read or written. The caller must then call ``abandon()``.
     func runSlice() throws(StorageError) -> [TableMetadata]? {
         if !isStarted {
             let first = SearchKey.first()

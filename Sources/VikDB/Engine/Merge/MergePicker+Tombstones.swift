@@ -1,17 +1,17 @@
-/// Merges that free disk space: they drop what tombstones hide, and tombstones that no longer hide anything.
+/// Merges that free disk space: they drop the data that tombstones hide, and tombstones that no longer hide anything.
 ///
-/// How much tombstones hide is an estimate: each is taken to hide one entry of mean size on every level below it. If
-/// only one level has the key, that is too much by a factor of the number of levels with tables, at most.
+/// The amount of hidden data is estimated by assuming that each tombstone hides one entry of mean size on every level
+/// below it. If only one level has the key, this overestimates by a factor of at most the number of non-empty levels.
 ///
-/// How much new values hide cannot be told without reading the keys. The limits of the levels keep that to about one
-/// more copy of the data if all levels are in use; a sweep (``sweepStep(_:level:after:_:)``) removes all of it.
+/// The amount of overwritten data cannot be known without reading the keys. When all levels are in use, their size
+/// limits keep it to about one extra copy of the data. A sweep (``sweepStep(_:level:after:_:)``) removes all of it.
 extension MergePicker {
-    /// A merge pays off if it frees this part of the bytes that it has to go through.
+    /// A merge pays off if it frees at least this fraction of the bytes it processes.
     private static let worthwhilePart = 0.25
 
-    /// What merging some tables all the way down is expected to do.
+    /// The expected result of merging some tables all the way down.
     private struct Reclaim {
-        /// Bytes freed: what the tombstones hide, and the tombstones themselves.
+        /// Bytes freed: the tombstones and the data they hide.
         var gain: Double
         /// Bytes of the tables and of everything that they overlap on lower levels.
         var span: Double
@@ -20,7 +20,7 @@ extension MergePicker {
 
     private func reclaim(of upper: [TableMetadata], on level: Int, _ levels: [[TableMetadata]]) -> Reclaim {
         let tombstones = Double(upper.reduce(0) { $0 + $1.tombstones })
-        // In a group of level 0, the tombstones of newer tables also hide entries of older ones.
+        // In a level 0 group, the tombstones of newer tables also hide entries of older ones.
         var gain = upper.count > 1 ? upper.bytesHidden(by: tombstones) : 0
         var below = 0.0
         for lower in levels[(level + 1)...].map({ $0[overlap(of: upper, with: $0)] }) {
@@ -31,7 +31,7 @@ extension MergePicker {
         return Reclaim(gain: gain, span: Double(upper.fileBytes) + below, hasTablesBelow: below > 0)
     }
 
-    /// Merges of tables whose tombstones free a quarter of what the merge goes through, the largest gain first.
+    /// The merges in which tombstones free at least a quarter of the bytes processed, largest gain first.
     func tombstonePlans(_ levels: [[TableMetadata]]) -> [MergePlan] {
         guard minReclaimedBytes < .max else { return [] }
         var found: [(plan: MergePlan, gain: Double)] = []
@@ -68,8 +68,8 @@ extension MergePicker {
         return nil
     }
 
-    /// Estimates how many bytes a merge will write: at least, if every upper value hides a lower one, and at most, if
-    /// none does.
+    /// Estimates how many bytes a merge will write: `least` if every upper value hides a lower one, `most` if none
+    /// does.
     func outputBytes(of plan: MergePlan, _ levels: [[TableMetadata]]) -> (least: UInt64, most: UInt64) {
         guard !plan.isMove else { return (0, 0) }
         let upper = levels[plan.level].filter { plan.upper.contains($0.number) }
@@ -82,7 +82,7 @@ extension MergePicker {
         let tombstones = Double(upper.reduce(0) { $0 + $1.tombstones })
         let hidden = upper.count > 1 ? upper.bytesHidden(by: tombstones) : 0
         let below = max(0, lower.reduce(0) { $0 + kept($1) } - lower.bytesHidden(by: tombstones))
-        // Tables of level 0 may all have the same keys; on other levels each key is in one table.
+        // Level 0 tables may all have the same keys; on other levels each key is in one table.
         let least = max(below, (upper.map(kept).max() ?? 0) - hidden)
         let most = below + max(0, upper.reduce(0) { $0 + kept($1) } - hidden)
         return (UInt64(max(0, least)), UInt64(max(0, most)))
@@ -108,8 +108,8 @@ extension MergePicker {
 }
 
 extension VersionMetadata {
-    /// How many tombstones make it worth flushing a memtable early: as many as hide an eighth of the tables, or as many
-    /// bytes as a memtable holds. `.max` if the tables are too small to be worth it.
+    /// The number of tombstones that justifies flushing a memtable early: enough to hide an eighth of the table data or
+    /// a memtable's worth of bytes. Returns `.max` if the tables are too small for this to pay off.
     func tombstonesWorthFlushing(_ options: EngineOptions) -> Int {
         let bytes = levels.joined().fileBytes
         let hiddenByEach = levels.reduce(0) { $0 + $1.bytesHidden(by: 1) }

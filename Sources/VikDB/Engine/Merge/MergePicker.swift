@@ -1,28 +1,28 @@
 /// Picks what to merge next. Stateless: the same tables always give the same plan.
 ///
 /// This is leveled compaction as in LevelDB (doc/impl.md, "Compactions"). Each level has a score, its size divided by
-/// its limit; the highest score from 1 up is due. Level 0 counts tables instead of bytes, since every read searches all
-/// of them.
+/// its limit; the level with the highest score is merged if that score is at least 1. Level 0 counts tables instead of
+/// bytes, since every read searches all of them.
 ///
 /// - On level 0 an older table must never end up above a newer one, so all tables that overlap, directly or through
 ///   others, go down together. If there are several such groups, the largest goes first, and the tables of the next
 ///   level that lie between groups are left alone.
 /// - On other levels one table goes down: the one that overlaps the fewest bytes below for its size (RocksDB calls this
 ///   `kMinOverlappingRatio`).
-/// - Small neighbours on the next level join in, so that many small flushes do not leave many small tables.
+/// - Small neighbours on the next level are included, so that many small flushes do not leave many small tables.
 /// - Where nothing overlaps, as when keys are written in order, tables that are not small move down without being
 ///   rewritten.
 ///
 /// If no level is full, tables are merged for their tombstones: see ``tombstonePlans(_:)``.
 package struct MergePicker: Sendable {
-    /// Tables on level 0 that make it full.
+    /// The number of tables at which level 0 is full.
     package var level0Tables: Int
     /// Size limit of level 1 in bytes; each lower level may be `levelRatio` times as large as the one above it.
     package var level1Bytes: UInt64
     package var levelRatio: UInt64
-    /// Size in bytes at which a merge begins its next table. Tables of less than half of it are small.
+    /// Size in bytes at which a merge begins its next table. Tables under half this size count as small.
     package var tableBytes: UInt64
-    /// The fewest bytes that a merge must be expected to free if tombstones are its only reason.
+    /// The minimum number of bytes that a merge must be expected to free to run just for its tombstones.
     package var minReclaimedBytes: UInt64
 
     package init(
@@ -41,7 +41,7 @@ package struct MergePicker: Sendable {
         sizePlans(levels).first ?? tombstonePlans(levels).first
     }
 
-    /// All merges that are due, the most urgent first, for when the disk has room for some of them only.
+    /// All merges that are due, the most urgent first, for when the disk has room for only some of them.
     package func candidates(_ levels: [[TableMetadata]]) -> [MergePlan] {
         sizePlans(levels) + tombstonePlans(levels)
     }
@@ -55,7 +55,7 @@ package struct MergePicker: Sendable {
             limit *= Double(levelRatio)
         }
         return scores.filter { $0.score >= 1 }
-            // Of equal scores the upper level comes first.
+            // On a tie, the upper level comes first.
             .sorted { ($0.score, $1.level) > ($1.score, $0.level) }
             .map { full in
                 let upper =
@@ -65,7 +65,7 @@ package struct MergePicker: Sendable {
             }
     }
 
-    /// Merges `upper` with what it overlaps on the next level, or moves it there if it overlaps nothing.
+    /// Merges `upper` with the tables it overlaps on the next level, or moves it there if it overlaps nothing.
     func plan(
         from level: Int, _ upper: [TableMetadata], _ levels: [[TableMetadata]], _ cause: MergeCause
     ) -> MergePlan {
@@ -84,7 +84,7 @@ package struct MergePicker: Sendable {
         return tables.filter { numbers.contains($0.number) }
     }
 
-    /// Splits the tables of level 0 into groups that overlap, directly or through others, sorted by key.
+    /// Splits the level 0 tables into groups that overlap, directly or through others, sorted by key.
     func groups(of tables: [TableMetadata]) -> [[TableMetadata]] {
         let sorted = tables.sorted { InternalKey.precedes($0.smallest, $1.smallest) }
         var groups: [[TableMetadata]] = []
@@ -141,7 +141,7 @@ package struct MergePicker: Sendable {
     }
 }
 
-/// Which tables to merge: some of one level, with those that they overlap on the next.
+/// The tables to merge: some from one level, plus those they overlap on the next.
 package struct MergePlan: Equatable, Sendable {
     /// The upper level.
     package var level: Int
@@ -151,7 +151,7 @@ package struct MergePlan: Equatable, Sendable {
     package var upper: [UInt64]
     /// Numbers of the tables on `outputLevel`.
     package var lower: [UInt64]
-    /// The upper tables overlap nothing, so they change their level without being rewritten.
+    /// The upper tables overlap nothing, so they move down without being rewritten.
     package var isMove: Bool
     package var cause: MergeCause
 
@@ -169,13 +169,13 @@ package struct MergePlan: Equatable, Sendable {
     }
 }
 
-/// What a merge came to, for the log.
+/// A summary of a finished merge, for logging.
 package struct FinishedMerge: Sendable {
-    /// Counts the merges since the engine was opened.
+    /// The merge's sequence number since the engine was opened.
     package let number: UInt64
     package let plan: MergePlan
     package let readBytes: UInt64
-    /// How many it wrote, and their size.
+    /// The number of tables written, and their total size.
     package let tables: Int
     package let writtenBytes: UInt64
 }

@@ -1,5 +1,5 @@
-/// Decides which merge comes next: what the picker finds due, then the next step of a sweep. Leaves out what does not
-/// fit on the disk.
+/// Decides which merge runs next: first those that the picker reports as due, then the next step of a sweep. Skips
+/// merges that do not fit on the disk.
 struct MergeScheduler {
     /// A pass over all levels from the top down. After it each key has just its newest version, and no tombstone is
     /// left.
@@ -12,11 +12,10 @@ struct MergeScheduler {
 
     private let picker: MergePicker
     private var levels: [[TableMetadata]] = []
-    /// What the picker would merge next if there were room for everything.
+    /// The merge that the picker would choose if disk space were unlimited.
     private var due: MergePlan?
     private var sweep: Sweep?
-    /// Merges that were abandoned because the disk filled up: by the number of their first table, the bytes that they
-    /// had written by then.
+    /// The bytes written by each merge that was abandoned on a full disk, keyed by the number of its first table.
     private var abandoned: [UInt64: UInt64] = [:]
 
     init(_ options: EngineOptions) {
@@ -26,7 +25,7 @@ struct MergeScheduler {
             minReclaimedBytes: options.minReclaimedBytes)
     }
 
-    /// Looks for what is due in `version`, which is the current one from now on.
+    /// Makes `version` current and determines which merge is due.
     mutating func update(for version: Version) {
         levels = version.metadata.levels
         due = picker.pick(levels)
@@ -36,12 +35,12 @@ struct MergeScheduler {
         }
     }
 
-    /// Whether a merge is due by the size of a level or by tombstones.
+    /// Whether a merge is due because of a level's size or because of tombstones.
     var isDue: Bool { due != nil }
 
     var isSweeping: Bool { sweep != nil }
 
-    /// Begins a sweep. One that is under way starts over.
+    /// Starts a sweep, or restarts the one in progress.
     mutating func beginSweep(_ cause: MergeCause) {
         sweep = Sweep(cause: cause)
     }
@@ -50,9 +49,9 @@ struct MergeScheduler {
         sweep = nil
     }
 
-    /// Notes that `plan` did not fit on the disk: it is tried again only once there is more room.
+    /// Records that `plan` did not fit on the disk, so that it is not retried until there is more room.
     ///
-    /// - Parameter writtenBytes: what the merge had written when it was abandoned.
+    /// - Parameter writtenBytes: how much the merge had written when it was abandoned.
     mutating func noteAbandoned(_ plan: MergePlan, writtenBytes: UInt64) {
         abandoned[plan.upper[0]] = writtenBytes
     }
@@ -64,7 +63,8 @@ struct MergeScheduler {
         if let due {
             if fits(due, room) { return due }
             let candidates = picker.candidates(levels)
-            // A merge that surely fits comes before one that fits only if newer values hide most of the older ones.
+            // A merge that is certain to fit comes before one that fits only if newer values hide most of the older
+            // ones.
             if let plan = candidates.first(where: { fits($0, room) }) ?? candidates.first(where: { mayFit($0, room) }) {
                 return plan
             }

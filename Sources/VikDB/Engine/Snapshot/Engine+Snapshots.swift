@@ -3,53 +3,54 @@ import Synchronization
 import VikWire
 
 extension Engine {
-    /// Reads the state as of the current applied index, regardless of later entries. For any thread.
+    /// Reads the state as of the current applied index, regardless of later entries. Safe on any thread.
     package func snapshotReader() -> SnapshotReader {
         SnapshotReader(view())
     }
 
-    /// Hashes the state as of the current applied index, regardless of later entries. For any thread.
+    /// Hashes the state as of the current applied index, regardless of later entries. Safe on any thread.
     package func stateHasher() -> StateHasher {
         view().stateHasher()
     }
 
-    /// Receives a snapshot of `index` from elsewhere. For any thread; the first record creates the first file.
+    /// Returns a writer for an incoming snapshot at `index`. Safe on any thread; the first record creates the first
+    /// file.
     package func snapshotWriter(for index: LogIndex) -> SnapshotWriter {
         SnapshotWriter(index: index, MultiTableWriter(storage, maxTableBytes: options.maxTableBytes))
     }
 
     /// The log index of the last snapshot installed, 0 if there was none. Equal to the index of ``flushed`` until the
-    /// next flush. For any thread.
+    /// next flush. Safe on any thread.
     package var installedIndex: LogIndex { published.withLock { $0.state.version.metadata.installed } }
 
-    /// Replaces the whole state by that of `snapshot`, with one edit of the manifest, so that a crash leaves the old
-    /// state or the new one. Views opened before keep the old one.
+    /// Replaces the whole state with `snapshot` in a single manifest edit, so that a crash leaves either the old state
+    /// or the new one. Views that are already open keep the old state.
     ///
     /// Runs on the background lane while nothing is applied and no ``BackgroundJob`` runs. No entry up to `position`
     /// may be applied afterwards.
     ///
-    /// - Throws: ``StorageError/full(path:)`` if the disk is full: the engine goes on with the old state, and the
+    /// - Throws: ``StorageError/full(path:)`` if the disk is full: the engine continues with the old state, and the
     ///   snapshot is lost. After any other error the node must stop. In both cases a restart may find the new state.
     package func install(_ snapshot: SnapshotWriter, at position: FlushedPosition) throws(StorageError) {
         precondition(snapshot.index == position.index, "a snapshot is installed at its own index")
         try leap(to: position) { maintenance throws(StorageError) in try maintenance.install(snapshot, at: position) }
     }
 
-    /// Keeps the data, but goes on after `position` as the state of another cluster, with one edit of the manifest. So
-    /// a crash leaves the old state or the new one. The log must then be reset to follow `position`.
+    /// Turns the data into the state of a new cluster that continues after `position`. This is a single manifest edit,
+    /// so a crash leaves either the old state or the new one. The log must then be reset to follow `position`.
     ///
-    /// For a store that no node runs on. Everything that was applied must have been flushed.
+    /// No node may be running on the store, and all applied entries must have been flushed.
     ///
-    /// - Parameter configuration: the payload of the other cluster's configuration.
-    /// - Throws: ``StorageError`` if a file cannot be written. Open the store anew after that.
+    /// - Parameter configuration: the payload of the new cluster's configuration.
+    /// - Throws: ``StorageError`` if a file cannot be written. The store must then be reopened.
     package func beginAnew(after position: FlushedPosition, configuration: ByteBuffer) throws(StorageError) {
-        precondition(flushed.index == appliedIndex, "what is in memory alone would be lost")
+        precondition(flushed.index == appliedIndex, "unflushed entries would be lost")
         try leap(to: position) { maintenance throws(StorageError) in
             try maintenance.beginAnew(after: position, configuration: configuration)
         }
     }
 
-    /// Replaces the state by one of a later position that `edit` makes current.
+    /// Replaces the state with the one that `edit` installs, which is at a later position.
     private func leap(
         to position: FlushedPosition, _ edit: (inout TableMaintenance) throws(StorageError) -> Void
     ) throws(StorageError) {

@@ -1,12 +1,12 @@
 import NIOCore
 import VikWire
 
-/// A record of a snapshot: a key that exists, with its value.
+/// A snapshot record: a live key and its value.
 ///
 ///     key length (2), value length (4), internal key (see ``InternalKey``), value
 ///
 /// Integers are big-endian. A snapshot has the newest version of every replicated key, sorted by internal key, and no
-/// tombstones. It can be cut into chunks between any two records.
+/// tombstones. It can be split into chunks between any two records.
 enum SnapshotRecord {
     static let headerBytes = 6
 
@@ -18,13 +18,13 @@ enum SnapshotRecord {
 }
 
 /// Reads the state at one applied index in chunks of whole records, regardless of later writes. Keeps the memtables and
-/// files of that state until it is released, and needs the memory of one chunk beyond them.
+/// files of that state until it is released, and needs additional memory for one chunk.
 ///
 /// `@unchecked Sendable`: passed between threads, but used by one at a time.
 package final class SnapshotReader: @unchecked Sendable {
     /// The applied index of the state.
     package let index: LogIndex
-    /// Size of all memtables and tables in bytes. With old versions and tombstones it is more than what will be read.
+    /// Size of all memtables and tables in bytes. This is an overestimate if they contain old versions or tombstones.
     package let estimatedBytes: UInt64
     /// Records read so far.
     package private(set) var records: UInt64 = 0
@@ -38,11 +38,11 @@ package final class SnapshotReader: @unchecked Sendable {
         cursor = VisibleCursor(view.state.cursor(fillCache: false), bound: view.index, maxSkipped: .max)
     }
 
-    /// Reads the next chunk. Needs a thread that may block.
+    /// Reads the next chunk. May block.
     ///
     /// - Parameter targetBytes: the chunk ends with the record that takes it to this size.
     /// - Returns: at least one record; nil after the last.
-    /// - Throws: ``StorageError`` if a table cannot be read or is damaged. The reader cannot go on after that.
+    /// - Throws: ``StorageError`` if a table cannot be read or is damaged. The reader is unusable after that.
     package func next(targetBytes: Int) throws(StorageError) -> ByteBuffer? {
         if !isStarted {
             try cursor.seek(.system, UnsafeRawBufferPointer(start: nil, count: 0))

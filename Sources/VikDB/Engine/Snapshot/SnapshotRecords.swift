@@ -3,7 +3,7 @@ import VikWire
 
 /// Why a snapshot could not be received.
 package enum SnapshotError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// The records are not those of a snapshot. The fault is the sender's.
+    /// The sender sent records that do not form a valid snapshot.
     case malformed(String)
     /// This node could not store them.
     case storage(StorageError)
@@ -16,13 +16,13 @@ package enum SnapshotError: Error, Equatable, Sendable, CustomStringConvertible 
     }
 }
 
-/// Takes the chunks of a snapshot apart, and checks what readers of tables take for granted.
+/// Splits snapshot chunks into records and validates the assumptions that table readers rely on.
 package struct SnapshotRecords {
     /// The applied index of the state.
     package let index: LogIndex
     /// Records so far.
     package private(set) var count: UInt64 = 0
-    /// The payload of the cluster's configuration, once its record has come.
+    /// The payload of the cluster's configuration, once its record has been read.
     package private(set) var configuration: [UInt8]?
     private var lastStem: [UInt8] = []
 
@@ -32,8 +32,8 @@ package struct SnapshotRecords {
 
     /// Calls `body` with each record's internal key and stored value.
     ///
-    /// - Throws: ``SnapshotError/malformed(_:)`` if these are not the next records of a snapshot, and what `body`
-    ///   throws.
+    /// - Throws: ``SnapshotError/malformed(_:)`` if these are not the next records of a snapshot, or any error thrown
+    ///   by `body`.
     package mutating func forEach(
         in chunk: UnsafeRawBufferPointer,
         _ body: (_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) throws(SnapshotError) -> Void
@@ -43,7 +43,7 @@ package struct SnapshotRecords {
             guard chunk.count - offset >= SnapshotRecord.headerBytes else { throw malformed("its lengths are cut off") }
             let keyLength = Int(chunk.loadUnaligned(fromByteOffset: offset, as: UInt16.self).bigEndian)
             let valueLength = Int(chunk.loadUnaligned(fromByteOffset: offset + 2, as: UInt32.self).bigEndian)
-            // Neither space has an empty key.
+            // Neither space allows an empty key.
             guard keyLength > InternalKey.minBytes, keyLength <= InternalKey.maxBytes else {
                 throw malformed("an internal key of \(keyLength) bytes")
             }
@@ -63,9 +63,9 @@ package struct SnapshotRecords {
         }
     }
 
-    /// Checks what readers of tables take for granted.
+    /// Validates the assumptions that table readers rely on.
     ///
-    /// - Returns: what it says of the cluster; nil for a client's key.
+    /// - Returns: the cluster record that `key` identifies; nil for a user key.
     private mutating func check(
         _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer
     ) throws(SnapshotError) -> ClusterRecord? {
@@ -93,7 +93,7 @@ package struct SnapshotRecords {
         guard valueBytes <= WireLimits.maxValueBytes else { throw malformed("a value of \(valueBytes) bytes") }
         let version = InternalKey.index(key)
         guard version >= 1, version <= index else {
-            throw malformed("written by entry \(version), the snapshot is of entry \(index)")
+            throw malformed("written by entry \(version), but the snapshot is at entry \(index)")
         }
         let ordinal = InternalKey.ordinal(key)
         guard ordinal < WireLimits.maxOperationsPerCommand else {
@@ -102,7 +102,7 @@ package struct SnapshotRecords {
         let stem = InternalKey.stem(key)
         if !lastStem.isEmpty {
             let order = lastStem.withUnsafeBytes { InternalKey.compareStems($0, stem) }
-            guard order < 0 else { throw malformed("its key does not follow the one before") }
+            guard order < 0 else { throw malformed("its key is out of order") }
         }
         lastStem.removeAll(keepingCapacity: true)
         lastStem.append(contentsOf: stem)

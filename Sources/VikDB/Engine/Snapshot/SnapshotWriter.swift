@@ -1,11 +1,11 @@
 import NIOCore
 import VikWire
 
-/// Writes the records of a snapshot into new tables, which no manifest names before ``Engine/install(_:at:)``. If the
-/// node crashes first, the next start removes them.
+/// Writes the records of a snapshot into new tables, which no manifest lists before ``Engine/install(_:at:)``. If the
+/// node crashes first, the next startup removes them.
 ///
-/// Runs at the same time as flushes and merges, with which it shares only the counter of file numbers. Needs the memory
-/// of one chunk and one ``TableWriter``.
+/// Runs at the same time as flushes and merges, with which it shares only the file number counter. Needs memory for one
+/// chunk and one ``TableWriter``.
 ///
 /// `@unchecked Sendable`: passed between threads, but used by one at a time.
 package final class SnapshotWriter: @unchecked Sendable {
@@ -20,7 +20,7 @@ package final class SnapshotWriter: @unchecked Sendable {
     private var tables: MultiTableWriter
     private var phase = Phase.writing
 
-    /// The applied index of the state that is received.
+    /// The applied index of the state being received.
     package var index: LogIndex { contents.index }
     /// Records received so far.
     package var records: UInt64 { contents.count }
@@ -36,7 +36,7 @@ package final class SnapshotWriter: @unchecked Sendable {
         if case .writing = phase { tables.abandon() }
     }
 
-    /// Adds a chunk of whole records. Needs a thread that may block.
+    /// Adds a chunk of whole records. May block.
     ///
     /// - Throws: ``SnapshotError/malformed(_:)`` if these are not the next records of a snapshot, and
     ///   ``SnapshotError/storage(_:)`` if a table cannot be written. The tables are removed, and every further call
@@ -58,13 +58,13 @@ package final class SnapshotWriter: @unchecked Sendable {
         }
     }
 
-    /// Removes the tables. Needs a thread that may block. Releasing the writer does the same.
+    /// Removes the tables. May block. Releasing the writer does the same.
     package func abandon() {
         tables.abandon()
         phase = .closed
     }
 
-    /// Finishes the tables and returns them. Their contents are durable, their names are not yet.
+    /// Finishes the tables and returns them. Their contents are durable, but their directory entries are not yet.
     ///
     /// - Throws: ``StorageError`` if the last table cannot be written. All of them are removed.
     func finish() throws(StorageError) -> [TableMetadata] {

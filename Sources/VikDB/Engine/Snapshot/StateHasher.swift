@@ -18,10 +18,10 @@ package final class StateHasher: @unchecked Sendable {
         cursor = VisibleCursor(state.cursor(fillCache: false), bound: index, maxSkipped: .max)
     }
 
-    /// Hashes about `targetBytes` more of keys and values. Needs a thread that may block.
+    /// Hashes about `targetBytes` more of keys and values. May block.
     ///
-    /// - Returns: the hash once everything is read; nil before.
-    /// - Throws: ``StorageError`` if a table cannot be read or is damaged. The hasher cannot go on after that.
+    /// - Returns: the hash once everything is read; nil until then.
+    /// - Throws: ``StorageError`` if a table cannot be read or is damaged. The hasher is unusable after that.
     package func next(targetBytes: Int) throws(StorageError) -> UInt64? {
         if !isStarted {
             try cursor.seek(.system, UnsafeRawBufferPointer(start: nil, count: 0))

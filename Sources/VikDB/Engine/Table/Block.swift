@@ -11,8 +11,8 @@ import VikWire
 /// Each key leaves out the bytes that it shares with the one before, except at restarts. LevelDB's blocks are built the
 /// same way (doc/table_format.md).
 ///
-/// `@unchecked Sendable`: the bytes are never written after `init`, and the rest not after ``checkEntries()``, which
-/// runs before other threads see the block.
+/// `@unchecked Sendable`: the bytes are never written after `init`, and the other properties are never written after
+/// ``checkEntries()``, which runs before other threads see the block.
 package final class Block: @unchecked Sendable {
     let bytes: UnsafeRawBufferPointer
     /// Offset at which the entries end, and number of restarts; both 0 until ``checkEntries()`` has run.
@@ -37,9 +37,10 @@ package final class Block: @unchecked Sendable {
         .corrupt(path: path, offset: offset, reason: reason)
     }
 
-    /// Checks that the contents are entries, so that no step of a cursor has to. Does not check their order.
+    /// Checks that the entries are well formed, so that cursors do not have to at each step. Does not check their
+    /// order.
     ///
-    /// - Throws: ``StorageError/corrupt(path:offset:reason:)`` if they are not, although the checksum matches.
+    /// - Throws: ``StorageError/corrupt(path:offset:reason:)`` if they are malformed even though the checksum matches.
     package func checkEntries() throws(StorageError) {
         guard bytes.count >= 8 else { throw damaged("a block too short for its restarts") }
         let count = Int(bytes.loadUnaligned(fromByteOffset: bytes.count - 4, as: UInt32.self).bigEndian)
@@ -123,14 +124,14 @@ struct EntryHeader {
 /// How the contents of a block are stored; one byte of its trailer.
 package enum BlockCompression: UInt8, CaseIterable, Sendable {
     case none = 0
-    /// Their length (4), then a zlib stream.
+    /// The uncompressed length (4), then a zlib stream.
     case zlib = 1
 
     /// Bytes before the stream.
     static let headerBytes = 4
-    /// Larger contents are not compressed, and a stored length above this is refused. Hardly any block gets there: it
-    /// ends with the entry that takes it to ``EngineOptions/maxBlockBytes``, and a client's entry has at most 1 MiB and
-    /// a key. Only what a transaction did that deleted many long keys may have a little more.
+    /// Larger blocks are not compressed, and a stored length above this limit is rejected. Blocks rarely get this
+    /// large: a block ends with the entry that takes it to ``EngineOptions/maxBlockBytes``, and a user entry is at most
+    /// 1 MiB plus a key. Only the effects of a transaction that deleted many long keys can slightly exceed it.
     static let maxRawBytes = 4 << 20
 }
 
@@ -139,8 +140,8 @@ struct BlockCompressor: ~Copyable {
     private var zlib = ChunkCompressor()
     private var stored = ByteBuffer()
 
-    /// - Returns: what to store in place of `contents`; nil if that would save less than an eighth, which is not worth
-    ///   the time that each reader spends on it.
+    /// - Returns: the bytes to store in place of `contents`; nil if that would save less than an eighth, which is not
+    ///   worth the time that each reader spends decompressing.
     mutating func compress(_ contents: ByteBuffer) -> ByteBuffer? {
         let count = contents.readableBytes
         let limit = count - count / 8 - BlockCompression.headerBytes
@@ -152,10 +153,10 @@ struct BlockCompressor: ~Copyable {
 }
 
 extension Block {
-    /// Decompresses the block. The length in it is checked first, so that a forged block cannot cost more memory than
-    /// its stream can account for.
+    /// Decompresses the block. The declared length is checked first, so that a forged block cannot cost more memory
+    /// than its stream can account for.
     ///
-    /// - Throws: ``StorageError/corrupt(path:offset:reason:)`` if the contents are not what their header says.
+    /// - Throws: ``StorageError/corrupt(path:offset:reason:)`` if the contents do not match their header.
     func inflated() throws(StorageError) -> Block {
         guard bytes.count > BlockCompression.headerBytes else { throw damaged("a compressed block is cut off") }
         let rawBytes = Int(bytes.loadUnaligned(as: UInt32.self).bigEndian)

@@ -2,12 +2,12 @@ import NIOCore
 import Synchronization
 import VikWire
 
-/// Keeps verified data blocks in memory, by table and offset, up to a limit of bytes. For any thread.
+/// Keeps verified data blocks in memory, by table and offset, up to a size limit. Safe on any thread.
 ///
-/// Evicts by the clock algorithm (Corbató, "A Paging Experiment with the Multics System", 1968): a block that was used
-/// since the hand last passed gets a second chance. So a hit sets one flag, and moves nothing in a list. The cache is
-/// sharded; each shard has a mutex that is held for one lookup or insertion. An evicted block lives on while a reader
-/// holds it. File numbers are never reused, so no block can be stale.
+/// Eviction uses the clock algorithm (Corbató, "A Paging Experiment with the Multics System", 1968): a block that was
+/// used since the hand last passed gets a second chance. A hit therefore only sets a flag instead of reordering a list.
+/// The cache is sharded; each shard has a mutex that is held for one lookup or insertion. An evicted block lives on
+/// while a reader holds it. File numbers are never reused, so no block can be stale.
 package final class BlockCache: Sendable {
     package struct Key: Equatable {
         let file: UInt64
@@ -68,22 +68,22 @@ package final class BlockCache: Sendable {
 
 package struct BlockCacheUsage: Equatable, Sendable {
     package var bytes = 0
-    /// Lookups since the start that found a block, and those that did not.
+    /// The number of lookups since startup that did and did not find a block.
     package var hits: UInt64 = 0
     package var misses: UInt64 = 0
 
     package init() {}
 }
 
-/// One shard: slots in a circle, around which the hand moves, and a hash table of chained slots to find them.
+/// One shard: a ring of slots swept by the clock hand, indexed by a chained hash table.
 ///
-/// Not a dictionary, because its keyed hash took a tenth of the time of a read.
+/// This avoids `Dictionary`, whose keyed hash took a tenth of the time of a read.
 private struct ClockCache {
     private struct Slot {
         var key: BlockCache.Key
         var block: Block?
-        /// Bytes that the block counts for, 0 if the slot is free. With it the hand need not touch the blocks it
-        /// passes.
+        /// The bytes charged for the block; 0 if the slot is free. Stored here so that the hand need not touch the
+        /// blocks it passes.
         var cost: Int
         /// The next slot in the same bucket.
         var next: Int32
@@ -101,7 +101,7 @@ private struct ClockCache {
     private(set) var misses: UInt64 = 0
     private var slots: [Slot] = []
     private var free: [Int32] = []
-    /// The first slot of each bucket. Their number is a power of two, and at least that of the slots.
+    /// The first slot of each bucket. The bucket count is a power of two and at least the slot count.
     private var buckets = [Int32](repeating: Self.none, count: Self.minBuckets)
     private var hand = 0
 

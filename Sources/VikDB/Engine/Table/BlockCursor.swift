@@ -4,7 +4,7 @@ import Glibc
 ///
 /// The entries were checked when the block was read, so no step can fail.
 package struct BlockCursor: ~Copyable {
-    /// The most entries kept for moving backwards; more than there are between two restarts of new tables.
+    /// The maximum number of entries kept for moving backwards. It exceeds the restart interval of new tables.
     private static let maxPreviousEntries = 32
     private static let minKeyCapacity = 128
 
@@ -18,7 +18,7 @@ package struct BlockCursor: ~Copyable {
     /// Where keys are assembled. Allocated for the first key that shares bytes; index blocks have none.
     private var keyStorage: UnsafeMutableRawPointer?
     private var keyCapacity = 0
-    /// The entries before the one that ends at offset `previousEnd`, from the one that begins at `previousStart` on.
+    /// The entries from offset `previousStart` up to, but not including, the entry that ends at `previousEnd`.
     private var previousEntries = PreviousEntries()
     private var previousStart = 0
     private var previousEnd = 0
@@ -147,7 +147,7 @@ extension BlockCursor {
             } else {
                 let stem = header.unshared - InternalKey.trailerBytes
                 let rest = targetStem - header.shared
-                // In a sorted table no stem ends within the shared bytes; in another one whole keys are compared.
+                // In a sorted table no stem ends within the shared bytes. If one does, compare whole keys instead.
                 if stem < 0 { return scanSlowly(from: offset, for: target) }
                 let common = InternalKey.sharedBytes(unshared, targetBytes + header.shared, atMost: min(stem, rest))
                 let isLess: Bool
@@ -171,7 +171,8 @@ extension BlockCursor {
         isValid = false
     }
 
-    /// The same with whole keys. The entry at `start` must share only bytes that `target` has too.
+    /// Like ``scan(from:for:)``, but compares whole keys. The entry at `start` must share only bytes that `target` has
+    /// too.
     private mutating func scanSlowly(from start: Int, for target: UnsafeRawBufferPointer) {
         read(at: start, EntryHeader(bytes + start), sharingWith: target.baseAddress!)
         while isValid && InternalKey.compare(key, target) < 0 { next() }

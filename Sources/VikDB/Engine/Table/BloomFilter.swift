@@ -1,5 +1,4 @@
-/// Tells which keys are certainly not in a table. It takes ten bits a key, and about one answer in a hundred is a false
-/// positive.
+/// Rules out keys that are definitely not in a table. It uses ten bits per key, for a false positive rate of about 1%.
 ///
 /// This is a blocked Bloom filter (Putze, Sanders and Singler, "Cache-, Hash- and Space-Efficient Bloom Filters",
 /// 2007): all bits of a key are in one cache line of 64 bytes, so a lookup costs one cache miss. The filter block is an
@@ -39,7 +38,7 @@ enum BloomFilter {
     }
 }
 
-/// The hash of keys in filters and of whole states. It is part of the storage format, and compared between nodes.
+/// The hash function for filter keys and state hashes. It is part of the storage format, and nodes compare its results.
 ///
 /// ``fold(_:)`` and its two constants are `_wymix` and the first two words of `_wyp` in wyhash, final version 4 (Wang
 /// Yi, https://github.com/wangyi-fudan/wyhash). The hash around it is simpler: it folds in one word after another.
@@ -65,7 +64,7 @@ enum Hash64 {
         return fold(state ^ last)
     }
 
-    /// Combines both halves of the product with an odd constant. 0 does not stay 0.
+    /// Multiplies by an odd constant and XORs the two halves of the product. Zero does not map to zero.
     @inline(__always)
     static func fold(_ word: UInt64) -> UInt64 {
         let product = (word ^ 0x2d35_8dcc_aa6c_78a5).multipliedFullWidth(by: 0x8bb8_4b93_962e_acc9)

@@ -1,10 +1,10 @@
 import Synchronization
 import VikWire
 
-/// One finished table (an SSTable), whether its file is open or not. Immutable, for any thread.
+/// One finished table (an SSTable), whether its file is open or not. Immutable and safe on any thread.
 ///
-/// The versions that name a table keep it alive, and so do cursors. When the last of them releases a retired table, the
-/// background lane removes its file.
+/// The versions that reference a table keep it alive, and so do cursors. When the last of them releases a retired
+/// table, the background lane removes its file.
 ///
 /// `@unchecked Sendable`: the bytes of the two keys are never written after `init`.
 final class Table: @unchecked Sendable {
@@ -50,7 +50,7 @@ final class Table: @unchecked Sendable {
             && InternalKey.compareStems(stem, InternalKey.stem(largest)) <= 0
     }
 
-    /// Says that no later version names this table.
+    /// Marks the table as not being part of any later version.
     func retire() {
         isRetired.store(true, ordering: .relaxed)
     }

@@ -1,21 +1,21 @@
 import Synchronization
 import VikWire
 
-/// Keeps tables open, up to a limit of descriptors and one of bytes. For any thread.
+/// Keeps tables open, within limits on file descriptors and memory. Safe on any thread.
 ///
 /// An open table has its filter and index in memory, so a search reads one data block at most. Opening a table evicts
 /// others by the clock algorithm, as in ``BlockCache``. A reader keeps an evicted table open until it is done, so for a
 /// while there may be a few more than the limit.
 final class TableCache: Sendable {
-    /// The place of one table in the cache. Its ``Table`` owns it.
+    /// A table's slot in the cache, owned by its ``Table``.
     final class Slot: Sendable {
-        /// Changed while the ring is locked too, but read without that.
+        /// Writers also hold the ring's lock; readers do not.
         fileprivate let reader = Mutex<TableReader?>(nil)
         fileprivate let wasUsed = Atomic<Bool>(false)
     }
 
     private struct Ring {
-        /// Those of the open tables, in any order.
+        /// The slots of the open tables, in any order.
         var slots: [Slot] = []
         var hand = 0
         var bytes = 0
@@ -30,21 +30,21 @@ final class TableCache: Sendable {
         self.maxBytes = maxBytes
     }
 
-    /// The reader in `slot`, made by `open` if there is none.
+    /// Returns the reader in `slot`, calling `open` to create it if necessary.
     ///
-    /// - Throws: what `open` throws.
+    /// - Throws: any error thrown by `open`.
     func reader(
         in slot: Slot, _ open: () throws(StorageError) -> TableReader
     ) throws(StorageError) -> TableReader {
         if let reader = slot.reader.withLock({ $0 }) {
-            // Even a store that changes nothing would take the cache line from other cores.
+            // Even a store that changes nothing would invalidate the cache line on other cores.
             if !slot.wasUsed.load(ordering: .relaxed) { slot.wasUsed.store(true, ordering: .relaxed) }
             return reader
         }
         return admit(try open(), slot)
     }
 
-    /// Closes the table of `slot`, which nobody reads any more.
+    /// Closes the table in `slot`, which has no readers left.
     func close(_ slot: Slot) {
         let closed = ring.withLock { ring -> TableReader? in
             guard let position = ring.slots.firstIndex(where: { $0 === slot }) else { return nil }
@@ -56,7 +56,7 @@ final class TableCache: Sendable {
     var usage: TableCacheUsage { ring.withLock { TableCacheUsage(tables: $0.slots.count, bytes: $0.bytes) } }
 
     private func admit(_ opened: TableReader, _ slot: Slot) -> TableReader {
-        // Released after the lock, because closing a file is a system call.
+        // Released outside the lock, because closing a file is a system call.
         var closed: [TableReader] = []
         return ring.withLock { ring in
             // Another thread may have opened the same table meanwhile.

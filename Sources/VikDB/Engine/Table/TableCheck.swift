@@ -1,9 +1,9 @@
 import VikWire
 
-/// Reads a whole table and verifies that everything in it agrees: layout, index, filter, order of keys, properties, and
-/// what the manifest says.
+/// Reads a whole table and verifies that its layout, index, filter, key order and properties are consistent with each
+/// other and with the manifest.
 struct TableCheck {
-    /// The properties that the data blocks add up to.
+    /// The properties as computed from the data blocks.
     private(set) var counted = TableProperties()
     private(set) var blocks = 0
 
@@ -22,7 +22,7 @@ struct TableCheck {
         self.newest = newest
     }
 
-    /// Verifies the table. After a damaged block it goes on with the next one.
+    /// Verifies the table. After a damaged block it continues with the next one.
     mutating func run(_ findings: inout Findings, _ progress: CheckProgress) {
         let before = findings.problems.count
         var read: UInt64 = 0
@@ -74,7 +74,7 @@ struct TableCheck {
     }
 
     private func gap(from end: UInt64, to offset: UInt64) -> StorageError {
-        corrupt(min(end, offset), "a block ends at \(end), the next one is said to begin at \(offset)")
+        corrupt(min(end, offset), "a block ends at \(end), but the next one is listed at \(offset)")
     }
 
     private func filterBlock() throws(StorageError) -> Block {
@@ -97,27 +97,27 @@ struct TableCheck {
         search.open(block)
         let isInOrder = lastBound.withUnsafeBytes { $0.isEmpty || InternalKey.compare($0, cursor.key) < 0 }
         guard isInOrder else {
-            throw block.damaged("its first key does not follow what the index says of the block before")
+            throw block.damaged("its first key is not after the previous block's index key")
         }
         while cursor.isValid {
             try checkKey(cursor.key, cursor.value, block)
             if let filter {
                 let hash = Hash64.hash(InternalKey.stem(cursor.key))
                 guard BloomFilter.mayContain(hash, in: filter.bytes) else {
-                    throw filter.damaged("it denies a key of the block at offset \(block.offset)")
+                    throw filter.damaged("the filter is missing a key of the block at offset \(block.offset)")
                 }
             }
             // Readers find the key by searching the restarts.
             search.seek(cursor.key)
             guard search.isValid, search.value.baseAddress == cursor.value.baseAddress else {
-                throw block.damaged("a key is not found where it is")
+                throw block.damaged("a search does not find a key that is in the block")
             }
             count(cursor.key, cursor.value)
             cursor.next()
         }
         let isWithin = lastKey.withUnsafeBytes { InternalKey.compare($0, bound) <= 0 }
         guard isWithin else {
-            throw index.damaged("it ends the block at offset \(block.offset) before that block's last key")
+            throw index.damaged("the index ends the block at offset \(block.offset) before that block's last key")
         }
     }
 
@@ -134,7 +134,8 @@ struct TableCheck {
         switch kind {
         case .put: break
         case .delete: guard value.isEmpty else { throw block.damaged("a tombstone with a value") }
-        case .putWithHead: guard ValueHead(of: value) != nil else { throw block.damaged("the head of a value") }
+        case .putWithHead:
+            guard ValueHead(of: value) != nil else { throw block.damaged("the head of a value is damaged") }
         }
         let version = InternalKey.index(key)
         guard version >= 1, version <= newest ?? WireLimits.maxIndex else {
@@ -149,14 +150,14 @@ struct TableCheck {
         lastKey.append(contentsOf: key)
     }
 
-    /// Compares what was counted with the properties and the manifest.
+    /// Compares the computed totals with the properties and the manifest.
     private func checkSums(_ properties: TableProperties) throws(StorageError) {
         guard counted == properties else {
-            throw corrupt(file.footer.properties.offset, "the properties are not those of the keys in the table")
+            throw corrupt(file.footer.properties.offset, "the properties do not match the keys in the table")
         }
         guard let metadata else { return }
         guard smallest == metadata.smallest, lastKey == metadata.largest else {
-            throw corrupt(0, "its first and last key are not those that the manifest names")
+            throw corrupt(0, "its first and last keys do not match the manifest")
         }
     }
 }

@@ -59,13 +59,13 @@ final class TableCursor: Cursor {
         reader = opened
     }
 
-    /// Opens the data block that the current entry of the index leads to.
+    /// Opens the data block that the current index entry points to.
     private func openBlock() throws(StorageError) {
         guard let reader else { preconditionFailure("the table is open once it was searched") }
         data.open(try reader.dataBlock(index.value, fillCache: fillCache))
     }
 
-    /// Moves on to the next block if this one has ended, and publishes the position.
+    /// Moves on to the next block if this one is exhausted, and publishes the position.
     private func settle() throws(StorageError) {
         while !data.isValid {
             index.next()
@@ -79,7 +79,7 @@ final class TableCursor: Cursor {
         publish()
     }
 
-    /// Moves back to the previous block if this one has no entry before, and publishes the position.
+    /// Moves back to the previous block if this one is exhausted, and publishes the position.
     private func settleBackward() throws(StorageError) {
         while !data.isValid {
             index.previous()

@@ -1,6 +1,7 @@
 import VikWire
 
-/// The file of a finished table. Reads and verifies single blocks, and keeps only the footer in memory. For any thread.
+/// The file of a finished table. Reads and verifies single blocks, and keeps only the footer in memory. Safe on any
+/// thread.
 struct TableFile: Sendable {
     let footer: TableFooter
     /// Size of the file.
@@ -9,8 +10,8 @@ struct TableFile: Sendable {
 
     /// Reads and verifies the footer.
     ///
-    /// - Parameter metadata: what the manifest says about the table; nil if nothing is known.
-    /// - Throws: ``StorageError/corrupt(path:offset:reason:)`` if the footer is damaged, or is not that of this table,
+    /// - Parameter metadata: the table's entry in the manifest; nil if it is unknown.
+    /// - Throws: ``StorageError/corrupt(path:offset:reason:)`` if the footer is damaged or belongs to another table,
     ///   and ``StorageError/incompatible(path:reason:)`` if this build does not know the version.
     init(_ file: any File, expecting metadata: TableMetadata?) throws(StorageError) {
         self.file = file
@@ -49,7 +50,7 @@ struct TableFile: Sendable {
     /// - Throws: ``StorageError/corrupt(path:offset:reason:)`` if it has the wrong length.
     func dataHandle(_ encoded: UnsafeRawBufferPointer) throws(StorageError) -> BlockHandle {
         guard encoded.count == BlockHandle.encodedBytes else {
-            throw .corrupt(path: file.path, offset: footer.index.offset, reason: "an index entry of a wrong length")
+            throw .corrupt(path: file.path, offset: footer.index.offset, reason: "an index entry has the wrong length")
         }
         return BlockHandle(
             offset: encoded.loadUnaligned(as: UInt64.self).bigEndian,
@@ -74,7 +75,7 @@ struct TableFile: Sendable {
         return block
     }
 
-    /// The same without decompressing it.
+    /// Reads and verifies a block without decompressing it.
     func storedBlock(
         _ handle: BlockHandle, _ kind: BlockKind
     ) throws(StorageError) -> (block: Block, compression: BlockCompression) {

@@ -1,9 +1,9 @@
 import NIOCore
 import VikWire
 
-// The layout of a table around its blocks: docs/storage-format.md has the whole of it.
+// The structures that surround a table's blocks. See docs/storage-format.md for the full layout.
 
-/// What a block of a table holds. The checksum covers it, so a block of one kind never passes for another.
+/// The type of a table block. The checksum covers it, so one kind of block is never mistaken for another.
 enum BlockKind: UInt8 {
     case data = 1
     case index = 2
@@ -31,17 +31,17 @@ struct BlockHandle: Equatable {
 ///     24     12   properties block
 ///     36     8    file number
 ///     44     4    version
-///     48     4    CRC-32 of the 48 bytes before
+///     48     4    CRC-32 of the preceding 48 bytes
 ///     52     8    magic "VIKTABLE"
 struct TableFooter: Equatable {
     static let encodedBytes = 60
-    /// The version of tables that have only what every build knows.
+    /// The version of tables that every build can read.
     static let plainVersion: UInt32 = 2
-    /// The version of tables with heads of values, or effects of transactions.
+    /// The version of tables with value heads or transaction effects.
     static let versionWithHeads: UInt32 = 3
-    /// The version of tables with keys that end by themselves, or with records that only they need.
+    /// The version of tables with expiring keys, or with the records that support them.
     static let versionWithLifetimes: UInt32 = 4
-    /// The version of tables with records about idempotency keys.
+    /// The version of tables with idempotency key records.
     static let version: UInt32 = 5
     private static let checksummedBytes = 48
     static let magic: UInt64 = 0x5649_4b54_4142_4c45
@@ -98,9 +98,10 @@ struct TableFooter: Equatable {
     }
 }
 
-/// What follows the contents of every block: kind (1), compression (1) and CRC-32 (4).
+/// The trailer that follows the contents of every block: kind (1), compression (1) and CRC-32 (4).
 ///
-/// The checksum also covers the file number and the offset of the block, so a block in the wrong place does not pass.
+/// The checksum also covers the file number and the offset of the block, so a block in the wrong place fails
+/// verification.
 enum BlockTrailer {
     static let encodedBytes = 6
 
@@ -118,7 +119,7 @@ enum BlockTrailer {
     }
 }
 
-/// The properties block of a table: what merges need to know that the manifest does not say.
+/// The properties block of a table: statistics for merges that are not in the manifest.
 struct TableProperties: Equatable, Sendable {
     static let encodedBytes = 40
 
@@ -127,7 +128,7 @@ struct TableProperties: Equatable, Sendable {
     /// Bytes of all internal keys, and of all values.
     var keyBytes: UInt64 = 0
     var valueBytes: UInt64 = 0
-    /// The last log index among the entries.
+    /// The highest log index among the entries.
     var newestIndex: LogIndex = 0
 
     func write(into buffer: inout ByteBuffer) {
@@ -169,7 +170,7 @@ struct TableProperties: Equatable, Sendable {
     }
 }
 
-/// What a version knows about one of its tables without opening it.
+/// The information about a table that is available without opening it.
 package struct TableMetadata: Equatable, Sendable {
     /// The number in the file's name, never reused.
     package var number: UInt64
@@ -178,7 +179,7 @@ package struct TableMetadata: Equatable, Sendable {
     /// Versions of keys in the table, tombstones included.
     package var entries: UInt64
     /// How many of the entries are tombstones. The manifest does not record this: it comes from the table's own
-    /// ``TableProperties``, which every start reads.
+    /// ``TableProperties``, which are read at startup.
     package var tombstones: UInt64
     /// Estimated bytes of the file that the tombstones take up.
     package var tombstoneBytes: UInt64

@@ -2,7 +2,7 @@ import NIOCore
 import Synchronization
 import VikWire
 
-/// An open table: its file, with filter and index in memory. Immutable, for any thread.
+/// An open table: its file, with filter and index in memory. Immutable and safe on any thread.
 final class TableReader: Sendable {
     /// Estimated bytes that an open table costs beyond its filter and index.
     private static let overhead = 1_024
@@ -12,7 +12,7 @@ final class TableReader: Sendable {
     let index: Block
     let cache: BlockCache
 
-    /// Reads and verifies filter and index.
+    /// Reads and verifies the filter and index.
     ///
     /// - Throws: ``StorageError`` if one of them cannot be read or is damaged.
     init(_ file: TableFile, cache: BlockCache) throws(StorageError) {
@@ -25,9 +25,9 @@ final class TableReader: Sendable {
     /// Memory that the table uses while it is open.
     var bytes: Int { filter.bytes.count + index.bytes.count + Self.overhead }
 
-    /// Finds the newest version of the key of `target` within its bound.
+    /// Finds the newest version of `target`'s key within its bound.
     ///
-    /// - Parameter hash: that of the target's stem.
+    /// - Parameter hash: the hash of the target's stem.
     /// - Throws: ``StorageError`` if the data block cannot be read or is damaged.
     func find(_ target: borrowing SearchKey, hash: UInt64) throws(StorageError) -> Lookup {
         guard BloomFilter.mayContain(hash, in: filter.bytes) else { return .absent }
@@ -44,12 +44,12 @@ final class TableReader: Sendable {
         else { return .absent }
         if InternalKey.isDelete(data.key) { return .deleted }
         guard let value = StoredValue(data.key, data.value, atMost: target.valueBytes) else {
-            throw block.damaged("the head of a value")
+            throw block.damaged("the head of a value is damaged")
         }
         return .found(value)
     }
 
-    /// The data block that an entry of the index leads to, from the cache or from the file.
+    /// The data block that an index entry points to, from the cache or from the file.
     ///
     /// - Parameter encodedHandle: the value of that entry.
     /// - Throws: ``StorageError`` if the block cannot be read or is damaged.
@@ -63,16 +63,16 @@ final class TableReader: Sendable {
     }
 }
 
-/// What the cache keeps of a block with a large value for those who need little of it: its version, or how it begins.
-/// Otherwise a few cheap conditions would read megabytes again and again, and drive everything else out of the cache.
+/// Outlines: shortened copies of blocks with large values, cached for readers that need only a value's version or its
+/// first few bytes. Without them, a few cheap conditions would repeatedly read megabytes and evict everything else from
+/// the cache.
 extension TableReader {
     /// Only blocks of at least this size have an outline.
     private static let minOutlinedBytes: UInt32 = 64 << 10
-    /// What an outline has of each value.
+    /// The number of bytes of each value that an outline keeps.
     private static let valueBytes = 256
 
-    /// The data block that an entry of the index leads to, or its outline if no more than `valueBytes` of a value are
-    /// needed.
+    /// The data block that an index entry points to, or its outline if no more than `valueBytes` of a value are needed.
     ///
     /// - Parameter encodedHandle: the value of that entry.
     /// - Throws: ``StorageError`` if the block cannot be read or is damaged.
@@ -80,7 +80,7 @@ extension TableReader {
         guard valueBytes <= Self.valueBytes else { return try dataBlock(encodedHandle, fillCache: true) }
         let handle = try file.dataHandle(encodedHandle)
         guard handle.length >= Self.minOutlinedBytes else { return try dataBlock(encodedHandle, fillCache: true) }
-        // No block begins at such an offset.
+        // No real block has an offset with the top bit set.
         let key = BlockCache.Key(file: file.number, offset: handle.offset | 1 << 63)
         if let cached = cache.block(key) { return cached }
         let outline = try dataBlock(encodedHandle, fillCache: false).outline(valueBytes: Self.valueBytes)
@@ -90,7 +90,7 @@ extension TableReader {
 }
 
 extension Block {
-    /// The same entries, with the heads of their values and the first `valueBytes` of each.
+    /// A copy of the block in which each value is truncated to its head and first `valueBytes` bytes.
     fileprivate func outline(valueBytes: Int) throws(StorageError) -> Block {
         var builder = BlockBuilder(restartInterval: 1)
         var cursor = BlockCursor()

@@ -2,8 +2,8 @@ import Glibc
 import NIOCore
 import Synchronization
 
-/// Creates, opens and removes the tables of one directory, and gives out file numbers. For any thread, but only the
-/// background lane removes tables that a manifest has named.
+/// Creates, opens and removes the tables of one directory, and allocates file numbers. Safe on any thread, but only the
+/// background lane removes tables that have been listed in a manifest.
 struct TableStorage: Sendable {
     /// How much ``probe()`` writes.
     private static let probeBytes = 4 << 10
@@ -25,7 +25,7 @@ struct TableStorage: Sendable {
         numbers = FileNumbers(next: nextNumber)
     }
 
-    /// Greater than every number given out so far.
+    /// Greater than every number allocated so far.
     var nextNumber: UInt64 { numbers.next }
 
     func takeNumber() -> UInt64 { numbers.take() }
@@ -53,22 +53,22 @@ struct TableStorage: Sendable {
     }
 
     static func missing(_ path: String) -> StorageError {
-        .corrupt(path: path, offset: 0, reason: "a table that the manifest names is missing")
+        .corrupt(path: path, offset: 0, reason: "a table listed in the manifest is missing")
     }
 
-    /// Makes the names of new tables durable.
+    /// Makes the directory entries of new tables durable.
     func syncNames() throws(StorageError) {
         try fileSystem.syncDirectory(directory)
     }
 
-    /// Removes a table that no manifest names. If that fails, the next start removes it.
+    /// Removes a table that no manifest lists. If that fails, the next startup removes it.
     func discard(_ number: UInt64) {
         try? fileSystem.remove(path(number))
     }
 
-    /// Removes retired tables that nobody reads any more.
+    /// Removes retired tables that have no readers left.
     ///
-    /// - Throws: ``StorageError`` if one cannot be removed; the next call tries it again.
+    /// - Throws: ``StorageError`` if one cannot be removed; the next call retries.
     func removeObsolete() throws(StorageError) {
         var rest = obsolete.takeAll()[...]
         do throws(StorageError) {
@@ -89,7 +89,7 @@ struct TableStorage: Sendable {
         try fileSystem.availableBytes(directory)
     }
 
-    /// Finds out whether the disk accepts new files, by creating one and removing it.
+    /// Checks whether the disk accepts new files, by creating one and removing it.
     ///
     /// - Throws: ``StorageError/full(path:)`` if it does not.
     func probe() throws(StorageError) {
@@ -101,7 +101,7 @@ struct TableStorage: Sendable {
             try file.sync()
             try fileSystem.remove(path)
         } catch {
-            // If the file cannot be removed now, it counts as obsolete: it goes before the next probe makes another.
+            // If the file cannot be removed now, mark it obsolete so that it is removed before the next probe.
             do throws(StorageError) { try fileSystem.remove(path) } catch { obsolete.add(number) }
             throw error
         }
@@ -112,7 +112,7 @@ struct TableStorage: Sendable {
     }
 }
 
-/// Numbers of retired tables that nobody reads any more, until the background lane removes them. For any thread.
+/// The numbers of retired tables with no readers left, kept until the background lane removes them. Safe on any thread.
 final class ObsoleteTables: Sendable {
     private let numbers = Mutex<[UInt64]>([])
 
@@ -130,7 +130,7 @@ final class ObsoleteTables: Sendable {
     }
 }
 
-/// Gives out each file number once. For any thread: a snapshot is written at the same time as flushes and merges.
+/// Allocates each file number once. Safe on any thread: a snapshot is written at the same time as flushes and merges.
 private final class FileNumbers: Sendable {
     private let counter: Atomic<UInt64>
 
@@ -156,7 +156,7 @@ struct MultiTableWriter {
     private let maxTableBytes: UInt64
     private var finished: [TableMetadata] = []
     private var current: NewTable?
-    /// Whether the current table has effects of transactions. They get tables of their own, which can be dropped as a
+    /// Whether the current table holds transaction effects. They get tables of their own, which can be dropped as a
     /// whole.
     private var isAtEffects = false
 
@@ -165,7 +165,7 @@ struct MultiTableWriter {
         self.maxTableBytes = maxTableBytes
     }
 
-    /// Adds an internal key, whose stem must be greater than that of the one before.
+    /// Adds an internal key, whose stem must be greater than the previous key's.
     ///
     /// - Throws: ``StorageError`` if a table cannot be created or written.
     mutating func add(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) throws(StorageError) {
@@ -182,12 +182,14 @@ struct MultiTableWriter {
         try table.writer.add(key, value)
     }
 
-    /// Size in bytes of what was written since the last ``finish()``.
+    /// The number of bytes written since the last ``finish()``.
     var bytes: UInt64 { finished.fileBytes + (current?.writer.fileBytes ?? 0) }
 
-    /// Finishes the last table and returns all of them. Their contents are durable, their names are not yet.
+    /// Finishes the last table and returns all of them. Their contents are durable, but their directory entries are not
+    /// yet.
     ///
-    /// - Throws: ``StorageError`` if the last table cannot be written or synced. Call ``abandon()`` then.
+    /// - Throws: ``StorageError`` if the last table cannot be written or synced. The caller must then call
+    ///   ``abandon()``.
     mutating func finish() throws(StorageError) -> [TableMetadata] {
         try finishTable()
         defer { (finished, isAtEffects) = ([], false) }

@@ -5,10 +5,10 @@ import VikWire
 /// Writes one table from sorted keys, with one version of each. Owns the new file until it is finished. Used by one
 /// job.
 ///
-/// Needs the memory of one block, the output buffer, the index and eight bytes a key for the filter, and zlib's state
-/// if blocks are compressed. Only data blocks are compressed: the index is read once, when the table is opened.
+/// Needs memory for one block, the output buffer, the index and eight bytes per key for the filter, and zlib's state if
+/// blocks are compressed. Only data blocks are compressed: the index is read once, when the table is opened.
 final class TableWriter {
-    /// Entries of a data block between two restarts, as in LevelDB.
+    /// The number of entries between restarts in a data block, as in LevelDB.
     private static let restartInterval = 16
     /// Bytes buffered before they are written to the file.
     private static let outputBytes = 256 << 10
@@ -45,7 +45,7 @@ final class TableWriter {
     /// Size of the file so far in bytes, including the index, which is written at the end.
     var fileBytes: UInt64 { outputOffset + UInt64(output.readableBytes + data.bytes + index.bytes) }
 
-    /// Adds an internal key, whose stem must be greater than that of the one before.
+    /// Adds an internal key, whose stem must be greater than the previous key's.
     ///
     /// - Throws: ``StorageError`` if the file cannot be written.
     func add(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) throws(StorageError) {
@@ -67,7 +67,7 @@ final class TableWriter {
         if data.bytes >= blockBytes { try finishDataBlock() }
     }
 
-    /// The table has the oldest version that all its contents allow.
+    /// A table uses the oldest format version that can represent its contents.
     @inline(__always)
     private func noteVersion(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
         if InternalKey.hasHead(key) {
@@ -184,7 +184,7 @@ package struct BlockBuilder: ~Copyable {
         }
         let header = EntryHeader(shared: shared, unshared: key.count - shared, valueLength: value.count)
         let count = EntryHeader.encodedBytes + header.unshared + value.count
-        // In one go: reserving room for each field takes longer than copying a small value.
+        // Use a single write: reserving room for each field takes longer than copying a small value.
         contents.writeWithUnsafeMutableBytes(minimumWritableBytes: count) { space in
             let entry = space.baseAddress!
             header.write(to: entry)
@@ -199,9 +199,9 @@ package struct BlockBuilder: ~Copyable {
         lastKey = UnsafeRawBufferPointer(start: lastKeyStorage, count: key.count)
     }
 
-    /// Passes the finished contents to `body`, and begins the next block. `lastKey` stays.
+    /// Passes the finished contents to `body`, and begins the next block. `lastKey` is preserved.
     ///
-    /// - Throws: what `body` throws.
+    /// - Throws: any error thrown by `body`.
     package mutating func finish<E: Error>(_ body: (ByteBuffer) throws(E) -> Void) throws(E) {
         for restart in restarts { contents.writeInteger(restart) }
         contents.writeInteger(UInt32(restarts.count))

@@ -1,13 +1,13 @@
 import NIOCore
 import VikWire
 
-/// The manifest in use: an append-only log of version edits, which CURRENT names. Used by the background lane alone.
+/// The manifest in use: an append-only log of version edits, which CURRENT points to. Used only by the background lane.
 ///
-/// A new manifest takes over at every start, after a failed append, and when the old one has grown too long. So nothing
-/// is ever appended after a torn write. It begins with one edit that holds the whole version, and takes over, once it
-/// is durable, when CURRENT.tmp is renamed to CURRENT.
+/// A new manifest is created at every startup, after a failed append, and when the old one has grown too long, so
+/// nothing is ever appended after a torn write. It starts with one edit that holds the whole version. Once it is
+/// durable, renaming CURRENT.tmp to CURRENT activates it.
 struct Manifest {
-    /// How many bytes a manifest grows beyond its first edit, at least, before a new one takes over.
+    /// The minimum number of bytes by which a manifest grows beyond its first edit before it is replaced.
     private static let growthBytes: UInt64 = 256 << 10
     /// The largest manifest that is read, in bytes.
     private static let maxBytes: UInt64 = 1 << 30
@@ -17,7 +17,7 @@ struct Manifest {
     private var end: UInt64
     /// The offset up to which the file is synced.
     private var durable: UInt64
-    /// The size in bytes from which on the manifest counts as full.
+    /// The size in bytes above which the manifest counts as full.
     private let limit: UInt64
     /// An append has failed, so the file may or may not hold its edit.
     private(set) var isBroken = false
@@ -39,8 +39,9 @@ struct Manifest {
 
     /// Reads the manifest that `current` names.
     ///
-    /// - Returns: the version that its edits lead to, where they end, and how many torn bytes follow.
-    /// - Throws: as ``ManifestFormat/replay(_:durable:visit:)`` does, and ``StorageError`` if the file cannot be read.
+    /// - Returns: the version that its edits produce, where they end, and how many torn bytes follow.
+    /// - Throws: the same errors as ``ManifestFormat/replay(_:durable:visit:)``, and ``StorageError`` if the file
+    ///   cannot be read.
     static func load(
         _ current: CurrentFile, from directory: String, _ fileSystem: any FileSystem,
         visit: (ManifestFormat.Record) -> Void = { _ in }
@@ -72,7 +73,7 @@ struct Manifest {
         do throws(StorageError) {
             if fileSystem.exists(temporary) { try fileSystem.remove(temporary) }
             _ = try writeNew(temporary, current, fileSystem)
-            // The manifest's name must be durable before CURRENT can lead to it.
+            // The manifest's directory entry must be durable before CURRENT points to it.
             try fileSystem.syncDirectory(directory)
         } catch {
             try? fileSystem.remove(format.path)
@@ -138,7 +139,7 @@ struct Manifest {
 
 /// The contents of CURRENT: which manifest is in use, and how much of it was durable when it took over.
 ///
-///     magic "VIKCURNT" (8), version (4), manifest number (8), durable bytes (8), CRC-32 of all before (4)
+///     magic "VIKCURNT" (8), version (4), manifest number (8), durable bytes (8), CRC-32 of the preceding bytes (4)
 struct CurrentFile: Equatable {
     static let encodedBytes = 32
     static let version: UInt32 = 1

@@ -3,11 +3,12 @@ import VikWire
 
 /// The header and the records of a manifest.
 ///
-///     header  magic "VIKMANIF" (8), version (4), number (8), CRC-32 of all before (4)
+///     header  magic "VIKMANIF" (8), version (4), number (8), CRC-32 of the preceding bytes (4)
 ///     record  length N of the payload (4), CRC-32 (4), durable (8), payload
 ///
 /// A record's checksum covers manifest number, offset, N, durable and payload. `durable` is the offset up to which the
-/// manifest was synced when the record was written. A record without payload is a *mark*: it says only what is durable.
+/// manifest was synced when the record was written. A record without a payload is a *mark*: it only records the durable
+/// offset.
 struct ManifestFormat {
     static let headerBytes = 24
     static let recordHeaderBytes = 16
@@ -51,7 +52,7 @@ struct ManifestFormat {
     /// - Parameters:
     ///   - durable: how many bytes are known to have been synced, so that none of them may be missing.
     ///   - visit: called with each record after it was applied.
-    /// - Returns: the version that the edits lead to, and the offset at which the records end. Anything after that is
+    /// - Returns: the version that the edits produce, and the offset at which the records end. Anything after that is
     ///   torn.
     /// - Throws: ``StorageError/corrupt(path:offset:reason:)`` if a record that was durable is damaged or missing, and
     ///   ``StorageError/incompatible(path:reason:)`` if this build does not know the version or a field.
@@ -67,7 +68,9 @@ struct ManifestFormat {
                 break
             }
             let edit = record.payload.readableBytes > 0 ? try edit(record.payload, at: offset) : nil
-            if let edit, let reason = metadata.apply(edit) { throw corrupt(offset, "the edit does not fit: \(reason)") }
+            if let edit, let reason = metadata.apply(edit) {
+                throw corrupt(offset, "the edit is inconsistent: \(reason)")
+            }
             visit(Record(offset: UInt64(offset), durable: record.durable, edit: edit))
             offset += Self.recordHeaderBytes + record.payload.readableBytes
         }

@@ -1,9 +1,10 @@
 import VikWire
 
-/// The live tables at one moment. Immutable, for any thread. A view keeps its version, and with it the files.
+/// The live tables at one moment. Immutable and safe on any thread. A view retains its version, and with it the files.
 ///
-/// Each view also keeps the memtables of its moment, and a table holds only entries that were applied before it was
-/// written. So no view needs an older version of a key from a newer table, and a merge may keep just the newest one.
+/// Each view also retains the memtables that existed when it was opened, and a table holds only entries that were
+/// applied before it was written. So no view needs an older version of a key from a newer table, and a merge may keep
+/// just the newest one.
 final class Version: Sendable {
     let metadata: VersionMetadata
     let levels: [[Table]]
@@ -19,13 +20,13 @@ final class Version: Sendable {
         sortedLevels = levels.dropFirst().filter { !$0.isEmpty }
     }
 
-    /// Finds the newest version of the key of `target` within its bound.
+    /// Finds the newest version of `target`'s key within its bound.
     ///
     /// - Throws: ``StorageError`` if a table cannot be read or is damaged.
     func find(_ target: borrowing SearchKey) throws(StorageError) -> Lookup {
         let stem = InternalKey.stem(target.bytes)
         let hash = Hash64.hash(stem)
-        // By position: iterating over an array retains and releases each element.
+        // Loop over indices, because iterating over an array retains and releases each element.
         for position in level0.indices where level0[position].covers(stem) {
             let found = try level0[position].reader().find(target, hash: hash)
             guard case .absent = found else { return found }
@@ -39,7 +40,7 @@ final class Version: Sendable {
         return .absent
     }
 
-    /// One cursor for each table of level 0, and one for each lower level that has tables.
+    /// One cursor for each level 0 table, and one for each lower level that has tables.
     func cursors(fillCache: Bool) -> [Cursor] {
         level0.map { TableCursor($0, fillCache: fillCache) }
             + sortedLevels.map { LevelCursor($0, fillCache: fillCache) }

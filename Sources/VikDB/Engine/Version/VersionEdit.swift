@@ -13,12 +13,12 @@ struct VersionEdit: Equatable, Sendable {
     /// The log index of the snapshot that the tables come from, if the edit installs one.
     var installed: LogIndex?
     var nextFileNumber: UInt64
-    /// Numbers of tables.
+    /// The file numbers of the removed tables.
     var removed: [UInt64] = []
     var added: [AddedTable] = []
 }
 
-/// Index and term of the last log entry that the tables hold completely; a restart replays the log from there.
+/// Index and term of the last log entry that the tables fully contain; a restart replays the log from there.
 package struct FlushedPosition: Equatable, Sendable {
     package var index: LogIndex
     package var term: Term
@@ -29,7 +29,7 @@ package struct FlushedPosition: Equatable, Sendable {
     }
 }
 
-/// The bytes of a ``VersionEdit``: tagged fields in any order.
+/// The encoding of a ``VersionEdit``: tagged fields in any order.
 ///
 ///     1 flushed          index (8), term (8)
 ///     2 next file number (8)

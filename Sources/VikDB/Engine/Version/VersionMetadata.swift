@@ -1,7 +1,7 @@
 import VikWire
 
-/// What the manifest says about a version, the sum of all edits: which tables are live, on which level, and how much of
-/// the log they hold.
+/// A version as the manifest describes it, after all edits: which tables are live, on which level, and how much of the
+/// log they hold.
 struct VersionMetadata: Equatable, Sendable {
     static let levelCount = 7
 
@@ -15,7 +15,7 @@ struct VersionMetadata: Equatable, Sendable {
 
     var tableCount: Int { levels.reduce(0) { $0 + $1.count } }
 
-    /// Fills in the tombstone counts, which only the tables themselves know.
+    /// Fills in the tombstone counts, which are stored only in the tables themselves.
     ///
     /// - Parameter tables: the open tables by number.
     mutating func addTombstoneCounts(from tables: [UInt64: Table]) {
@@ -27,7 +27,7 @@ struct VersionMetadata: Equatable, Sendable {
         }
     }
 
-    /// The single edit that leads from an empty version to this one; a new manifest begins with it.
+    /// The single edit that turns an empty version into this one; a new manifest begins with it.
     var asEdit: VersionEdit {
         var edit = VersionEdit(
             flushed: flushed, installed: installed > 0 ? installed : nil, nextFileNumber: nextFileNumber)
@@ -39,7 +39,8 @@ struct VersionMetadata: Equatable, Sendable {
 
     /// Applies `edit`.
     ///
-    /// - Returns: nil, or why the edit contradicts this version, whose contents are then undefined.
+    /// - Returns: nil on success; otherwise the reason the edit conflicts with this version, whose contents are then
+    ///   undefined.
     mutating func apply(_ edit: VersionEdit) -> String? {
         if let flushed = edit.flushed {
             guard flushed.index >= self.flushed.index else { return "the flushed index goes back" }
@@ -59,7 +60,7 @@ struct VersionMetadata: Equatable, Sendable {
         guard countBefore - tableCount == edit.removed.count else { return "it removes a table that is not there" }
         for added in edit.added {
             guard levels.indices.contains(added.level) else { return "it names level \(added.level)" }
-            guard added.table.number < nextFileNumber else { return "a table number was not given out yet" }
+            guard added.table.number < nextFileNumber else { return "a table number has not been allocated yet" }
             levels[added.level].append(added.table)
         }
         levels[0].sort { $0.number > $1.number }

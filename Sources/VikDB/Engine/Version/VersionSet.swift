@@ -1,8 +1,8 @@
-/// The current ``Version``, and the manifest that records every change of it. Used by the background lane alone.
+/// The current ``Version``, and the manifest that records every change to it. Used only by the background lane.
 ///
 /// Each change takes the same steps: new tables are written and synced, then their directory is synced, then the edit
 /// is appended to the manifest and synced, and only then are the old tables retired. So a crash leaves the version
-/// before the edit or the one after it, and at most some orphaned tables, which the next start removes.
+/// before the edit or the one after it, and at most some orphaned tables, which the next startup removes.
 struct VersionSet {
     private(set) var current: Version
     let storage: TableStorage
@@ -15,14 +15,14 @@ struct VersionSet {
     /// Recovers the current version from `directory`, or begins with an empty one.
     ///
     /// - Throws: ``StorageError/corrupt(path:offset:reason:)`` if files that the manifest needs are missing or damaged,
-    ///   ``StorageError/incompatible(path:reason:)`` if another version of the engine wrote them, and the file system's
-    ///   own errors.
+    ///   ``StorageError/incompatible(path:reason:)`` if another version of the engine wrote them, and any file system
+    ///   error.
     init(directory: String, fileSystem: any FileSystem, options: EngineOptions) throws(StorageError) {
         self.directory = directory
         self.fileSystem = fileSystem
         try fileSystem.createDirectory(directory)
-        // A killed process leaves names and edits that a power failure can still undo. So names become durable before
-        // any of them is followed, and no file is removed before a new manifest holds what the old one said.
+        // A killed process leaves directory entries and edits that a power failure can still undo. The directory is
+        // therefore synced before it is read, and no file is removed until a new manifest holds the old one's state.
         try fileSystem.syncDirectory(directory)
         let listing = try DirectoryListing(directory, fileSystem)
         var metadata = VersionMetadata()
@@ -48,7 +48,7 @@ struct VersionSet {
         current = Version(metadata, tables)
     }
 
-    /// Makes `edit` durable, and the version that it leads to the current one.
+    /// Makes `edit` durable and makes the resulting version current.
     ///
     /// - Throws: ``StorageError`` if a new table cannot be opened or the edit cannot be made durable. The current
     ///   version stays, but after a failed append a restart may find the new one.

@@ -1,4 +1,4 @@
-"""Nodes of `./vikdb` on this machine, three unless told otherwise, for the scripts beside this file."""
+"""A local `./vikdb` cluster, of three nodes by default, for the scripts in this directory."""
 import http.client
 import json
 import os
@@ -30,7 +30,7 @@ def free_port():
 
 
 def end_at_signals():
-    """The first signal ends the script and what it has started. Further ones do not interrupt that."""
+    """Makes the first signal stop the script and its children. Later signals do not interrupt the cleanup."""
     numbers = [number for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
                if signal.getsignal(number) != signal.SIG_IGN]
 
@@ -70,7 +70,7 @@ class Node:
             self.process = None
 
     def request(self, method, path, body=None):
-        """The answer's body; ValueError unless its status is 200."""
+        """Returns the response body. Raises ValueError unless the status is 200."""
         connection = http.client.HTTPConnection("127.0.0.1", self.api, timeout=10)
         connection.request(method, path, body, {"Content-Type": "application/json"} if body else {})
         response = connection.getresponse()
@@ -105,12 +105,12 @@ class Node:
 
 
 class Cluster:
-    """Starts its nodes at `with`, and leaves nothing behind."""
+    """A context manager that starts the nodes, and kills them and removes their files on exit."""
 
     def __init__(self, parent, flags=(), count=3, node=Node, program=f"{ROOT}/vikdb"):
         self.directory = tempfile.mkdtemp(prefix="vik-measure-", dir=parent)
         self.flags = flags
-        # So that `with` also ends the nodes when the script is told to stop.
+        # Ensures that the nodes are also stopped when the script receives a signal.
         end_at_signals()
         self.nodes = [node(number + 1, self.directory, program) for number in range(count)]
 

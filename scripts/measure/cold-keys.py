@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
-"""Measures what conditional writes of keys that only the disk has cost everybody else: the latency of plain puts, while
-others write random keys out of ten million, blindly and under a condition. Three nodes on this machine.
+"""Measures how conditional writes to uncached keys affect other clients: the latency of plain puts on three local
+nodes, while background clients write random keys out of ten million, with and without a condition.
 
     make build
     scripts/measure/cold-keys.py                    10,000,000 keys, the median of 3 runs of 10 seconds
     scripts/measure/cold-keys.py --keys 1000000
 
-Before each run the system forgets all files (root alone can make it). Needs `./vikdb`, `./vikbench`, wrk, and 6 GB of
+Drops the system's page cache before each run, which requires root. Needs `./vikdb`, `./vikbench`, wrk, and 6 GB of
 disk. Leaves nothing behind.
 """
 import argparse
@@ -49,7 +49,7 @@ def fill(cluster, leader, keys):
 
 
 def run(leader, directory, condition, keys, seconds):
-    """Latency of the plain puts in ms, median and 99th percentile, and how many writes a second the others did."""
+    """Returns the p50 and p99 latency of the plain puts in ms, and the background writes per second."""
     lua, report = f"{directory}/requests.lua", f"{directory}/report.json"
     with open(lua, "w", encoding="ascii") as file:
         file.write(f"""
@@ -81,7 +81,7 @@ end
 def main():
     parser = argparse.ArgumentParser(description=__doc__.split("\n\n", maxsplit=1)[0])
     parser.add_argument("--keys", type=int, default=10_000_000)
-    parser.add_argument("--seconds", type=int, default=10, help="of each run")
+    parser.add_argument("--seconds", type=int, default=10, help="duration of each run")
     parser.add_argument("--runs", type=int, default=3)
     parser.add_argument("--dir", default=None, help="where the nodes' files go (default: $TMPDIR or /tmp)")
     options = parser.parse_args()
@@ -92,7 +92,7 @@ def main():
         for _ in range(options.runs):
             for name, condition in CONDITIONS.items():
                 results[name].append(run(leader, cluster.directory, condition, options.keys, options.seconds))
-        print(f"{'the others write':20}{'a second':>10}{'puts p50, ms':>14}{'p99, ms':>10}")
+        print(f"{'background writes':20}{'per second':>10}{'puts p50, ms':>14}{'p99, ms':>10}")
         for name, figures in results.items():
             median, slowest, rate = (statistics.median(column) for column in zip(*figures))
             print(f"{name:20}{rate:10,.0f}{median:14.2f}{slowest:10.2f}")

@@ -1,4 +1,4 @@
-"""Nodes of etcd, as cluster.py has them of VikDB."""
+"""A local etcd cluster with the same interface as cluster.py."""
 import json
 
 from cluster import Cluster, Node

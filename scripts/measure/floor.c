@@ -1,10 +1,10 @@
-/* How fast one client's commits can be on this machine: what three nodes cannot do without, and nothing else.
+/* A lower bound on one client's commit latency on this machine: only the work that three nodes cannot avoid.
  *
  *     cc -O2 -pthread -o floor scripts/measure/floor.c && ./floor [DIRECTORY] [COMMITS]
  *
  * One client. A leader sends a record to two followers over TCP on 127.0.0.1, and meanwhile writes it and calls
- * fdatasync. Each follower writes, calls fdatasync and answers. A commit is done with the first answer and the leader's
- * own sync. Every thread blocks in its system calls, and no thread wakes another one but by TCP.
+ * fdatasync. Each follower writes, calls fdatasync and replies. A commit needs the first reply and the leader's
+ * own sync. Every thread blocks in its system calls, and threads wake each other only through TCP.
  */
 #include <arpa/inet.h>
 #include <err.h>
@@ -31,7 +31,7 @@ static int64_t now(void) {
     return time.tv_sec * 1000000000LL + time.tv_nsec;
 }
 
-/* A file whose blocks exist already, as a segment of a log has them, and which nobody else can open. */
+/* A private file whose blocks are written in advance, like a log segment's. */
 static int open_log(void) {
     char path[4096];
     snprintf(path, sizeof path, "%s/vik-floor-XXXXXX", directory);
@@ -75,11 +75,11 @@ static int start_follower(struct follower *follower, int listener, const struct 
     follower->file = open_log();
     setsockopt(dialled, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
     setsockopt(accepted, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
-    if (pthread_create(&follower->thread, NULL, follow, follower) != 0) errx(1, "no thread");
+    if (pthread_create(&follower->thread, NULL, follow, follower) != 0) errx(1, "cannot create a thread");
     return dialled;
 }
 
-/* Waits until a follower has stored record `number`. Answers to earlier ones may come first. */
+/* Waits until a follower has stored record `number`. Replies for earlier records may arrive first. */
 static void await_answer(const int sockets[FOLLOWERS], int64_t number) {
     for (int is_committed = 0; !is_committed;) {
         struct pollfd ready[FOLLOWERS];
@@ -88,7 +88,7 @@ static void await_answer(const int sockets[FOLLOWERS], int64_t number) {
         for (int i = 0; i < FOLLOWERS; i++) {
             int64_t answer;
             if (!ready[i].revents) continue;
-            if (recv(sockets[i], &answer, sizeof answer, MSG_WAITALL) != sizeof answer) errx(1, "a follower ended");
+            if (recv(sockets[i], &answer, sizeof answer, MSG_WAITALL) != sizeof answer) errx(1, "a follower exited");
             is_committed |= answer == number;
         }
     }

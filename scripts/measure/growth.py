@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""Writes many small values over few keys to three nodes of this machine, and shows that neither log nor memory grow
-with the history, nor the time that a restart takes.
+"""Repeatedly overwrites keys with small values on three local nodes, to show that log size, memory use and restart
+time do not grow with the number of writes.
 
     make build
-    scripts/measure/growth.py                      10,000,000 puts over HTTP, each an entry of the log
+    scripts/measure/growth.py                      10,000,000 puts over HTTP, one log entry each
     scripts/measure/growth.py --ops 1000000
 
 Needs `./vikdb` and `./vikbench`. Leaves nothing behind.
@@ -59,12 +59,12 @@ def measure(cluster, options):
         worst = tuple(max([before, *column]) for before, column in zip(worst, zip(*now)))
         if time.monotonic() - shown > 30:
             shown = time.monotonic()
-            print(f"{shown - start:5.0f} s: log {now[0][0]:.0f} MiB, tables {now[0][1]:.0f} MiB, memory's high-water "
+            print(f"{shown - start:5.0f} s: log {now[0][0]:.0f} MiB, tables {now[0][1]:.0f} MiB, peak memory "
                   f"{now[0][2]:.0f} MiB at node1", flush=True)
     report = bench.stdout.read()
     print("\n".join(line for line in report.splitlines() if "commits/s" in line or "verified" in line))
     applied = [int(node.metric("vikdb_applied_index")) for node in cluster.nodes]
-    print(f"{min(applied):,} entries applied; largest of all nodes and times: log {worst[0]:.0f} MiB, tables "
+    print(f"{min(applied):,} entries applied; peak across all nodes: log {worst[0]:.0f} MiB, tables "
           f"{worst[1]:.0f} MiB, memory {worst[2]:.0f} MiB")
     for node in cluster.nodes:
         node.stop(kill=True)

@@ -1,14 +1,14 @@
 #!/usr/bin/env python3
-"""Counts the instructions that the log and the engine take for each operation, under valgrind's callgrind. Unlike
-times, these counts repeat.
+"""Counts the instructions per log and engine operation under valgrind's callgrind, for the calling thread and a
+store of 20,000 keys. Unlike timings, these counts are reproducible.
 
     scripts/measure/instructions.py             prints them
     scripts/measure/instructions.py --check     also fails if one is more than 5 % above instructions.json
     scripts/measure/instructions.py --save      also writes them to instructions.json
-    scripts/measure/instructions.py --profile   also shows the functions that took the most
+    scripts/measure/instructions.py --profile   also shows the most expensive functions
 
 Each workload of `vikbench storage` runs twice, the second time with more operations. The difference in instructions,
-divided by the difference in operations, leaves out start and end. Needs ./vikbench (make build), valgrind and binutils;
+divided by the difference in operations, excludes the fixed costs. Needs ./vikbench (make build), valgrind and binutils;
 takes about two minutes.
 """
 
@@ -67,7 +67,7 @@ def grown(counts):
     with open(COUNTS) as file:
         saved = json.load(file)
     if saved.keys() != counts.keys():
-        sys.exit("instructions.json has other operations: write it again with --save")
+        sys.exit("instructions.json lists different operations: regenerate it with --save")
     return [f"{name}: {counts[name]} instructions, {counts[name] / saved[name] - 1:.1%} more than {saved[name]}"
             for name in counts if counts[name] > saved[name] * ALLOWED_GROWTH]
 
@@ -79,14 +79,14 @@ def main():
     parser.add_argument("--save", action="store_true", help="save the counts, to be committed")
     flags = parser.parse_args()
     if flags.check and not os.path.exists(COUNTS):
-        sys.exit("there is no instructions.json: write it with --save")
+        sys.exit("instructions.json is missing: create it with --save")
     os.chdir(os.path.join(os.path.dirname(os.path.abspath(__file__)), "../.."))
     counts = {}
     with tempfile.TemporaryDirectory() as scratch:
         # Valgrind 3.19 fails on the debugging information of newer compilers.
         subprocess.run(["strip", "--strip-debug", "-o", f"{scratch}/vikbench", "vikbench"], check=True)
         vikbench(scratch, os.path.join(scratch, "store"), "fillseq", [])
-        print("instructions for each")
+        print("instructions per operation")
         for name, workload, flag, fewer, more, arguments in OPERATIONS:
             few = counted(scratch, workload, flag, fewer, arguments)
             many = counted(scratch, workload, flag, more, arguments, flags.profile)

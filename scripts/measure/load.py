@@ -1,4 +1,4 @@
-"""Requests that wrk sends to a node, for the scripts beside this file, and what they cost all nodes."""
+"""Generates load with wrk and measures its CPU cost, for the scripts in this directory."""
 import base64
 import json
 import os
@@ -8,7 +8,7 @@ import subprocess
 KEYS, HOT_KEYS, VALUE = 10_000, 100, base64.b64encode(b"v" * 256).decode()
 TICKS = os.sysconf("SC_CLK_TCK")
 
-# A request: its method, and Lua code that sets its path and body. There `key(n)` is one of the first n keys.
+# A request: its method, and Lua code that sets its path and body. In it, `key(n)` is one of the first n keys.
 VIKDB_PUT = ("PUT", 'path = "/kv/" .. key(all) body = \'{"value":"\' .. value .. \'"}\'')
 ETCD_PUT = ("POST", """path = "/v3/kv/put" body = '{"key":"' .. key(all) .. '","value":"' .. value .. '"}'""")
 
@@ -16,7 +16,7 @@ PICK = {
     "at random": "return keys[math.random(count)]",
     "in order": "turn = turn % count + 1 return keys[turn]",
 }
-# What wrk prints itself has units and three digits.
+# wrk's own output has unit suffixes and only three digits, so print the raw numbers.
 REPORT = """
 function done(summary, latency)
     local errors = summary.errors
@@ -52,13 +52,13 @@ def cpu_seconds(nodes):
 
 
 def wrk_cpu_seconds():
-    """Of each wrk that has ended. No other child ends while one runs."""
+    """The CPU time of exited children. No other child exits while wrk runs, so the increase is wrk's."""
     usage = resource.getrusage(resource.RUSAGE_CHILDREN)
     return usage.ru_utime + usage.ru_stime
 
 
 def run(cluster, node, lua, connections, seconds):
-    """Requests a second, their latency, and the CPU time that one takes at all nodes together and in wrk."""
+    """Returns requests per second, latency, and CPU time per request for all nodes together and for wrk."""
     path = f"{cluster.directory}/requests.lua"
     with open(path, "w", encoding="ascii") as file:
         file.write(lua)

@@ -1,15 +1,21 @@
 #!/usr/bin/env python3
-"""Measures VikDB beside its peers on this machine, and prints tables in Markdown: commits in process beside what disk
-and TCP allow, tails, puts and linearizable gets over HTTP beside the JSON gateway of etcd.
+"""Compares VikDB with other systems on this machine, in alternating runs, and prints a Markdown table for each part:
+  commits   in-process commits with 1 to 1,000 clients; one client is compared with floor.c
+  tails     in-process tail latency, in an open loop at 70 % of the peak of 64 clients
+  puts      HTTP puts with 1, 32 and 256 connections, on three nodes and on one, against etcd's JSON gateway
+  gets      linearizable HTTP gets at the leader and at a follower, against etcd's JSON gateway
+  new-keys  three million puts of new keys, against a million puts on 100,000 keys (--long)
+  storage   the log and the engine, against RocksDB (--storage)
+CPU time is per operation, summed over all nodes and any in-process clients.
 
     make build
     scripts/measure/peers.py                        about ten minutes, the median of 3 runs
-    scripts/measure/peers.py --long --storage       also three million new keys, and log and engine beside RocksDB
-    scripts/measure/peers.py --compare ../earlier   also `vikdb` and `vikbench` of that directory, in the same turns
-    scripts/measure/peers.py --quick                shows in a minute that all of it runs
+    scripts/measure/peers.py --long --storage       all parts
+    scripts/measure/peers.py --compare ../earlier   also measures `vikdb` and `vikbench` from that directory
+    scripts/measure/peers.py --quick                a smoke test that takes a minute or two
 
-Needs `./vikdb` and `./vikbench`, and a machine that does nothing else. A peer that is not installed is left out.
-Leaves nothing behind.
+Needs `./vikdb`, `./vikbench` and an otherwise idle machine. Skips measurements whose programs are missing (Debian:
+etcd-server, wrk, rocksdb-tools, build-essential). Leaves nothing behind.
 """
 import argparse
 import json
@@ -28,10 +34,10 @@ from table import print_head, print_results, print_row
 
 OURS, EARLIER, ETCD, FLOOR = "VikDB", "earlier", "etcd", "floor"
 WRK, ROCKSDB = "wrk", "RocksDB"
-# The program that each needs, and Debian's package that brings it.
+# The executable that each needs, and the Debian package that provides it.
 PACKAGES = {FLOOR: ("cc", "build-essential"), ETCD: ("etcd", "etcd-server"), WRK: ("wrk", "wrk"),
             ROCKSDB: ("db_bench", "rocksdb-tools")}
-# Nodes, clients, and puts that take some seconds.
+# Nodes, clients, and enough puts for a few seconds.
 COMMITS = {
     "1 client": (3, 1, 4_000),
     "64 clients": (3, 64, 120_000),
@@ -61,7 +67,7 @@ def say(text):
 
 
 def output_of(command, **environment):
-    """What a program prints. The processes that it has started end with it, also when this script is told to stop."""
+    """Returns a program's output. If this script is interrupted, kills the program and its children."""
     with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True, start_new_session=True,
                           env={**os.environ, **environment}) as process:
         try:
@@ -75,7 +81,7 @@ def output_of(command, **environment):
 
 
 def vikbench(options, build, *flags):
-    """Its report. It begins with a warm-up, and reads all keys back at the end."""
+    """Runs vikbench, including its warm-up and verification, and returns the report."""
     path = f"{options.scratch}/report.json"
     output_of([f"{options.builds[build]}/vikbench", "--dir", options.scratch, "--json", path, *map(str, flags)])
     with open(path, encoding="utf-8") as file:
@@ -93,14 +99,14 @@ def figures(report, *latencies):
 
 
 def take_turns(options, works, sides, measure):
-    """The figures of all runs, by work and side. Sides follow each other, and take turns in going first."""
+    """The figures of all runs, by work and side. The sides run back to back, in alternating order."""
     results = {work: {side: [] for side in sides} for work in works}
     for run in range(options.runs):
         for work in works:
             for side in sides if run % 2 == 0 else reversed(sides):
                 if sample := measure(work, side):
                     results[work][side].append(sample)
-                    say(f"run {run + 1}: {work}, {side}: {sample['a second']:,.0f} a second")
+                    say(f"run {run + 1}: {work}, {side}: {sample['a second']:,.0f} per second")
     return results
 
 
@@ -133,9 +139,9 @@ def measure_tails(options):
     def measure(_, side):
         _, clients, puts = COMMITS["64 clients"]
         flags = ["--ops", puts // 2 // options.shorter]
-        # The peak is that of the same minute, because a shared machine is not always equally fast.
+        # Measure the peak just before the run, because the speed of a shared machine varies.
         rate = 0.7 * vikbench(options, side, *flags, "--clients", clients)["commits_per_second"]
-        # More clients, or puts would queue for one of them during each pause.
+        # Use more clients, so that puts do not queue for a free client during a pause.
         report = vikbench(options, side, *flags, "--clients", 4 * clients, "--rate", round(rate))
         return figures(report, "p50", "p99", "p999")
 
@@ -155,14 +161,14 @@ def measure_new_keys(options):
 
 
 def over_http(options, side, nodes, connections, requests, keys=load.KEYS, at_leader=True):
-    """Starts the nodes for this run alone, because idle ones of another side would take CPU time from it."""
+    """Starts fresh nodes for each run, so that another side's idle nodes do not compete for CPU."""
     put, request = (load.script(request, keys, "in order") for request in requests)
     cluster = (etcd_cluster(options.scratch, nodes) if side == ETCD else
                Cluster(options.scratch, count=nodes, program=f"{options.builds[side]}/vikdb"))
     with cluster:
         leader = cluster.wait_for_leader()
         node = leader if at_leader else next(node for node in cluster.nodes if node is not leader)
-        # The warm-up, which also writes the keys that gets are for.
+        # The warm-up, which also writes the keys that the gets read.
         load.run(cluster, leader, put, connections, 1)
         return load.run(cluster, node, request, connections, options.seconds)
 
@@ -199,7 +205,7 @@ def measure_storage(options):
         print_row(row)
 
 
-# What measures each part, the program that it cannot do without, and the peer that may be missing.
+# For each part: its function, its required program, and its optional peer.
 PARTS = {
     "commits": (measure_commits, None, FLOOR),
     "tails": (measure_tails, None, None),
@@ -211,7 +217,7 @@ PARTS = {
 
 
 def version(name, program, flag="--version"):
-    """As the program says itself. wrk does so with status 1."""
+    """The version that the program reports. Ignores the exit status, because wrk exits with 1."""
     text = subprocess.run([program, flag], capture_output=True, text=True, check=False).stdout
     return f"{name} {re.search(r'[0-9]+([.][0-9]+)+', text)[0]}"
 
@@ -237,18 +243,18 @@ def print_programs(options):
                  for peer in peers if has(peer) and peer != FLOOR]
     print(f"- {', '.join(versions)}")
     for program, package in (PACKAGES[peer] for peer in peers if not has(peer)):
-        print(f"- **`{program}` is missing** (Debian: {package}), and what needs it is left out")
+        print(f"- **`{program}` is missing** (Debian: {package}), so the measurements that need it are skipped")
 
 
 def parse():
     parser = argparse.ArgumentParser(
         description=__doc__.split("\n\n", maxsplit=1)[0], formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--runs", type=int, default=3)
-    parser.add_argument("--seconds", type=int, default=4, help="of each run over HTTP")
-    parser.add_argument("--long", action="store_true", help="also new keys, which takes minutes")
-    parser.add_argument("--storage", action="store_true", help="also scripts/compare-storage.sh")
-    parser.add_argument("--only", nargs="+", choices=PARTS, metavar="PART", help=f"some of {', '.join(PARTS)}")
-    parser.add_argument("--compare", type=os.path.abspath, metavar="DIR", help="with an earlier build's programs")
+    parser.add_argument("--seconds", type=int, default=4, help="duration of each HTTP run")
+    parser.add_argument("--long", action="store_true", help="also measure new keys, which takes minutes")
+    parser.add_argument("--storage", action="store_true", help="also run scripts/compare-storage.sh")
+    parser.add_argument("--only", nargs="+", choices=PARTS, metavar="PART", help=f"any of {', '.join(PARTS)}")
+    parser.add_argument("--compare", type=os.path.abspath, metavar="DIR", help="also measure the build in DIR")
     parser.add_argument("--quick", action="store_true", help="one short run of everything")
     parser.add_argument("--dir", type=os.path.abspath, help="where the nodes' files go (default: $TMPDIR or /tmp)")
     options = parser.parse_args()
@@ -256,16 +262,16 @@ def parse():
     if options.quick:
         options.runs = options.seconds = 1
     if min(options.runs, options.seconds) < 1:
-        parser.error("--runs and --seconds are at least 1")
+        parser.error("--runs and --seconds must be at least 1")
     if options.dir and not os.path.isdir(options.dir):
-        parser.error(f"there is no directory {options.dir}")
+        parser.error(f"no such directory: {options.dir}")
     options.builds = {OURS: ROOT}
     if options.compare:
         options.builds[EARLIER] = options.compare
     for directory in options.builds.values():
         for program in ("vikdb", "vikbench"):
             if not os.access(f"{directory}/{program}", os.X_OK):
-                parser.error(f"there is no program {directory}/{program}" + " (make build)" * (directory == ROOT))
+                parser.error(f"cannot find {directory}/{program}" + " (make build)" * (directory == ROOT))
     extra = {"new-keys": options.long, "storage": options.storage}
     options.parts = options.only or [part for part in PARTS if extra.get(part, True)]
     return options

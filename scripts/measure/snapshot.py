@@ -1,14 +1,14 @@
 #!/usr/bin/env python3
-"""Measures the transfer of a snapshot to a follower whose disk was wiped, on three nodes of this machine.
+"""Measures the transfer of a snapshot to a follower whose disk was wiped, in a local three-node cluster.
 
     make build
-    scripts/measure/snapshot.py                    1 GiB, compressible 3:1, as fast as it goes, no load
+    scripts/measure/snapshot.py                    1 GiB, compressible 3:1, unthrottled, no load
     scripts/measure/snapshot.py --values random    the same, incompressible
     scripts/measure/snapshot.py --load             at the default -snapshot-rate, under an open loop of puts at a
                                                    quarter of the peak: latency before and during the transfer
-    scripts/measure/snapshot.py --kills 5          the receiver killed at random points first; it ends equal
+    scripts/measure/snapshot.py --kills 5          first kills the receiver at random points, then compares states
 
-Needs `./vikdb` and `./vikbench`, and a machine that does nothing else. Leaves nothing behind.
+Needs `./vikdb` and `./vikbench`, and an otherwise idle machine. Leaves nothing behind.
 """
 import argparse
 import base64
@@ -68,7 +68,7 @@ def zlib_alone(options):
 
 
 def puts(nodes, directory, seconds, rate=None, seed=1):
-    """Runs vikbench against the cluster; its report."""
+    """Runs vikbench against the cluster and returns its report."""
     path = f"{directory}/report.json"
     operations = int(rate * seconds) if rate else 100_000
     subprocess.run(
@@ -89,8 +89,8 @@ def main():
     parser.add_argument("--keys", type=int, default=1_000_000)
     parser.add_argument("--value-size", type=int, default=1024)
     parser.add_argument("--values", choices=["text", "random"], default="text")
-    parser.add_argument("--load", action="store_true", help="puts meanwhile, and the default -snapshot-rate")
-    parser.add_argument("--kills", type=int, default=0, help="how often the receiver is killed in the midst")
+    parser.add_argument("--load", action="store_true", help="transfer under load, at the default -snapshot-rate")
+    parser.add_argument("--kills", type=int, default=0, help="how many times to kill the receiver mid-transfer")
     parser.add_argument("--dir", default=None, help="where the nodes' files go (default: $TMPDIR or /tmp)")
     options = parser.parse_args()
     # A short tail, so that the wiped follower needs the snapshot and not the log.
@@ -110,7 +110,7 @@ def measure(cluster, options):
         peak = puts(nodes, directory, 5)["commits_per_second"]
         rate = int(peak / 4)
         print(f"peak {peak:,.0f} puts/s over HTTP, 64 clients; open loop at {rate:,}/s")
-        time.sleep(10)  # for the merges that the load left
+        time.sleep(10)  # Let pending merges finish.
         before = [puts(nodes, directory, 5, rate, seed) for seed in (2, 3, 4, 5, 6)]
         for report in before:
             print(f"before the transfer: {latencies(report)}")
@@ -121,21 +121,21 @@ def measure(cluster, options):
     shutil.rmtree(victim.directory)
     if options.load:
         without = puts([node for node in nodes if node is not victim], directory, 5, rate, 7)
-        print(f"two nodes, the third away: {latencies(without)}")
+        print(f"two nodes, the third down: {latencies(without)}")
     leader.reset_high_water()
     cluster.start(victim)
     for kill in range(options.kills):
         os.truncate(victim.log_path, 0)
-        wait_for("the transfer's begin", lambda: victim.log_line("receiving a snapshot"))
+        wait_for("the start of the transfer", lambda: victim.log_line("receiving a snapshot"))
         pause = random.uniform(0.2, 4)
         time.sleep(pause)
         victim.stop(kill=True)
-        print(f"killed {pause:.1f} s after the transfer's begin")
+        print(f"killed {pause:.1f} s after the start of the transfer")
         os.truncate(victim.log_path, 0)
         cluster.start(victim)
     if options.load:
         during = []
-        wait_for("the transfer's begin", lambda: victim.log_line("receiving a snapshot"))
+        wait_for("the start of the transfer", lambda: victim.log_line("receiving a snapshot"))
         while not victim.log_line("the snapshot is installed"):
             during.append(puts([node for node in nodes if node is not victim], directory, 5, rate, 8 + len(during)))
         if len(during) > 1:
@@ -146,14 +146,14 @@ def measure(cluster, options):
         print(f"median p99 before {p99[0]:,.0f} us, during the transfer {p99[1]:,.0f} us: {p99[1] / p99[0]:.2f} times")
     wait_for("the installation", lambda: victim.log_line("the snapshot is installed"))
     seconds = moment(victim.log_line("the snapshot is installed")) - moment(victim.log_line("receiving a snapshot"))
-    sent = wait_for("the leader's word", lambda: leader.log_line("is installed at="), 10)
+    sent = wait_for("the leader's confirmation", lambda: leader.log_line("is installed at="), 10)
     raw, wire = (int(re.search(rf"{name}=(\d+)", sent)[1]) / 1e6 for name in ("bytes", "compressed"))
     print(f"{raw:,.0f} MB raw, {wire:,.0f} MB on the wire in {seconds:.2f} s: {raw / seconds:.1f} MB/s raw, "
           f"{wire / seconds:.1f} MB/s on the wire")
-    wait_for("the log's end", lambda: victim.metric("vikdb_applied_index") == leader.metric("vikdb_applied_index"))
+    wait_for("catching up", lambda: victim.metric("vikdb_applied_index") == leader.metric("vikdb_applied_index"))
     hashes = [node.request("GET", "/cluster/state-hash") for node in nodes]
     print(f"state of all nodes {'equal' if len(set(hashes)) == 1 else 'NOT EQUAL'}: {hashes[0]}")
-    print(f"memory high-water since the transfer's begin: leader {leader.high_water:.0f} MiB, "
+    print(f"peak memory since the start of the transfer: leader {leader.high_water:.0f} MiB, "
           f"receiver {victim.high_water:.0f} MiB")
     if not options.load:
         alone = zlib_alone(options)

@@ -1,7 +1,7 @@
-"""Tables in Markdown, for the scripts beside this file.
+"""Markdown tables for the scripts in this directory.
 
-Their figures are `results[work][side]`: a list with one dictionary for each run, by name of the figure. The first side
-is the one that is compared with each of the others.
+`results[work][side]` is a list with one dictionary per run, keyed by the figure's name. The first side is compared with
+each of the others.
 """
 import statistics
 import sys
@@ -40,7 +40,7 @@ def print_head(title, cells):
 
 
 def print_results(title, results, pairs=()):
-    """A row for each figure of each work, then one for each pair of works, whose rates are compared."""
+    """Prints a row for each figure of each workload, then the throughput ratio of each pair of workloads."""
     ours, *others = next(iter(results.values()))
     print_head(title, ["", "", ours, *others, *(f"{ours} / {other}" for other in others)])
     for work, runs in results.items():

@@ -1,6 +1,6 @@
 import ArgumentParser
 
-/// What `--clients` names: one number of clients or several, separated by commas.
+/// The value of `--clients`: one or more client counts, separated by commas.
 struct ClientCounts: ExpressibleByArgument {
     let counts: [Int]
 

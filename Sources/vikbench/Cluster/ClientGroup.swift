@@ -1,7 +1,7 @@
 import NIOCore
 import NIOPosix
 
-/// The clients, on a thread of their own. The main thread tells them what to do, and waits until it is done.
+/// Runs the clients on a dedicated thread. The main thread submits work and waits for it to finish.
 final class ClientGroup<System: SystemUnderTest> {
     private let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     let eventLoop: any EventLoop

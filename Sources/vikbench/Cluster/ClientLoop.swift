@@ -3,11 +3,11 @@ import NIOCore
 
 /// Clients that each have one operation in progress. Confined to their event loop.
 ///
-/// In a *closed* loop a client starts its next operation when the last one ends. In an *open* loop operations are due
-/// at the times that a ``Pace`` sets, and latency counts from the due time even if the operation starts late. So a
-/// pause of the system is charged with every operation that was due meanwhile (Gil Tene, "coordinated omission").
+/// In a *closed* loop a client starts its next operation when the previous one completes. In an *open* loop a ``Pace``
+/// schedules the operations, and latency counts from the due time even if the operation starts late. A pause therefore
+/// shows in every operation that was due during it (Gil Tene, "coordinated omission").
 ///
-/// An operation costs no task and no allocation here, so that the loop barely shows in what it measures.
+/// The loop creates no task and allocates nothing per operation, so it barely affects the measurement.
 final class ClientLoop<Source: OperationSource> {
     private struct Client {
         var operation: Operation?
@@ -89,7 +89,7 @@ final class ClientLoop<Source: OperationSource> {
         }
     }
 
-    /// Updates the progress line, and fails the run if the system has stopped answering.
+    /// Updates the progress line, and fails the run if the system has stopped responding.
     private func scheduleWatch() {
         eventLoop.assumeIsolated().scheduleTask(in: Watch.interval) { [self] in
             guard activeClients > 0 else { return }
@@ -97,7 +97,7 @@ final class ClientLoop<Source: OperationSource> {
                 watch = Watch(completedOperations: completedOperations)
             } else if NIODeadline.now() - watch.lastChange > Watch.timeout {
                 let seconds = Watch.timeout.nanoseconds / 1_000_000_000
-                ended.fail(BenchmarkError("the cluster has not answered for \(seconds) seconds"))
+                ended.fail(BenchmarkError("the cluster has not responded for \(seconds) seconds"))
                 return
             }
             progress?.show(completedOperations, of: source.total)
@@ -105,7 +105,7 @@ final class ClientLoop<Source: OperationSource> {
         }
     }
 
-    /// The histogram counts successes already, so the timeline costs an operation nothing.
+    /// The histogram already counts successes, so the timeline adds no cost per operation.
     private func addSample() {
         let seconds = Double((NIODeadline.now() - began).nanoseconds) / 1e9
         timeline.add(Timeline.Sample(seconds: seconds, acknowledged: Int(latency.totalCount)))
@@ -143,7 +143,7 @@ struct Pace {
 
 /// When the loop last made progress.
 private struct Watch {
-    /// Nodes answer everything within seconds, so a longer silence means a lost answer.
+    /// Nodes respond within seconds, so a longer silence means that a response was lost.
     static let timeout = TimeAmount.seconds(60)
     static let interval = TimeAmount.milliseconds(200)
     var completedOperations = 0

@@ -42,7 +42,7 @@ enum ClusterBenchmark {
         }
     }
 
-    /// The runs of all numbers of clients take turns, so that whatever else the machine does strikes all of them.
+    /// Interleaves the runs of the different client counts, so that background noise affects them equally.
     static func measure<System>(
         _ plan: ClusterPlan, _ clients: ClientGroup<System>, counters: () -> SystemCounters?
     ) throws -> [Series] {
@@ -68,10 +68,10 @@ enum ClusterBenchmark {
         return series
     }
 
-    /// Nodes publish their metrics every 10 ms, so what one run has left must not count for the next.
+    /// Nodes publish metrics every 10 ms, and late counts from one run must not be attributed to the next.
     private static let metricsDelayMicroseconds: UInt32 = 25_000
 
-    /// Adds what the nodes have counted during a run.
+    /// Adds the nodes' counters to the figures of a run.
     private static func withCounters(
         _ counters: () -> SystemCounters?, run: () throws -> RunFigures
     ) throws -> RunFigures {

@@ -4,7 +4,7 @@ import VikDB
 import VikWire
 
 extension ClusterPlan {
-    /// Throws a `ValidationError` if flags are out of range, or do not go together.
+    /// Throws a `ValidationError` if flags are out of range or incompatible.
     init(_ flags: ClusterCommand) throws {
         let clients = flags.clients.counts
         let warmup = flags.warmup ?? flags.ops / 10
@@ -18,7 +18,7 @@ extension ClusterPlan {
         if let nodes = flags.nodes { try check("--nodes", nodes, 1...WireLimits.maxMembers) }
         if let times = flags.killLeader { try check("--kill-leader", times, 1...Self.maximumLeaderKills) }
         guard Set(clients).count == clients.count else {
-            throw ValidationError("--clients has a number twice")
+            throw ValidationError("--clients lists the same count twice")
         }
         if let most = clients.max(), flags.keys < most {
             throw ValidationError("--keys is \(flags.keys), expected at least one for each of the \(most) clients")
@@ -37,7 +37,7 @@ extension ClusterPlan.Subject {
             return
         }
         guard flags.tlsCaFile == nil else {
-            throw ValidationError("--tls-ca-file is for --target with https addresses")
+            throw ValidationError("--tls-ca-file requires --target with https addresses")
         }
         let nodes = flags.nodes ?? 3
         if flags.processes {
@@ -45,24 +45,24 @@ extension ClusterPlan.Subject {
             return
         }
         guard flags.killLeader == nil else {
-            throw ValidationError("--kill-leader needs --processes: only a process can die without a word")
+            throw ValidationError("--kill-leader needs --processes: in-process nodes cannot be killed")
         }
-        guard flags.vikdb == nil else { throw ValidationError("--vikdb is for --processes") }
+        guard flags.vikdb == nil else { throw ValidationError("--vikdb requires --processes") }
         self = .nodes(nodes, flags.peerSecurity ?? .none)
     }
 
-    /// The program of `--processes`.
+    /// The executable that `--processes` runs.
     private static func program(_ nodes: Int, _ flags: ClusterCommand) throws -> String {
         guard !flags.conditional, flags.peerSecurity == nil else {
             let flag = flags.conditional ? "--conditional" : "--peer-security"
-            throw ValidationError("\(flag) is for nodes in vikbench's own process: it has no effect with --processes")
+            throw ValidationError("\(flag) applies only to in-process nodes: it has no effect with --processes")
         }
         guard flags.killLeader == nil || nodes >= ClusterPlan.leastNodesForFailover else {
             throw ValidationError("--kill-leader needs at least 3 nodes, so that the others have a majority")
         }
         let program = flags.vikdb ?? Siblings.path(of: "vikdb")
         guard access(program, X_OK) == 0 else {
-            throw ValidationError("there is no program \(program): name that of the nodes with --vikdb")
+            throw ValidationError("cannot find the executable \(program): set its path with --vikdb")
         }
         return program
     }
@@ -93,7 +93,7 @@ extension ClusterPlan.Subject {
         }
         let isSecure = targets.contains(where: \.isSecure)
         guard isSecure || flags.tlsCaFile == nil else {
-            throw ValidationError("--tls-ca-file is given, but no address of --target begins with https://")
+            throw ValidationError("--tls-ca-file is given, but no --target address begins with https://")
         }
         return .targets(targets, isSecure ? try APITrust(authorityFile: flags.tlsCaFile) : nil)
     }

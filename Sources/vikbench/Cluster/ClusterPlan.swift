@@ -3,9 +3,9 @@ import VikDB
 /// The settings of one benchmark, already validated.
 struct ClusterPlan: Sendable {
     enum Subject: Sendable {
-        /// This many nodes, started in this process, and how they prove themselves to each other.
+        /// The number of in-process nodes, and how they authenticate each other.
         case nodes(Int, PeerSecurity)
-        /// This many nodes, each a process that runs this program.
+        /// The number of node processes, and their executable.
         case processes(Int, program: String)
         /// The nodes of a running cluster.
         case targets([APITarget], APITrust?)
@@ -16,16 +16,16 @@ struct ClusterPlan: Sendable {
     var operations: Int
     var warmup: Int
     var runs: Int
-    /// Each number of clients has its own runs.
+    /// Each client count has its own runs.
     var clients: [Int]
     /// Puts per second of an open loop, or nil for a closed loop.
     var rate: Int?
     var keys: Int
-    /// Each put depends on the version that the last one of its key has left.
+    /// Whether each put is conditional on the version from the previous put to its key.
     var isConditional: Bool
     var valueSize: Int
     var seed: UInt64
-    /// How often the leader is killed after the runs.
+    /// How many times to kill the leader after the runs.
     var leaderKills: Int?
 
     static let maximumOperations = 1_000_000_000
@@ -36,7 +36,7 @@ struct ClusterPlan: Sendable {
     static let maximumKeys = 50_000_000
     static let maximumRuns = 100
     static let maximumLeaderKills = 1_000
-    /// With fewer, the others have no majority.
+    /// With fewer nodes, the survivors would not form a majority.
     static let leastNodesForFailover = 3
 
     var nodes: Int {

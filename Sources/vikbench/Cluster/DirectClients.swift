@@ -10,12 +10,12 @@ final class DirectClients: SystemUnderTest {
     private let workload: Workload
     private let replies: ReplyMailbox
     private var leader = 0
-    /// Of each key that was written, if puts are conditional.
+    /// The version of each written key, if puts are conditional.
     private var versions: [Int: LogIndex]?
     /// The key that each client is writing.
     private var keys: [UInt64: Int] = [:]
 
-    /// - Parameter isConditional: whether each put depends on the version that the last one of its key has left.
+    /// - Parameter isConditional: whether each put requires the version from the previous put to its key.
     init(_ cluster: LocalCluster, _ workload: Workload, isConditional: Bool, eventLoop: any EventLoop) {
         self.cluster = cluster
         self.workload = workload
@@ -47,7 +47,7 @@ final class DirectClients: SystemUnderTest {
     }
 
     private func receive(_ replies: [Reply], _ waited: TimeAmount) {
-        // As the HTTP server does, which is not here. There are no reads until all figures of writes are taken.
+        // The HTTP server normally records this stage. Reads start only after all write figures are collected.
         cluster.nodes[leader].observeAnswers(replies.count, nanoseconds: UInt64(waited.nanoseconds))
         for reply in replies {
             noteVersion(reply)
@@ -71,11 +71,11 @@ final class DirectClients: SystemUnderTest {
 /// thread may deliver. Bounded by the number of clients, because each waits for at most one reply.
 private final class ReplyMailbox: ReplySink {
     private let eventLoop: any EventLoop
-    /// Takes replies, and how long the first of them has waited.
+    /// Receives replies, and how long the first of them has waited.
     typealias Receiver = ([Reply], TimeAmount) -> Void
 
     private let waiting = Mutex<[Reply]>([])
-    /// Set before the first request, and never again.
+    /// Set once, before the first request.
     private let receiver: NIOLoopBoundBox<Receiver>
 
     /// Call on the loop.

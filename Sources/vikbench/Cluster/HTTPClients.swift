@@ -32,7 +32,7 @@ final class HTTPClients: SystemUnderTest {
         var connection: TargetConnection?
     }
 
-    /// Well above the 5 seconds within which a node answers everything.
+    /// Well above the 5 seconds within which a node responds to any request.
     private static let answerTimeout = TimeAmount.seconds(15)
     private static let connectTimeout = TimeAmount.seconds(5)
     private static let takeoverTimeout = TimeAmount.seconds(60)
@@ -63,13 +63,13 @@ final class HTTPClients: SystemUnderTest {
         nextGuess += 1
     }
 
-    /// When a node other than `dead` next acknowledges a put. Fails if none does for a minute.
+    /// The time at which a node other than `dead` next acknowledges a put. Times out after a minute.
     func nextAcknowledgement(notFrom dead: APITarget) -> EventLoopFuture<NIODeadline> {
         let found = eventLoop.makePromise(of: NIODeadline.self)
         awaited = AwaitedAcknowledgement(dead: dead, found: found)
         let timeout = eventLoop.assumeIsolated().scheduleTask(in: Self.takeoverTimeout) { [self] in
             awaited = nil
-            found.fail(BenchmarkError("no put was acknowledged for a minute after the leader had died"))
+            found.fail(BenchmarkError("no put was acknowledged within a minute of killing the leader"))
         }
         found.futureResult.whenComplete { _ in timeout.cancel() }
         return found.futureResult
@@ -173,7 +173,7 @@ final class HTTPClients: SystemUnderTest {
         completion(client, outcome)
     }
 
-    /// Closes connections whose answer is overdue, which gives their operations an unknown outcome.
+    /// Closes connections whose response is overdue, which gives their operations an unknown outcome.
     private func scheduleSweep() {
         eventLoop.assumeIsolated().scheduleTask(in: .seconds(1)) { [weak self] in
             guard let self else { return }
@@ -201,7 +201,7 @@ extension TargetConnection.Response {
     }
 
     fileprivate func outcome(of operation: Operation) -> Outcome {
-        // The body of a successful put has nothing of use here, so do not pay for parsing it.
+        // The response body of a successful put is not needed, so skip parsing it.
         if case .put = operation, status == .ok { return .acknowledged }
         let answer = try? JSONDecoder().decode(Answer.self, from: Data(body.readableBytesView))
         let failure = "\(status.code): \(answer?.error ?? "no reason given")"

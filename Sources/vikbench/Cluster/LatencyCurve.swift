@@ -1,7 +1,7 @@
 import Glibc
 import Histogram
 
-/// Latencies at percentiles that come ever closer to 100: as many for each further nine.
+/// Latencies at percentiles approaching 100, with the same number of points for each additional nine.
 struct LatencyCurve: Sendable {
     /// Ten points between 90 % and 99 %, ten more up to 99.9 %, and so on.
     private static let pointsPerNine = 10.0
@@ -11,7 +11,7 @@ struct LatencyCurve: Sendable {
 
     init() {}
 
-    /// Ends where a single put would make the next point.
+    /// The curve ends where the next point would rest on a single put.
     init(_ histogram: Latencies) {
         guard histogram.totalCount > 0 else { return }
         let last = Int(log10(Double(histogram.totalCount)) * Self.pointsPerNine)
@@ -27,6 +27,6 @@ struct LatencyCurve: Sendable {
         microseconds = (0..<points).map { point in median(curves.map { $0.microseconds[point] }) }
     }
 
-    /// 1 is the 90th percentile, 2 the 99th, 3 that of 99.9.
+    /// 1 is the 90th percentile, 2 the 99th, and 3 the 99.9th.
     static func nines(_ point: Int) -> Double { Double(point) / pointsPerNine }
 }

@@ -1,4 +1,4 @@
-/// The values that each key may hold, given the answers of the cluster. Confined to the clients' event loop.
+/// The values that each key may hold, given the cluster's responses. Confined to the clients' event loop.
 ///
 /// Each key belongs to one client with one put in progress, so there is no doubt about its last acknowledged write. A
 /// write with an unknown outcome may still take effect at any time, so its value stays valid too.
@@ -15,7 +15,7 @@ final class Ledger {
 
     var keys: Range<Int> { acknowledged.indices }
 
-    /// The next write, with a number that no other has.
+    /// The next write, with a unique number.
     func write(to key: Int) -> Write {
         lastNumber += 1
         return Write(key: key, number: lastNumber)

@@ -46,7 +46,7 @@ struct LocalCluster: Sendable {
         }
     }
 
-    /// One certificate does for all nodes, since all are at one address.
+    /// All nodes have the same address, so they can share one certificate.
     private static func credentials(_ security: PeerSecurity) throws -> PeerCredentials? {
         guard security != .none else { return nil }
         let secrets = try ClusterSecret.parse(Array(ClusterSecret.randomLine().utf8))
@@ -67,7 +67,7 @@ struct LocalCluster: Sendable {
         return leaders.max { $0.status.term < $1.status.term }?.node
     }
 
-    /// Nil while no node leads.
+    /// Nil while there is no leader.
     var counters: SystemCounters? {
         guard let leader else { return nil }
         let (counters, metrics) = (nodes[leader].counters, nodes[leader].metrics)

@@ -9,14 +9,13 @@ enum Operation {
 enum Outcome {
     case acknowledged
     case value([UInt8]?)
-    /// Certainly without effect.
+    /// Definitely not applied.
     case refused(String)
-    /// A write that may or may not take effect, or a read without an answer.
+    /// A write that may or may not take effect, or a read without a response.
     case unknown(String)
 }
 
-/// What the benchmark drives: nodes in this process, or a cluster through its HTTP API. Confined to the clients' event
-/// loop.
+/// The system under test: in-process nodes, or a cluster behind its HTTP API. Confined to the clients' event loop.
 protocol SystemUnderTest: AnyObject, SendableMetatype {
     /// Called once for each operation, never from within ``perform(_:client:)``.
     var completion: (_ client: Int, _ outcome: Outcome) -> Void { get set }
@@ -28,7 +27,7 @@ protocol SystemUnderTest: AnyObject, SendableMetatype {
 
 /// Supplies the operations of a ``ClientLoop``. Confined to its event loop.
 protocol OperationSource: AnyObject {
-    /// The number of all operations, for the progress line.
+    /// The total number of operations, for the progress line.
     var total: Int { get }
     /// The client's next operation, or nil if there is none left.
     func next(client: Int) -> Operation?

@@ -22,7 +22,7 @@ final class Puts: OperationSource {
         return .put(ledger.write(to: keys.next(client: client)))
     }
 
-    /// There are no further puts.
+    /// Stops issuing puts.
     func stop() {
         isStopped = true
     }
@@ -47,8 +47,8 @@ final class Puts: OperationSource {
     }
 }
 
-/// Decides which key each client writes next, across all runs with as many clients. Of n clients, client c owns the
-/// keys c, c + n, c + 2n and so on. Confined to the clients' event loop.
+/// Decides which key each client writes next, across all runs with the same client count. Of n clients, client c owns
+/// the keys c, c + n, c + 2n and so on. Confined to the clients' event loop.
 final class KeyCycles {
     private let keys: Int
     private let clients: Int

@@ -2,9 +2,9 @@ import NIOCore
 
 /// Reads every acknowledged key from one node and checks its value. Confined to the clients' event loop.
 final class ReadBack: OperationSource {
-    /// Reads in progress at a time, however many clients the runs have.
+    /// The number of concurrent reads, regardless of the runs' client counts.
     static let clients = 64
-    /// If a node answers no read for this long, its keys count as unanswered.
+    /// If a node serves no read for this long, its keys count as unanswered.
     private static let timeout = TimeAmount.seconds(30)
 
     let total: Int
@@ -16,7 +16,7 @@ final class ReadBack: OperationSource {
     private var lastAnswer = NIODeadline.now()
     /// Keys that are missing or hold a value other than the acknowledged one.
     private(set) var wrong = 0
-    /// Keys that the node did not answer for.
+    /// Keys for which the node did not respond.
     private(set) var unanswered = 0
     private(set) var firstFailure: String?
 
@@ -44,7 +44,7 @@ final class ReadBack: OperationSource {
             let number = value.flatMap(workload.number(of:))
             if number.map({ ledger.allows($0, for: key) }) != true {
                 wrong += 1
-                firstFailure = firstFailure ?? "key \(key) \(value == nil ? "is missing" : "has another value")"
+                firstFailure = firstFailure ?? "key \(key) \(value == nil ? "is missing" : "has the wrong value")"
             }
             return true
         case .refused(let reason), .unknown(let reason):

@@ -12,7 +12,7 @@ struct RunFigures: Sendable, Codable {
 
     var commitsPerSecond: Double
     var latency: Latency
-    /// This and the next four are nil if the nodes cannot be looked into, and where they do not apply.
+    /// This and the next four are nil if the nodes' internals are unavailable or the figure does not apply.
     var entriesPerFdatasync: Double?
     var leaderStages: [Stage: Double]?
     var wireBytesPerCommit: Double?
@@ -23,7 +23,7 @@ struct RunFigures: Sendable, Codable {
     var notApplied: Int
     var unknown: Int
     var firstFailure: String?
-    /// Only drawn.
+    /// Used only for charts.
     var curve = LatencyCurve()
     var timeline = Timeline()
     private var processCPUPerCommit = 0.0
@@ -62,7 +62,7 @@ struct RunFigures: Sendable, Codable {
         self.timeline = timeline
     }
 
-    /// Adds what the nodes have counted during the run.
+    /// Adds the figures derived from the nodes' counters.
     mutating func add(from start: SystemCounters, to end: SystemCounters) {
         let commits = Double(max(acknowledged, 1))
         wireBytesPerCommit = rounded(Double(end.wireBytes - start.wireBytes) / commits)
@@ -71,7 +71,7 @@ struct RunFigures: Sendable, Codable {
         } else {
             cpuPerCommit = processCPUPerCommit
         }
-        // Leaders count their own writes, so the rest needs the same leader at both ends.
+        // Each leader counts its own writes, so the remaining figures need the same leader at the start and end.
         guard start.leader == end.leader else { return }
         if end.leaderGroups > start.leaderGroups {
             entriesPerFdatasync = rounded(

@@ -1,4 +1,4 @@
-/// The measured runs with one number of clients.
+/// The measured runs for one client count.
 struct Series: Sendable, Decodable {
     let clients: Int
     var runs: [RunFigures]

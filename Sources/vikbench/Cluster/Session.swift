@@ -6,9 +6,9 @@ final class Session {
     private let eventLoop: any EventLoop
     private let workload: Workload
     private let ledger: Ledger
-    /// By the number of clients.
+    /// Keyed by client count.
     private var keys: [Int: KeyCycles] = [:]
-    /// What ``putUntilStopped(clients:rate:)`` has begun.
+    /// The load started by ``putUntilStopped(clients:rate:)``.
     private var endless: Puts?
 
     init(_ plan: ClusterPlan, _ workload: Workload, system: any SystemUnderTest, eventLoop: any EventLoop) {

@@ -1,14 +1,14 @@
 /// Where the leader's writes spend their time. The names are those of the metric `vikdb_write_stage_seconds`.
 enum Stage: String, CaseIterable, Codable, CodingKeyRepresentable, Sendable {
-    /// Until it was proposed.
+    /// Until the write is proposed.
     case queue
-    /// Until its entry was on the leader's disk.
+    /// Until its entry is on the leader's disk.
     case log
-    /// Until its entry was committed.
+    /// Until its entry is committed.
     case replicate
-    /// Until it was applied.
+    /// Until it is applied.
     case apply
-    /// Until its client's thread, or its connection, had the answer.
+    /// Until the response reaches the client's thread or connection.
     case answer
 }
 

@@ -8,8 +8,8 @@ enum SyncProbe {
     /// Enough for a median even on a slow disk.
     private static let duration = TimeAmount.seconds(3)
 
-    /// The median time, in microseconds, to write 4 KiB and call fdatasync. The file's blocks exist already, so that
-    /// only data has to become durable.
+    /// The median time, in microseconds, to write 4 KiB and call fdatasync. It overwrites existing blocks, so that no
+    /// metadata has to be synced.
     static func medianMicroseconds(in directory: String) throws(StorageError) -> Double {
         let fileSystem = PosixFileSystem()
         let path = "\(directory)/sync-probe"

@@ -36,7 +36,7 @@ final class TargetConnection: ChannelInboundHandler {
         self.onEvent = onEvent
     }
 
-    /// Whether the connection takes another request.
+    /// Whether the connection can be reused for another request.
     var isUsable: Bool { context != nil && !willClose }
 
     func send(_ method: HTTPMethod, _ path: String, body: ByteBuffer?) {
@@ -74,7 +74,7 @@ final class TargetConnection: ChannelInboundHandler {
             willClose = !head.isKeepAlive
         case .body(let part):
             guard let count = response?.body.readableBytes, count + part.readableBytes <= Self.maximumBodyBytes else {
-                fail("an answer has more than \(Self.maximumBodyBytes) bytes", context)
+                fail("a response exceeds \(Self.maximumBodyBytes) bytes", context)
                 return
             }
             response?.body.writeImmutableBuffer(part)

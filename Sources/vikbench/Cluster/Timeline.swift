@@ -1,5 +1,5 @@
-/// How many puts were acknowledged at even times of a run. Once there are too many samples, every other one is dropped
-/// and the interval doubles, so a run of any length has a curve of similar detail.
+/// The number of acknowledged puts, sampled at regular intervals. When there are too many samples, every other one is
+/// dropped and the interval doubles, so runs of any length have a similar resolution.
 struct Timeline: Sendable {
     struct Sample: Sendable {
         var seconds: Double
@@ -18,11 +18,11 @@ struct Timeline: Sendable {
         intervalMilliseconds *= 2
     }
 
-    /// Acknowledged puts a second, in the middle of each interval.
+    /// Acknowledged puts per second, at the midpoint of each interval.
     var rates: [(seconds: Double, perSecond: Double)] {
         zip(samples, samples.dropFirst()).compactMap { start, end in
             let duration = end.seconds - start.seconds
-            // The last interval is cut short, and too short a one says little.
+            // The last interval is partial, and may be too short to be meaningful.
             guard duration * 2_000 > Double(intervalMilliseconds) else { return nil }
             return ((start.seconds + end.seconds) / 2, Double(end.acknowledged - start.acknowledged) / duration)
         }

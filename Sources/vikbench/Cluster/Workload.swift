@@ -2,7 +2,7 @@ import NIOCore
 import VikDB
 import VikWire
 
-/// One put. Its value begins with its number, which no other put has.
+/// One put. Its value begins with its unique number.
 struct Write {
     let key: Int
     let number: UInt64
@@ -60,7 +60,7 @@ struct Workload: Sendable {
         return body
     }
 
-    /// The number of the write that this value came from, or nil if it is no value of this benchmark.
+    /// The number of the write that produced this value, or nil if the value is not from this benchmark.
     func number(of value: [UInt8]) -> UInt64? {
         guard value.count == Self.stampBytes + filler.count, value[Self.stampBytes...].elementsEqual(filler) else {
             return nil

@@ -1,6 +1,6 @@
 import Glibc
 
-/// Where the values of one direction of a chart are drawn, and which of them have a label.
+/// Maps values to positions along one axis of a chart, and chooses the ticks.
 struct Axis {
     private let values: ClosedRange<Double>
     private let start: Double
@@ -20,9 +20,9 @@ struct Axis {
         (self.start, self.end, isLogarithmic) = (start, end, false)
     }
 
-    /// Logarithmic, around these values, which are above 0.
+    /// A logarithmic axis that covers these values, which must be positive.
     init(logarithmic values: ClosedRange<Double>, from start: Double, to end: Double, maximumTicks: Int = 7) {
-        // Wide enough for a curve that is flat.
+        // Leave some room even if the curve is flat.
         let values = values.lowerBound * 0.9...max(values.upperBound * 1.1, values.lowerBound * 2)
         let decades = Int(log10(values.lowerBound).rounded(.down))...Int(log10(values.upperBound).rounded(.up))
         let choices = [[1.0, 2, 5], [1, 3], [1]].map { digits in
@@ -32,7 +32,7 @@ struct Axis {
         (self.values, self.start, self.end, isLogarithmic) = (values, start, end, true)
     }
 
-    /// These values alone, without labels.
+    /// An axis that covers exactly these values, without labels.
     init(_ values: ClosedRange<Double>, from start: Double, to end: Double) {
         (self.values, self.start, self.end, isLogarithmic) = (values, start, end, false)
         ticks = []

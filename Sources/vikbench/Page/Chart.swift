@@ -1,5 +1,5 @@
-/// The frame that all charts of the page share: their size, the lines of the grid and the labels of the axes. On a
-/// phone a chart shrinks to three quarters, and its text stays readable.
+/// The frame that all charts share: size, grid lines and axis labels. On a phone a chart shrinks to three quarters of
+/// its size, and its text stays readable.
 struct Chart {
     static let width = 440.0
     static let left = 54.0
@@ -10,7 +10,7 @@ struct Chart {
     let height: Double
     var bottom: Double { height - 26 }
 
-    /// - Parameter description: for those who do not see it.
+    /// - Parameter description: the text for screen readers.
     func svg(_ description: String, _ content: [Markup]) -> Markup {
         """
         <svg viewBox="0 0 \(Self.width) \(height)" role="img" aria-label="\(description)">\(content)</svg>
@@ -43,12 +43,12 @@ struct Chart {
             """
     }
 
-    /// The class that gives a number of clients its colour, on the whole page.
+    /// The CSS class that gives a client count the same colour throughout the page.
     static func colour(_ place: Int) -> String { "c\(place % coloursOfClients)" }
     static let coloursOfClients = 6
 }
 
-/// Microseconds for people: `850 µs`, `1.5 ms`, `12 s`.
+/// Formats microseconds for display: `850 µs`, `1.5 ms`, `12 s`.
 func duration(_ microseconds: Double) -> String {
     let units: [(name: String, size: Double)] = [("s", 1e6), ("ms", 1e3), ("µs", 1)]
     let unit = units.first { microseconds >= $0.size * 0.9995 } ?? units[2]

@@ -1,4 +1,4 @@
-/// A dot for each death of the leader, where its time is; dots of about the same time stand on each other.
+/// A dot plot of failover times, in which similar times are stacked.
 struct FailoverChart {
     let failovers: Failovers
 

@@ -1,4 +1,4 @@
-/// Latencies by percentile, a curve for each number of clients.
+/// Latencies by percentile, with one curve per client count.
 struct LatencyChart {
     let series: [Series]
 

@@ -1,4 +1,4 @@
-/// A piece of HTML or SVG. Whatever is interpolated into a literal is escaped, unless it is markup itself.
+/// A fragment of HTML or SVG. Interpolated values are escaped unless they are markup themselves.
 struct Markup: ExpressibleByStringInterpolation {
     private(set) var text: String
 
@@ -35,7 +35,7 @@ struct Markup: ExpressibleByStringInterpolation {
             text += String(number)
         }
 
-        /// A coordinate: a tenth of a pixel is as fine as it needs to be.
+        /// A coordinate, rounded to a tenth of a pixel.
         mutating func appendInterpolation(_ number: Double) {
             text += "\((number * 10).rounded() / 10)"
         }

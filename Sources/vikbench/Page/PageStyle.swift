@@ -1,4 +1,4 @@
-/// The looks of ``ReportPage``, for screens of any width, for dark rooms and for paper.
+/// The style sheet of ``ReportPage``, covering all screen widths, dark mode and print.
 enum PageStyle {
     static let text: Markup = """
 

@@ -1,10 +1,10 @@
 import FoundationEssentials
 
-/// `--report`: the results as one HTML page that needs nothing else, to be sent to somebody.
+/// `--report`: the results as a self-contained HTML page for sharing.
 struct ReportPage {
     let report: Report
     let comparison: Comparison?
-    /// As the benchmark was called.
+    /// The benchmark's command line.
     let command: String
 
     var text: String {
@@ -24,7 +24,7 @@ struct ReportPage {
             \(loads)\(latency)\(failovers)\(stages)
             </main>
             \(figures)\(compared)\(setting)
-            <footer>Written by vikbench. docs/benchmarking.md of VikDB defines every figure.</footer>
+            <footer>Written by vikbench. See vikbench --help for the definition of each figure.</footer>
             </body>
             </html>
 
@@ -52,7 +52,7 @@ struct ReportPage {
             """
     }
 
-    /// A panel for each number of clients.
+    /// One panel per client count.
     private var loads: [Markup] {
         zip(0..., report.series).map { place, series in
             let medians = series.medians
@@ -103,7 +103,7 @@ struct ReportPage {
         guard let failovers = report.failovers else { return "" }
         return """
             <section>
-            <h2>From the leader’s death to the next put</h2>
+            <h2>Failover time</h2>
             \(keyFigures([
                 ("median", duration(failovers.median * 1_000)), ("longest", duration(failovers.max * 1_000)),
                 ("kills", grouped(failovers.all.count)), ("load", "\(grouped(failovers.rate)) puts/s"),
@@ -125,7 +125,7 @@ struct ReportPage {
             return "<tr><th scope=\"row\">\(row.name)</th>\(cells)</tr>\n"
         }
         let columns = report.series.map { "<th scope=\"col\">\(clientsText($0.clients))</th>" as Markup }
-        let title = report.plan.runs == 1 ? "Figures" : "Figures: median, and lowest to highest run"
+        let title = report.plan.runs == 1 ? "Figures" : "Figures: median and range"
         return """
             <section class="wide">
             <h2>\(title)</h2>
@@ -173,7 +173,7 @@ struct ReportPage {
         let items = settings.map { name, value -> Markup in "<div><dt>\(name)</dt><dd>\(value)</dd></div>\n" }
         return """
             <section class="wide">
-            <h2>Setting</h2>
+            <h2>Settings</h2>
             <dl class="setting">
             \(items)</dl>
             <pre>\(command)</pre>
@@ -186,7 +186,7 @@ struct ReportPage {
         let data = "\(grouped(plan.keys)) keys of \(Workload.keyBytes) B, values of \(grouped(plan.valueSize)) B"
         let gibibytes = Double(machine.memoryBytes) / 1_073_741_824
         let items: [(String, String?)] = [
-            ("Load", "\(Report.loop(plan.rate)), \(grouped(plan.operations)) puts a run"),
+            ("Load", "\(Report.loop(plan.rate)), \(grouped(plan.operations)) puts per run"),
             ("Runs", "\(plan.runs), after a warm-up of \(grouped(plan.warmup)) puts"),
             ("Data", data),
             ("Seed", "\(plan.seed)"),

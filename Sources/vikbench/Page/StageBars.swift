@@ -1,4 +1,4 @@
-/// Where the leader's writes spent their time: a bar for each number of clients, from edge to edge.
+/// Where the leader's writes spent their time: one full-width bar per client count.
 struct StageBars {
     let series: [Series]
 
@@ -42,7 +42,7 @@ extension Stage {
         case .log: "until it was on the leader’s disk"
         case .replicate: "until a majority had it"
         case .apply: "until it was applied"
-        case .answer: "until the answer had left"
+        case .answer: "until the response was sent"
         }
     }
 }

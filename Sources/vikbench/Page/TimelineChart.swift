@@ -1,4 +1,4 @@
-/// Commits a second over the time of the runs: the run in the middle as a strong line, the others behind it.
+/// Commits per second over time: the median run as a bold line, with the others behind it.
 struct TimelineChart {
     let runs: [RunFigures]
     let colour: String
@@ -20,7 +20,7 @@ struct TimelineChart {
             return Chart.line(points, class: "\(name) \(colour)")
         }
         return chart.svg(
-            "Commits a second over the time of the runs",
+            "Commits per second over time",
             chart.rows(y) { shortened($0) }
                 + x.ticks.map { chart.columnLabel(x.place($0), $0 == 0 ? "0" : duration($0 * 1e6)) }
                 + others.map { line($0, "other") } + [line(middle, "curve")])

@@ -1,8 +1,8 @@
 import Glibc
 import Synchronization
 
-/// Programs that this one runs. Any thread may end them, but only the main thread may start one: the kernel kills them
-/// when the thread that started them ends, and so also if this program is killed.
+/// Child processes. Any thread may kill them, but only the main thread may start one: the kernel kills a child when the
+/// thread that started it exits, which includes vikbench being killed.
 final class ChildPrograms: Sendable {
     private struct State {
         var running: Set<pid_t> = []
@@ -13,13 +13,13 @@ final class ChildPrograms: Sendable {
 
     /// - Parameter log: the file that standard output and standard error are appended to.
     func start(_ program: String, _ arguments: [String], log: String) throws -> pid_t {
-        // The request to be killed passes on to the program that this becomes. It comes too late if this program has
-        // ended by then: the shell looks whose child it is.
+        // The parent-death signal survives exec, but is never sent if vikbench exits before it is set. The shell
+        // therefore checks that vikbench is still its parent.
         let onlyAsChild = #"[ "$PPID" = "$0" ] && exec "$@"; echo "vikbench ($0) is not the parent but $PPID""#
         let command =
             ["setpriv", "--pdeathsig", "KILL", "sh", "-c", onlyAsChild, String(getpid()), program] + arguments
         return try state.withLock { state in
-            guard !state.isClosed else { throw BenchmarkError("the benchmark is ending") }
+            guard !state.isClosed else { throw BenchmarkError("the benchmark is shutting down") }
             let child = try Self.spawn(command, log: log)
             state.running.insert(child)
             return child
@@ -33,7 +33,7 @@ final class ChildPrograms: Sendable {
         }
     }
 
-    /// SIGKILL. Returns once the program is gone.
+    /// Sends SIGKILL and waits for the process to exit.
     func kill(_ child: pid_t) {
         state.withLock { state in
             guard state.running.remove(child) != nil else { return }
@@ -42,7 +42,7 @@ final class ChildPrograms: Sendable {
         }
     }
 
-    /// Kills all, and lets no further one start.
+    /// Kills all children and prevents new ones from starting.
     func close() {
         let children = state.withLock { state in
             state.isClosed = true
@@ -59,7 +59,7 @@ final class ChildPrograms: Sendable {
         posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, log, O_WRONLY | O_CREAT | O_APPEND, 0o600)
         posix_spawn_file_actions_adddup2(&files, STDOUT_FILENO, STDERR_FILENO)
 
-        // This program blocks signals, and a terminal's SIGINT is for this program alone.
+        // Children must not inherit the blocked signals or receive the terminal's SIGINT.
         var attributes = posix_spawnattr_t()
         posix_spawnattr_init(&attributes)
         defer { posix_spawnattr_destroy(&attributes) }

@@ -1,7 +1,7 @@
 import VikDB
 
 extension ClusterBenchmark {
-    /// Over HTTP, with nodes that are processes of their own.
+    /// Runs the benchmark over HTTP, with each node in a separate process.
     static func asProcesses(_ plan: ClusterPlan, nodes: Int, program: String, parent: String?) throws -> Report {
         let programs = ChildPrograms()
         let scratch = try ScratchDirectory(parent: parent) { programs.close() }

@@ -2,7 +2,7 @@ import Glibc
 import NIOCore
 import VikDB
 
-/// Kills the leader again and again under a light load. For the main thread, as the cluster is.
+/// Repeatedly kills the leader under a light load. Confined to the main thread, like the cluster.
 struct FailoverTrial {
     let cluster: ServerCluster
     let clients: ClientGroup<HTTPClients>
@@ -10,11 +10,11 @@ struct FailoverTrial {
     let rate: Int
     let seed: UInt64
 
-    /// Enough that the load goes on while many wait for the next leader.
+    /// Enough clients to sustain the load while many are waiting for a new leader.
     static let maximumClients = 64
-    /// Without `--rate`.
+    /// The default if `--rate` is not given.
     static let defaultRate = 200
-    /// More than a heartbeat's interval, so that leaders die at any point of it.
+    /// Longer than the heartbeat interval, so that kills fall anywhere within it.
     private static let maximumPause: UInt32 = 100_000
 
     func run(times: Int) throws -> Failovers {

@@ -1,9 +1,9 @@
-/// How long the cluster took, after each death of its leader, to acknowledge the next put. In milliseconds.
+/// The time from each leader kill to the next acknowledged put, in milliseconds.
 struct Failovers: Sendable, Codable {
     var median: Double
     var max: Double
     var all: [Double]
-    /// Puts per second meanwhile, and what became of those that were not acknowledged.
+    /// Puts per second during the trial, and the outcomes of the unacknowledged puts.
     var rate: Int
     var notApplied: Int
     var unknown: Int

@@ -1,12 +1,12 @@
 import FoundationEssentials
 import Glibc
 
-/// What a `vikdb` says of its version.
+/// The version that a `vikdb` executable reports.
 enum ProgramVersion {
     private static let pollMicroseconds: UInt32 = 2_000
     private static let maximumPolls = 1_000
 
-    /// Nil if the program is not there, or does not answer at once.
+    /// Nil if the executable is missing or does not respond promptly.
     static func text(of program: String, _ programs: ChildPrograms, in directory: String) -> String? {
         let output = "\(directory)/version"
         guard access(program, X_OK) == 0, let child = try? programs.start(program, ["-version"], log: output) else {

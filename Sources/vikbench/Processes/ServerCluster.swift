@@ -4,7 +4,7 @@ import NIOCore
 import VikDB
 import VikWire
 
-/// `vikdb` processes that form one cluster on this machine. For the main thread alone; its calls block.
+/// `vikdb` processes that form one cluster on this machine. Its calls block, so use it only on the main thread.
 final class ServerCluster {
     let targets: [APITarget]
     private let programs: ChildPrograms
@@ -45,12 +45,12 @@ final class ServerCluster {
         for node in targets.indices { try waitUntilReady(node) }
     }
 
-    /// As a power cut would.
+    /// Kills the node without letting it shut down.
     func kill(_ node: Int) {
         programs.kill(servers[node].process)
     }
 
-    /// Starts a node again that was killed, and waits until it has caught up.
+    /// Restarts a killed node and waits until it has caught up.
     func restart(_ node: Int) throws {
         servers[node].process = try programs.start(program, servers[node].flags, log: servers[node].log)
         try waitUntilReady(node)
@@ -70,7 +70,7 @@ final class ServerCluster {
         while targets[node].answer(to: "/readyz") == nil {
             let (name, log) = ("node \(node + 1)", servers[node].log)
             guard !programs.hasEnded(servers[node].process) else {
-                throw BenchmarkError("\(name) has ended: \(lastLine(of: log))")
+                throw BenchmarkError("\(name) exited: \(lastLine(of: log))")
             }
             guard ContinuousClock.now < deadline else {
                 throw BenchmarkError("\(name) is not ready after \(Self.startTimeout): \(lastLine(of: log))")
@@ -85,14 +85,14 @@ final class ServerCluster {
     }
 }
 
-// What the nodes say of themselves.
+// Status and metrics reported by the nodes.
 extension ServerCluster {
-    /// Nil for a node that does not answer.
+    /// Nil for a node that does not respond.
     private var metrics: [MetricsSample?] {
         targets.map { $0.answer(to: "/metrics").map(MetricsSample.init) }
     }
 
-    /// Nil while no node leads.
+    /// Nil while there is no leader.
     var counters: SystemCounters? {
         let metrics = metrics
         guard let leader = metrics.firstIndex(where: { $0?["vikdb_is_leader"] == 1 }) else { return nil }
@@ -116,7 +116,7 @@ extension ServerCluster {
 }
 
 extension APITarget {
-    /// The body of a good answer. Nil for any other, and for none.
+    /// The body of a successful response, or nil if the request fails.
     fileprivate func answer(to path: String) -> String? {
         guard let client = try? APIClient(to: self, nil) else { return nil }
         defer { client.close() }

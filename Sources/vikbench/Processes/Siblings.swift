@@ -1,6 +1,6 @@
 import FoundationEssentials
 
-/// Programs in the folder of this one.
+/// Executables in the same directory as this one.
 enum Siblings {
     static func path(of program: String) -> String {
         let own = try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")

@@ -1,4 +1,4 @@
-/// A figure of an earlier benchmark beside that of this one.
+/// One figure from both the earlier benchmark and the current one.
 struct ComparedFigure: Sendable {
     let name: String
     let decimals: Int
@@ -23,8 +23,8 @@ struct ComparedFigure: Sendable {
         return "\(grouped(hundredths / 100)).\(hundredths % 100 < 10 ? "0" : "")\(hundredths % 100)"
     }
 
-    /// Whether the medians differ by more than the runs of either side do among themselves. Nil if a side has one run,
-    /// which says nothing about that.
+    /// Whether the medians differ by more than the range of the runs on either side. Nil if a side has only one run,
+    /// and therefore no range.
     var isLargerThanSpread: Bool? {
         guard earlier.count > 1, now.count > 1 else { return nil }
         return abs(median(now) - median(earlier)) > max(Self.spread(earlier), Self.spread(now))
@@ -43,9 +43,9 @@ struct Comparison: Sendable {
     }
 
     let earlier: EarlierReport
-    /// One for each number of clients, one for failovers and one for the disk.
+    /// One group per client count, one for failovers and one for the disk.
     let groups: [Group]
-    /// That of the earlier benchmark, if it was another.
+    /// The earlier benchmark's machine, if it differs from this one.
     private let otherMachine: MachineFacts?
 
     init(_ earlier: EarlierReport, with report: Report) {
@@ -65,7 +65,7 @@ struct Comparison: Sendable {
         let disk = ComparedFigure(
             "fdatasync of 4 KiB, p50, us", 0, earlier: earlier.fdatasync.map { [$0] } ?? [],
             now: report.fdatasyncMicroseconds.map { [$0] } ?? [])
-        let others = [("death of the leader", failover), ("the disk", disk)].compactMap { title, figure in
+        let others = [("failover", failover), ("the disk", disk)].compactMap { title, figure in
             figure.map { Group(title: title, figures: [$0]) }
         }
         groups = loads + others
@@ -84,10 +84,10 @@ struct Comparison: Sendable {
         return (lines + ["", "before: \(earlier.path)"] + notes).map { $0 + "\n" }.joined()
     }
 
-    /// How to read it.
+    /// Notes that explain the comparison.
     var notes: [String] {
-        let legend = "clear: the medians differ by more than the runs of either side among themselves; ?: only one run"
+        let legend = "clear: the medians differ by more than the range of the runs on either side; ?: only one run"
         guard let otherMachine else { return [legend] }
-        return [legend, "before was measured on another machine, or another system: \(otherMachine.summary)"]
+        return [legend, "the earlier report is from a different machine or system: \(otherMachine.summary)"]
     }
 }

@@ -1,16 +1,16 @@
 import FoundationEssentials
 import Glibc
 
-/// What an earlier benchmark has written with `--json`, for `--compare`.
+/// The `--json` report of an earlier benchmark, for `--compare`.
 struct EarlierReport {
     let path: String
     let series: [Series]
     let failovers: Failovers?
     let fdatasync: Double?
-    /// Nil if the version that wrote it did not say.
+    /// Nil if the report comes from a version that did not record it.
     let machine: MachineFacts?
 
-    /// Throws if figures of `plan` could not be compared with these.
+    /// Throws if the report's settings are not comparable with `plan`.
     init(path: String, for plan: ClusterPlan) throws {
         guard access(path, R_OK) == 0 else {
             throw BenchmarkError("cannot read --compare \(path): \(String(cString: strerror(errno)))")
@@ -18,7 +18,7 @@ struct EarlierReport {
         guard let text = try? Data(contentsOf: URL(filePath: path)),
             let document = try? JSONDecoder().decode(EarlierDocument.self, from: text)
         else {
-            throw BenchmarkError("--compare \(path): this is no report that vikbench has written with --json")
+            throw BenchmarkError("--compare \(path): not a vikbench --json report")
         }
         let differences = Self.differences(document, plan)
         guard differences.isEmpty else {
@@ -54,11 +54,11 @@ struct EarlierReport {
     }
 }
 
-/// What of a ``ReportDocument`` can be compared.
+/// The comparable parts of a ``ReportDocument``.
 private struct EarlierDocument: Decodable {
-    /// With one number of clients.
+    /// Present if there is one client count.
     let runs: [RunFigures]?
-    /// With several.
+    /// Present if there are several client counts.
     let series: [Series]?
     let failovers: Failovers?
     let fdatasync: Double?

@@ -13,7 +13,7 @@ struct FigureRow: Sendable {
 
     func text(_ value: Double) -> String { decimal(value, decimals) }
 
-    /// In the order in which they are shown.
+    /// All rows, in display order.
     static let all: [FigureRow] =
         [
             FigureRow("commits/s", 0) { $0.commitsPerSecond },

@@ -4,14 +4,14 @@ import VikWire
 /// The results of a benchmark as text; ``ReportDocument`` has them as JSON.
 struct Report: Sendable {
     let plan: ClusterPlan
-    /// One for each number of clients.
+    /// One series per client count.
     let series: [Series]
     let readBacks: [ReadBackFigures]
-    /// What one fdatasync costs on this machine's disk; nil if the nodes are elsewhere.
+    /// The latency of one fdatasync on this machine's disk; nil for external nodes.
     var fdatasyncMicroseconds: Double?
     var failovers: Failovers?
     let machine: MachineFacts
-    /// Of the nodes; nil if it is not known.
+    /// The nodes' version, if known.
     var version: String?
 
     /// No disk is this fast, but a file system in memory is.
@@ -23,7 +23,7 @@ struct Report: Sendable {
         (setting + [""] + table + [""] + failoverLines + notes).map { $0 + "\n" }.joined()
     }
 
-    /// What was measured.
+    /// Describes the system under test.
     var subject: String {
         switch plan.subject {
         case .nodes(let count, _), .processes(let count, _): "\(count) \(count == 1 ? "node" : "nodes") \(plan.mode)"
@@ -32,13 +32,13 @@ struct Report: Sendable {
     }
 
     private var setting: [String] {
-        let order = plan.clients.count == 1 ? "" : " of each number of clients, in turns"
+        let order = plan.clients.count == 1 ? "" : " per client count, interleaved"
         let runs = plan.runs == 1 ? "1 run\(order)" : "\(plan.runs) runs\(order): median, lowest, highest"
         let clients = plan.clients.map(grouped).joined(separator: ", ")
         return [
             subject,
             "\(Self.loop(plan.rate)) of \(clients) \(plan.clients == [1] ? "client" : "clients"), "
-                + "\(grouped(plan.operations)) puts a run, values of \(grouped(plan.valueSize)) B, "
+                + "\(grouped(plan.operations)) puts per run, values of \(grouped(plan.valueSize)) B, "
                 + "\(grouped(plan.keys)) keys of \(Workload.keyBytes) B, seed \(plan.seed)",
             "warm-up of \(grouped(plan.warmup)) puts discarded; \(runs)",
         ]
@@ -67,7 +67,7 @@ struct Report: Sendable {
         return table
     }
 
-    /// A column for each number of clients: the median, and below it the range of several runs.
+    /// One column per client count: the median, with the range below it if there are several runs.
     private var columnsOfClients: FigureTable {
         var table = FigureTable(columnWidth: plan.runs == 1 ? 12 : 18)
         table.add("clients", series.map { grouped($0.clients) })
@@ -93,11 +93,11 @@ struct Report: Sendable {
         ]
     }
 
-    /// What the reader must know of the figures.
+    /// Caveats and the result of the verification.
     var notes: [String] {
         var lines: [String] = []
         if let fdatasyncMicroseconds, fdatasyncMicroseconds < Self.implausibleSyncMicroseconds {
-            lines.append("fdatasync costs nothing here, so the files reach no disk: choose another place with --dir")
+            lines.append("fdatasync is too fast for a real disk: choose another directory with --dir")
         }
         let runs = series.flatMap(\.runs)
         let notApplied = runs.reduce(0) { $0 + $1.notApplied }
@@ -113,7 +113,7 @@ struct Report: Sendable {
         }
         if isVerified, let keys = readBacks.first?.keys {
             let nodes = readBacks.count == 1 ? "the node" : "each of \(readBacks.count) nodes"
-            lines.append("verified: all \(grouped(keys)) acknowledged keys read back right from \(nodes)")
+            lines.append("verified: all \(grouped(keys)) acknowledged keys read back correctly from \(nodes)")
         }
         return lines
     }

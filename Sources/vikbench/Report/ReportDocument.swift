@@ -35,7 +35,7 @@ struct ReportDocument: Encodable {
     }
 }
 
-/// One of several numbers of clients.
+/// The figures for one of several client counts.
 private struct SeriesDocument: Encodable {
     let series: Series
 
@@ -51,7 +51,7 @@ private struct SeriesDocument: Encodable {
     }
 }
 
-/// The flags that matter, and the mode that they make.
+/// The flags that affect the results, and the resulting mode.
 struct SettingsDocument: Codable {
     let mode: String
     let nodes: Int
@@ -59,7 +59,7 @@ struct SettingsDocument: Codable {
     let ops: Int
     let warmup: Int
     let runs: Int
-    /// Nil if there are several numbers of clients.
+    /// Nil if there are several client counts.
     let clients: Int?
     let rate: Int?
     let keys: Int

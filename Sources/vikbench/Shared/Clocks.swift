@@ -1,8 +1,8 @@
 import Glibc
 import NIOCore
 
-/// Wall-clock and CPU time at one moment; the difference of two readings is what the work between them took. Take both
-/// readings on the same thread, because they include that thread's own CPU time.
+/// Wall-clock and CPU time at one moment; subtract two readings to time the work between them. Take both readings on
+/// the same thread, because they include that thread's own CPU time.
 struct ClockReading {
     private let time = NIODeadline.now()
     private let processMicroseconds: Double

@@ -1,14 +1,14 @@
 import FoundationEssentials
 import Glibc
 
-/// What figures depend on, beside the settings.
+/// The properties of the machine that affect the results.
 struct MachineFacts: Sendable, Codable, Equatable {
     var processor: String
     var cores: Int
     var memoryBytes: Int
     /// The distribution, and the kernel's version.
     var system: String
-    /// The type of the file system that the nodes' files are on, such as `ext4`; nil if they are elsewhere.
+    /// The type of the file system that holds the nodes' files, such as `ext4`; nil for external nodes.
     var fileSystem: String?
 
     enum CodingKeys: String, CodingKey {
@@ -38,7 +38,7 @@ struct MachineFacts: Sendable, Codable, Equatable {
         return String(line[line.index(after: end)...].drop { $0 == " " })
     }
 
-    /// The type of the mount that `directory` is on, which is the one with the longest path.
+    /// The file system type of the longest mount point that contains `directory`.
     private static func fileSystem(of directory: String) -> String? {
         guard let resolved = realpath(directory, nil) else { return nil }
         defer { free(resolved) }

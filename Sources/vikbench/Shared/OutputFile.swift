@@ -1,7 +1,7 @@
 import FoundationEssentials
 import Glibc
 
-/// A file that a flag names. Created before the benchmark starts, so that a bad path does not cost a whole run.
+/// A file named by a flag. Created before the benchmark starts, so that a bad path does not waste a whole run.
 struct OutputFile {
     private let flag: String
     private let path: String

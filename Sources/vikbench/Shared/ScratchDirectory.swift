@@ -10,10 +10,10 @@ struct ScratchDirectory: Sendable {
     let path: String
 
     private static let maximumAttempts = 50
-    /// A signal takes it and keeps it: then the main thread, whose nodes are gone, does not get to report that.
+    /// Locked forever on a signal, so that the main thread cannot report the killed nodes as an error.
     private static let removal = Mutex(())
 
-    /// - Parameter endOnSignal: ends what uses the directory, before a signal removes it.
+    /// - Parameter endOnSignal: stops the directory's users before it is removed on a signal.
     init(parent: String?, endOnSignal: @escaping @Sendable () -> Void = {}) throws {
         let parent = parent ?? getenv("TMPDIR").map { String(cString: $0) } ?? "/tmp"
         var template = Array("\(parent)/vikbench-XXXXXX".utf8CString)

@@ -11,7 +11,7 @@ enum NumberedKey {
     }
 }
 
-/// Values in db_bench's format: pieces of a text of 1 MiB that compresses to about half its size.
+/// Values in db_bench's format: slices of a 1 MiB text that compresses to about half its size.
 struct CompressibleValues {
     private static let textBytes = 1 << 20
     /// Each unit is a run of random printable characters and its repetition.

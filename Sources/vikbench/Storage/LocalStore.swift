@@ -15,13 +15,13 @@ final class LocalStore: Sendable {
     private static let replayBytes = 4 << 20
     /// How long a stalled writer, or a thread that waits for background jobs, sleeps between checks.
     private static let stallMicroseconds: UInt32 = 100
-    /// While slowed down, a writer sleeps this long for every ``slowdownBytes``: 16 MiB a second, like a node.
+    /// While throttled, a writer sleeps this long for every ``slowdownBytes``: 16 MiB per second, like a node.
     private static let slowdownMicroseconds: UInt32 = 1_000
     private static let slowdownBytes = 16 << 10
 
     private struct Queue {
         var commands: [ByteBuffer] = []
-        /// Commands that were ever queued.
+        /// The total number of commands queued so far.
         var joined = 0
     }
 
@@ -30,7 +30,7 @@ final class LocalStore: Sendable {
         /// How many of the queued commands are written.
         var written = 0
         var failure: StorageError?
-        /// Written bytes that a slowdown has not slept for yet.
+        /// Bytes written that throttling has not yet accounted for.
         var unpaidBytes = 0
         var heldBack = HeldBack()
         /// The group being written. Kept between groups to reuse its memory.
@@ -81,7 +81,7 @@ final class LocalStore: Sendable {
         writer = Mutex(Writer(lastIndex: recovered.state.lastIndex))
     }
 
-    /// Applies the entries that only the log has, and flushes them, as RocksDB does when it opens a store.
+    /// Replays and flushes the entries that are only in the log, as RocksDB does when it opens a store.
     private func replay() throws(StorageError) {
         let last = writer.withLock(\.lastIndex)
         while engine.appliedIndex < last {
@@ -94,7 +94,7 @@ final class LocalStore: Sendable {
         try settle()
     }
 
-    /// Ends the background thread and closes the log. The store must not be used afterwards.
+    /// Stops the background thread and closes the log. The store must not be used afterwards.
     func close() throws(StorageError) {
         executor.shutdown()
         try log.close()
@@ -144,7 +144,7 @@ final class LocalStore: Sendable {
         }
     }
 
-    /// Waits while the engine is stalled. While it asks for a slowdown, sleeps for the bytes written before.
+    /// Waits while the engine is stalled. During a slowdown, sleeps in proportion to the bytes already written.
     private func waitForBackground(_ writer: inout Writer) throws(StorageError) {
         while true {
             switch engine.pressure {
@@ -210,13 +210,13 @@ final class LocalStore: Sendable {
 
     func view() -> EngineView { engine.view() }
 
-    /// How long writers were held back since the store was opened.
+    /// How long writers have been throttled since the store was opened.
     var heldBack: HeldBack { writer.withLock(\.heldBack) }
 
     /// Bytes written to the log and to tables since the store was opened.
     var written: (log: Int, tables: Int) { files.written }
 
-    /// Bytes that the files of the log and the tables take.
+    /// The disk space used by the log and the tables, in bytes.
     var size: (log: Int, tables: Int) {
         (Int(log.bytesOnDisk), Int(engine.statistics.tableBytes))
     }

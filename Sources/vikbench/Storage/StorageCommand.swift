@@ -9,22 +9,35 @@ struct StorageCommand: ParsableCommand {
         commandName: "vikbench storage",
         abstract: "Measures the log and the engine alone, with the workloads of RocksDB's db_bench.",
         discussion: """
-            Workloads: \(StorageWorkload.allCases.map(\.rawValue).joined(separator: ", ")). They run one after \
-            another on one store, except that each fill workload starts with an empty one. The first line of each \
-            result has db_bench's format. docs/benchmarking.md defines every figure.
+            Workloads: \(StorageWorkload.allCases.map(\.rawValue).joined(separator: ", ")). They run in order on one \
+            store, except that each fill workload starts with an empty one. Workloads, keys and values are defined as \
+            in db_bench. Only fillsync waits for the disk, and it uses a thousandth of the keys.
+
+            Each put is logged and applied on the calling thread; concurrent writers share records and syncs. Flushes \
+            and merges run on one background thread, and finish unmeasured between workloads.
+
+            The first line of each result has db_bench's format. The other figures, by JSON name:
+
+              latency_us           time between the ends of consecutive operations
+              held_back_seconds    time that writers waited for flushes and merges
+              write_amplification  bytes written to files / bytes put or deleted
+              space_amplification  bytes on disk / bytes of live keys and values
+              peak_memory_bytes    peak resident memory over all workloads
+
+            Bytes on disk include log segments at their preallocated size of 64 MiB.
             """)
 
     @Argument(help: ArgumentHelp("Workloads to run, in this order.", valueName: "workload,…"))
     var workloads: String
-    @Option(help: ArgumentHelp("Keys, and operations of each thread.", valueName: "count"))
+    @Option(help: ArgumentHelp("Number of keys, and of operations per thread.", valueName: "count"))
     var num = 1_000_000
-    @Option(help: ArgumentHelp("Reads of each thread (default: --num).", valueName: "count"))
+    @Option(help: ArgumentHelp("Reads per thread (default: --num).", valueName: "count"))
     var reads: Int?
-    @Option(help: ArgumentHelp("Writes of each thread (default: --num).", valueName: "count"))
+    @Option(help: ArgumentHelp("Writes per thread (default: --num).", valueName: "count"))
     var writes: Int?
-    @Option(help: ArgumentHelp("Bytes of each key.", valueName: "bytes"))
+    @Option(help: ArgumentHelp("Key size.", valueName: "bytes"))
     var keySize = 16
-    @Option(help: ArgumentHelp("Bytes of each value.", valueName: "bytes"))
+    @Option(help: ArgumentHelp("Value size.", valueName: "bytes"))
     var valueSize = 256
     @Option(help: ArgumentHelp("Threads that run the workload.", valueName: "count"))
     var threads = 1
@@ -34,7 +47,7 @@ struct StorageCommand: ParsableCommand {
     var cacheSize = EngineOptions().blockCacheBytes
     @Option(help: ArgumentHelp("Size of a memtable.", valueName: "bytes"))
     var memtableSize = EngineOptions().memtableMaxBytes
-    @Option(help: ArgumentHelp("Compression of the tables.", valueName: "none|zlib"))
+    @Option(help: ArgumentHelp("Table compression.", valueName: "none|zlib"))
     var compression = "\(EngineOptions().compression)"
     @Flag(
         inversion: .prefixedNo,
@@ -47,7 +60,7 @@ struct StorageCommand: ParsableCommand {
     @Option(
         help: ArgumentHelp("Keep the store in this directory, and reuse one that is already there.", valueName: "dir"))
     var db: String?
-    @Option(help: ArgumentHelp("Also write the figures to this file.", valueName: "file"))
+    @Option(help: ArgumentHelp("Also write the figures to this file as JSON.", valueName: "file"))
     var json: String?
 
     func run() throws {
@@ -116,7 +129,7 @@ struct StorageCommand: ParsableCommand {
     private func workload(_ name: Substring) throws -> StorageWorkload {
         if let workload = StorageWorkload(rawValue: String(name)) { return workload }
         let known = StorageWorkload.allCases.map(\.rawValue).joined(separator: ", ")
-        throw ValidationError("there is no workload \"\(name)\", expected one of \(known)")
+        throw ValidationError("unknown workload \"\(name)\", expected one of \(known)")
     }
 }
 

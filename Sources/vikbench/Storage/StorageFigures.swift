@@ -2,7 +2,7 @@ import Glibc
 import Histogram
 import VikDB
 
-/// What the threads of one workload counted.
+/// The counters of one workload's threads.
 struct StorageCounts: Sendable {
     /// Readings of the monotonic clock, in nanoseconds.
     var start = MonotonicClock.nanoseconds

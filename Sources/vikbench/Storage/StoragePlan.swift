@@ -8,7 +8,7 @@ enum StorageWorkload: String, CaseIterable, Sendable, Encodable {
     case overwrite, deleterandom
     /// Gets of random keys, of missing keys, and of random keys while another thread overwrites.
     case readrandom, readmissing, readwhilewriting
-    /// Reads of all keys in ascending order, in descending order, and of some keys from a random one on.
+    /// Full scans in ascending and descending order, and short scans from a random key.
     case readseq, readreverse, seekrandom
 
     /// Whether the workload starts with an empty store.
@@ -32,7 +32,7 @@ struct StoragePlan: Sendable {
     static let maximumThreads = 256
     /// A key contains its number in this many bytes.
     static let minimumKeyBytes = 8
-    /// fillsync has this many times fewer keys, as in db_bench.
+    /// fillsync divides the number of keys by this, as in db_bench.
     private static let fillsyncShare = 1_000
 
     var workloads: [StorageWorkload]
@@ -40,7 +40,7 @@ struct StoragePlan: Sendable {
     var keyBytes: Int
     var valueBytes: Int
     var threads: Int
-    /// Operations of each thread.
+    /// Operations per thread.
     var reads: Int
     var writes: Int
     /// Keys that seekrandom reads after each seek.

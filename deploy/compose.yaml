@@ -1,4 +1,4 @@
-# A cluster of three on one machine, to try VikDB. After `make dist`:
+# A three-node cluster on one machine, to try VikDB. After `make dist`:
 #
 #     docker compose -f deploy/compose.yaml up --build --wait
 #     curl http://localhost:8080/cluster/status        # also at 8082 and 8084
@@ -15,11 +15,11 @@ x-node: &node
 x-settings: &settings
   VIKDB_FLAG_CLUSTER: node1:8081,node2:8081,node3:8081
   VIKDB_FLAG_CLUSTER_SECRET_FILE: /etc/vikdb/cluster.secret
-  # Clients outside do not know the names of the nodes, so they cannot be redirected.
+  # External clients cannot resolve the nodes' names, so they cannot be redirected.
   VIKDB_FLAG_FORWARD_WRITES: "true"
 
 services:
-  # Makes the secret of the cluster, once.
+  # Generates the cluster secret on the first run.
   secret:
     image: vikdb
     build:

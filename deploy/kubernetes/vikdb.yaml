@@ -1,4 +1,4 @@
-# A cluster of three. First make its secret, then apply this file:
+# A three-node cluster. First create its secret, then apply this file:
 #
 #     vikdb secret | kubectl create secret generic vikdb --from-file=cluster.secret=/dev/stdin
 #     kubectl apply -f deploy/kubernetes/vikdb.yaml
@@ -66,7 +66,7 @@ spec:
       labels: *labels
     spec:
       terminationGracePeriodSeconds: 30
-      # One machine must not take a majority with it.
+      # Losing one machine must not take down a majority.
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -84,8 +84,8 @@ spec:
       containers:
         - name: vikdb
           image: vikdb
-          # The first three found the cluster. Later ones join it, and wait until they are added. Full names, because a
-          # pod knows its own before DNS does.
+          # The first three pods found the cluster; later ones wait to be added. Names are fully qualified, because a
+          # pod can resolve its own full name before it is in DNS.
           command:
             - sh
             - -c
@@ -101,7 +101,7 @@ spec:
           env:
             - name: VIKDB_FLAG_CLUSTER_SECRET_FILE
               value: /etc/vikdb/cluster.secret
-            # Clients outside of Kubernetes do not find the nodes by their names, so nobody is redirected.
+            # Clients outside Kubernetes cannot resolve the nodes' names, so they cannot be redirected.
             - name: VIKDB_FLAG_FORWARD_WRITES
               value: "true"
           ports:
@@ -109,7 +109,7 @@ spec:
               containerPort: 8080
             - name: replication
               containerPort: 8081
-          # A node that starts reads its log first.
+          # A node reads its log at startup, which can take a while.
           startupProbe:
             httpGet: &live
               path: /livez
@@ -130,7 +130,7 @@ spec:
           lifecycle:
             preStop:
               exec:
-                # Services take some seconds to notice that a node stops.
+                # Services take a few seconds to notice that a node is stopping.
                 command: [sh, -c, "vikdb transfer -from-self; sleep 5"]
           resources:
             requests:

@@ -1,13 +1,13 @@
 # promtool test rules alerts-test.yaml
 #
-# "1x59" is 60 samples of 1, "_x7" 7 missing ones, and "stale" ends a series, as a node does that goes down.
+# "1x59" is 60 samples of 1, "_x7" 7 missing ones, and "stale" ends a series, as when a node goes down.
 rule_files:
   - alerts.yaml
 
 evaluation_interval: 15s
 
 tests:
-  - name: a cluster under load whose nodes restart one after another, a last
+  - name: a cluster under load whose nodes restart one after another, node a last
     interval: 15s
     input_series:
       - series: up{job="vikdb",cluster="main",instance="a"}
@@ -73,7 +73,7 @@ tests:
         eval_time: 39m
         exp_samples: []
 
-  - name: a node that runs alone
+  - name: a standalone node
     interval: 1m
     input_series:
       - series: up{job="vikdb",instance="a"}
@@ -174,7 +174,7 @@ tests:
           - labels: ALERTS{alertname="VikDBFollowerSilent",alertstate="firing",severity="warning",instance="a",node_id="b"}
             value: 1
 
-  # A learner that is missing costs no fault tolerance, and one that is there adds none.
+  # Learners do not affect fault tolerance, whether they are up or down.
   - name: three voters and two learners; the learners are missing, and then a voter
     interval: 1m
     input_series:
@@ -206,7 +206,7 @@ tests:
           - labels: ALERTS{alertname="VikDBNoFaultTolerance",alertstate="firing",severity="page"}
             value: 1
 
-  - name: nodes of version 0.2, which do not tell who votes; two of five are missing
+  - name: nodes of version 0.2, which do not report who votes; two of five are missing
     interval: 1m
     input_series:
       - series: vikdb_follower_last_contact_seconds{instance="a",node_id="b"}
@@ -227,7 +227,7 @@ tests:
           - labels: ALERTS{alertname="VikDBNoFaultTolerance",alertstate="firing",severity="page"}
             value: 1
 
-  # It tells of its followers as it knew them, for as long as it hangs.
+  # A hung leader keeps reporting its followers' last known state.
   - name: the leader of three nodes hangs, and another one takes over
     interval: 1m
     input_series:
@@ -258,7 +258,7 @@ tests:
           - labels: ALERTS{alertname="VikDBNoFaultTolerance",alertstate="firing",severity="page"}
             value: 1
 
-  # A new leader takes it that a node lacks the whole log, until that node tells it better.
+  # A new leader assumes that a node lacks the whole log until it hears otherwise.
   - name: a node is down, and leadership moves
     interval: 1m
     input_series:
@@ -271,7 +271,7 @@ tests:
         eval_time: 30m
         exp_samples: []
 
-  - name: no node of a cluster answers
+  - name: no node of a cluster responds
     interval: 15s
     input_series:
       - series: up{job="vikdb",cluster="main",instance="a"}
@@ -291,7 +291,7 @@ tests:
           - labels: ALERTS{alertname="VikDBNoLeader",alertstate="firing",severity="page",cluster="main"}
             value: 1
 
-  # It says that it leads for as long as it hangs.
+  # A hung leader keeps reporting that it leads.
   - name: the leader hangs, and another one takes over
     interval: 15s
     input_series:
@@ -451,7 +451,7 @@ tests:
             exp_annotations:
               summary: "a: the certificate for other nodes expires in 13d 23h 30m 0s"
               description: >-
-                Replace the file of -peer-cert-file and its key. The node takes them up within ten seconds, without a
+                Replace the file of -peer-cert-file and its key. The node reloads them within ten seconds, without a
                 restart. Once the certificate has expired, no new connections succeed.
               runbook: 'docs/operations.md, "HTTPS"'
       - alertname: VikDBCertificateExpires
@@ -463,12 +463,12 @@ tests:
             exp_annotations:
               summary: "a: the certificate for clients expires in 23h 30m 0s"
               description: >-
-                Replace the file of -tls-cert-file and its key. The node takes them up within ten seconds, without a
+                Replace the file of -tls-cert-file and its key. The node reloads them within ten seconds, without a
                 restart. Once the certificate has expired, no new connections succeed.
               runbook: 'docs/operations.md, "HTTPS"'
 
   # In thirty days and ten minutes.
-  - name: an authority expires
+  - name: a CA expires
     interval: 1m
     input_series:
       - series: vikdb_authority_expiry_timestamp_seconds{instance="a",use="peer"}
@@ -483,7 +483,7 @@ tests:
           - labels: ALERTS{alertname="VikDBAuthorityExpiresSoon",alertstate="firing",severity="warning",instance="a",use="peer"}
             value: 1
 
-  - name: a change to encryption that nobody finishes
+  - name: an unfinished switch to encryption
     interval: 1m
     input_series:
       - series: vikdb_plain_peers{instance="a"}

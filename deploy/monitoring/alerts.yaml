@@ -8,7 +8,7 @@
 groups:
   - name: vikdb
     rules:
-      # A node that hangs reports the role that it had, so it does not count.
+      # A hung node keeps reporting its last role, so it does not count.
       - alert: VikDBNoLeader
         expr: |
           (
@@ -21,9 +21,9 @@ groups:
         annotations:
           summary: "Cluster {{ $labels.cluster }} has no leader: all writes fail"
           description: >-
-            Start the nodes that are down: a majority of the voters must run and reach each other. If all nodes run,
-            their logs say why they do not connect. If a majority is lost for good, see docs/backup-and-recovery.md,
-            "A lost majority".
+            Start the nodes that are down: a majority of the voters must be up and able to reach each other. If all
+            nodes are up, their logs say why they cannot connect. If a majority is lost for good, see
+            docs/backup-and-recovery.md, "A lost majority".
           runbook: 'docs/operations.md, "Connections between nodes"'
 
       - alert: VikDBTwoLeaders
@@ -34,7 +34,7 @@ groups:
         annotations:
           summary: "Cluster {{ $labels.cluster }} has {{ $value }} leaders"
           description: >-
-            One of them steps down by itself within seconds, so these are separate clusters. Compare /cluster/members of
+            A stale leader steps down within seconds, so these are separate clusters. Compare /cluster/members of
             all nodes. Stop those that were started with other directories or another -cluster, and keep their data
             until you know which writes they took. If the clusters are meant to be separate, give each its own label
             "cluster" in Prometheus.
@@ -50,10 +50,10 @@ groups:
           description: >-
             Start it again. If it does not stay up, the last line of its log says why. If its disk or machine is lost,
             replace it.
-          runbook: 'docs/operations.md, "Sentences that a node ends with"'
+          runbook: 'docs/operations.md, "Fatal errors"'
 
-      # Only the leader knows its followers. With it there is one voter more, and the cluster goes on without half of
-      # the others, rounded down. Learners do not count; nodes of version 0.2 do not tell who is one.
+      # Only the leader knows its followers. A cluster tolerates the loss of half its voting followers, rounded down.
+      # Learners do not count, but version 0.2 does not report which followers are learners.
       - alert: VikDBNoFaultTolerance
         expr: |
           count by (cluster) (vikdb_follower_last_contact_seconds > 5 unless vikdb_follower_is_voter == 0)
@@ -63,9 +63,9 @@ groups:
         labels:
           severity: page
         annotations:
-          summary: "Cluster {{ $labels.cluster }} lacks {{ $value }} of its voters: the next failure stops it"
+          summary: "Cluster {{ $labels.cluster }} is missing {{ $value }} of its voters: the next failure stops it"
           description: >-
-            Bring the missing voters back, or replace them. Restart no other node meanwhile. The leader's
+            Bring the missing voters back, or replace them. Do not restart other nodes meanwhile. The leader's
             /cluster/members shows who is missing.
           runbook: 'docs/operations.md, "Day-to-day tasks"'
 
@@ -77,8 +77,8 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has hung for {{ $value | humanizeDuration }}"
           description: >-
-            Look at the disk and the load of its machine, then restart the node. If both are well, keep its log and
-            report it.
+            Check the machine's disk and load, then restart the node. If both are fine, keep the node's log and report a
+            bug.
           runbook: 'docs/operations.md, "A slow or failed disk"'
 
       - alert: VikDBDiskHangs
@@ -87,10 +87,10 @@ groups:
         labels:
           severity: page
         annotations:
-          summary: "The log's disk of {{ $labels.instance }} has not answered for {{ $value | humanizeDuration }}"
+          summary: "The log disk of {{ $labels.instance }} has not responded for {{ $value | humanizeDuration }}"
           description: >-
-            The node acknowledges nothing meanwhile. Look at the disk of -wal-path. If it does not recover, replace it,
-            and bring the node back as one with a lost disk.
+            The node acknowledges nothing meanwhile. Check the -wal-path disk. If it does not recover, replace it and
+            follow the procedure for a lost disk.
           runbook: 'docs/operations.md, "A slow or failed disk"'
 
       - alert: VikDBNodeCutOff
@@ -101,10 +101,10 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} finds no leader, although there is one"
+          summary: "{{ $labels.instance }} cannot find the cluster's leader"
           description: >-
-            The check "member" of its /readyz, or its log, says why: it waits to be added, was removed, is refused, or
-            cannot connect.
+            Its log or the "member" check of its /readyz says why: it is waiting to be added, was removed, is being
+            rejected, or cannot connect.
           runbook: 'docs/operations.md, "Connections between nodes"'
 
       - alert: VikDBApplyBehind
@@ -113,9 +113,9 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} is {{ $value | humanizeDuration }} behind with applying writes"
+          summary: "{{ $labels.instance }} is {{ $value | humanizeDuration }} behind in applying writes"
           description: >-
-            Its reads time out. The load is too high for the disk of -sstable-dir: look at what else uses that disk, or
+            Its reads time out. The load is too high for the -sstable-dir disk: check what else uses that disk, or
             move the node to a faster one.
           runbook: 'docs/operations.md, "Disk and engine"'
 
@@ -128,13 +128,13 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The leader has not heard {{ $labels.node_id }} for {{ $value | humanizeDuration }}"
+          summary: "The leader has not heard from {{ $labels.node_id }} for {{ $value | humanizeDuration }}"
           description: >-
-            All nodes that Prometheus watches are up, so the connection fails. The logs of {{ $labels.node_id }} and of
+            All monitored nodes are up, so the connection is at fault. The logs of {{ $labels.node_id }} and of
             the leader, {{ $labels.instance }}, say why. If that member is gone for good, remove it.
           runbook: 'docs/operations.md, "Connections between nodes"'
 
-      # How far a silent follower is behind, a new leader cannot know.
+      # A new leader cannot know how far behind a silent follower is.
       - alert: VikDBFollowerLags
         expr: vikdb_follower_lag_entries > 100000 unless vikdb_follower_last_contact_seconds > 5
         for: 15m
@@ -143,7 +143,7 @@ groups:
         annotations:
           summary: "{{ $labels.node_id }} is {{ $value | humanize }} entries behind the leader"
           description: >-
-            If "snapshot_percent" in /cluster/members of {{ $labels.instance }} grows, a snapshot is on its way: wait.
+            If "snapshot_percent" in /cluster/members of {{ $labels.instance }} grows, a snapshot is in progress: wait.
             Otherwise the disk or the network of {{ $labels.node_id }} is too slow for the load.
           runbook: 'docs/operations.md, "The log"'
 
@@ -153,10 +153,10 @@ groups:
         labels:
           severity: page
         annotations:
-          summary: "The disk of {{ $labels.instance }} is full: the node refuses writes"
+          summary: "The disk of {{ $labels.instance }} is full: the node rejects writes"
           description: >-
-            Free space outside -wal-path and -sstable-dir, or enlarge the volume. The node goes on by itself a second or
-            two later. Single keys can still be deleted.
+            Free space outside -wal-path and -sstable-dir, or enlarge the volume. The node resumes within a second or
+            two. Single keys can still be deleted.
           runbook: 'docs/operations.md, "A full disk"'
 
       - alert: VikDBDiskLow
@@ -167,11 +167,11 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk left"
           description: >-
-            Writes are refused once the reserve is reached, 292 MiB by default. Free space outside -wal-path and
+            Writes are rejected once the reserve is reached, 292 MiB by default. Free space outside -wal-path and
             -sstable-dir, or enlarge the volume.
           runbook: 'docs/operations.md, "A full disk"'
 
-      # Merges need space for a while, so the trend has to last.
+      # Merges use space temporarily, so the trend must persist.
       - alert: VikDBDiskFullSoon
         expr: predict_linear(vikdb_disk_free_bytes[1h], 24 * 3600) < 3e8
         for: 2h
@@ -180,8 +180,8 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} will be full within a day"
           description: >-
-            Enlarge the volume, or delete keys that are no longer needed. POST /maintenance/merge gives back at once
-            what deleted and overwritten keys still take.
+            Enlarge the volume, or delete keys that are no longer needed. POST /maintenance/merge immediately reclaims
+            the space of deleted and overwritten keys.
           runbook: 'docs/operations.md, "Space"'
 
       - alert: VikDBWritesStall
@@ -190,9 +190,9 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} holds writes back {{ $value | humanizePercentage }} of the time"
+          summary: "{{ $labels.instance }} throttles writes {{ $value | humanizePercentage }} of the time"
           description: >-
-            Flushes and merges do not keep up with the writes. Look at what else uses the disk of -sstable-dir, use a
+            Flushes and merges cannot keep up with the writes. Check what else uses the -sstable-dir disk, use a
             faster one, or raise -memtable-max-size if the load comes in bursts.
           runbook: 'docs/operations.md, "Disk and engine"'
 
@@ -201,10 +201,10 @@ groups:
         labels:
           severity: page
         annotations:
-          summary: "A member has contradicted what {{ $labels.instance }} knows for certain"
+          summary: "{{ $labels.instance }} caught a member violating Raft's rules"
           description: >-
-            Restart nothing and wipe nothing yet. The log of {{ $labels.instance }} names the member. Look for a disk
-            that lost data or was set back, or for two processes with copies of one store.
+            Do not restart or wipe anything yet. The log of {{ $labels.instance }} names the member. Look for a disk
+            that lost data or was rolled back, or for two processes with copies of one store.
           runbook: 'docs/operations.md, "Members and leadership"'
 
       - alert: VikDBSnapshotsRepeated
@@ -212,9 +212,9 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} had to send a snapshot again"
+          summary: "{{ $labels.instance }} had to resend a snapshot"
           description: >-
-            Its log had outrun the one before. Raise -log-retention-max or -snapshot-rate, or followers may never catch
+            Its log outran the previous one. Raise -log-retention-max or -snapshot-rate, or followers may never catch
             up at this load.
           runbook: 'docs/operations.md, "The log"'
 
@@ -224,7 +224,7 @@ groups:
           severity: warning
         annotations:
           summary: "The audit log of {{ $labels.instance }} has gaps"
-          description: Its disk is full or too slow. Free space there, or move the file of -audit-log to another disk.
+          description: Its disk is full or too slow. Free space there, or move the -audit-log file to another disk.
           runbook: 'docs/operations.md, "The audit log"'
 
       - alert: VikDBCertificateExpiresSoon
@@ -239,7 +239,7 @@ groups:
             {{ $value | humanizeDuration }}
           description: >-
             Replace the file of {{ if eq $labels.use "api" }}-tls-cert-file{{ else }}-peer-cert-file{{ end }} and its
-            key. The node takes them up within ten seconds, without a restart. Once the certificate has expired, no new
+            key. The node reloads them within ten seconds, without a restart. Once the certificate has expired, no new
             connections succeed.
           runbook: 'docs/operations.md, "HTTPS"'
 
@@ -257,13 +257,13 @@ groups:
           severity: warning
         annotations:
           summary: >-
-            {{ $labels.instance }}: an authority of certificates for
+            {{ $labels.instance }}: a CA certificate for
             {{ if eq $labels.use "api" }}clients{{ else }}other nodes{{ end }} expires in
             {{ $value | humanizeDuration }}
           description: >-
-            Renew it, and copy its new certificate to all nodes and clients: once it has expired, they refuse every
+            Renew it, and copy its new certificate to all nodes and clients: once it has expired, they reject every
             certificate that it has signed. If it was replaced, remove it from the files.
-          runbook: 'docs/operations.md, "Renewing an authority"'
+          runbook: 'docs/operations.md, "Renewing a CA"'
 
       # A rolling restart moves leadership once for each node at most.
       - alert: VikDBLeadershipMoves
@@ -274,7 +274,7 @@ groups:
           summary: 'Cluster {{ $labels.cluster }} has elected {{ $value | printf "%.0f" }} leaders in an hour'
           description: >-
             Writes wait each time. Look for a slow disk (vikdb_log_sync_seconds), an overloaded machine or packet loss.
-            If the network is slow by nature, raise -election-timeout.
+            If the network is inherently slow, raise -election-timeout.
           runbook: 'docs/operations.md, "A slow or failed disk"'
 
       - alert: VikDBPlainPeers
@@ -285,5 +285,5 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has {{ $value }} peers that do not encrypt"
           description: >-
-            Finish the change to encryption: give all nodes the secret, then restart them without -accept-plain-peers.
+            Finish enabling encryption: give all nodes the secret, then restart them without -accept-plain-peers.
           runbook: 'docs/operations.md, "Beginning to encrypt"'

@@ -1,4 +1,4 @@
-# Watches a cluster of three nodes, with the alert rules beside this file.
+# Monitors a three-node cluster, with the alert rules beside this file.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

@@ -1,10 +1,10 @@
 import VikDB
 
-/// Reads the files of secrets and certificates. What is secret in them never appears in a message.
+/// Reads secret and certificate files. Their secret contents never appear in a message.
 enum CredentialFiles {
     private static let maxCertificateBytes = 1 << 20
 
-    /// A certificate, its key, and those who sign the other side's.
+    /// A certificate, its key, and the CAs that sign the other side's certificate.
     struct Certificate {
         typealias File = (flag: String, path: String)
 
@@ -45,7 +45,7 @@ enum CredentialFiles {
         }
     }
 
-    /// - Throws: `.flags` if others may know the file, or it holds no good secret.
+    /// - Throws: `.flags` if the file is not private or holds no valid secret.
     static func secrets(_ path: String) throws(StartError) -> [ClusterSecret] {
         do {
             return try ClusterSecret.parse(try PrivateFile.read(path, maxBytes: ClusterSecret.maxFileBytes))

@@ -2,7 +2,7 @@ import Glibc
 import Logging
 import VikDB
 
-/// The limit of file descriptors of this process, and how many of them clients may take.
+/// This process's file descriptor limit, and how much of it clients may use.
 struct DescriptorLimit {
     /// Descriptors reserved for files, peers and event loops. Open tables alone may take more than half of them.
     static let nodeDescriptors = 448
@@ -21,7 +21,7 @@ struct DescriptorLimit {
         precondition(getrlimit(resource, &limits) == 0, "getrlimit knows RLIMIT_NOFILE")
         var raised = limits
         raised.rlim_cur = limits.rlim_max
-        // This may fail if the maximum of the system was lowered in the meantime. The old limit stays in force then.
+        // This may fail if the system maximum has since been lowered, in which case the old limit remains.
         if setrlimit(resource, &raised) == 0 { limits = raised }
         return DescriptorLimit(count: Int(clamping: limits.rlim_cur))
     }

@@ -1,7 +1,7 @@
 import Glibc
 import VikDB
 
-/// Waits for the signals that stop the node, SIGTERM and SIGINT, and passes SIGHUP on.
+/// Waits for the signals that stop the node, SIGTERM and SIGINT, and reports SIGHUP to the caller.
 ///
 /// Create it on the main thread before any other thread starts, so that all threads inherit the signal mask. Call
 /// ``wait(whenHungUp:)`` and ``restoreDefaults()`` on the main thread; ``end()`` is safe on any thread.
@@ -13,21 +13,21 @@ struct EndingSignals: Sendable {
         pthread_sigmask(SIG_BLOCK, &signals, nil)
         // Writing to a closed connection must be an error, not a signal.
         signal(SIGPIPE, SIG_IGN)
-        // So must be writing beyond the largest file that `ulimit -f` allows.
+        // The same goes for exceeding the file size limit, `ulimit -f`.
         signal(SIGXFSZ, SIG_IGN)
         if Self.isFirstProcess {
-            // It inherits orphans, such as those of probes. The system clears them away if nobody wants their status,
-            // but not those that ended before.
+            // PID 1 inherits orphans, such as those left by probes. Ignoring SIGCHLD makes the kernel reap them, except
+            // for those that have already exited.
             signal(SIGCHLD, SIG_IGN)
             while waitpid(-1, nil, WNOHANG) > 0 {}
             for number in [SIGQUIT, SIGUSR1, SIGUSR2] { Self.endAtOnce(on: number) }
         }
     }
 
-    /// Of a container, for which signals have no default action.
+    /// Whether this is PID 1 of a container, for which signals have no default action.
     private static var isFirstProcess: Bool { getpid() == 1 }
 
-    /// Ends the process with the status that a shell would give it.
+    /// Makes the signal exit the process with the status that a shell would report.
     private static func endAtOnce(on number: Int32) {
         signal(number) { _exit(128 + $0) }
     }
@@ -46,8 +46,8 @@ struct EndingSignals: Sendable {
         }
     }
 
-    /// Runs a part of the start, which takes long if the log is large and forever if a disk hangs. SIGTERM or SIGINT
-    /// ends the process at once in the meantime, since the node has made no promises yet.
+    /// Runs a startup step, which is slow if the log is large and never returns if a disk hangs. Meanwhile SIGTERM or
+    /// SIGINT terminates the process immediately, since the node has made no promises yet.
     func endingWhile<Result>(_ body: () throws(StartError) -> Result) throws(StartError) -> Result {
         let isOver = OneTimeEvent()
         let watcherEnd = OneTimeEvent()
@@ -74,12 +74,12 @@ struct EndingSignals: Sendable {
         StandardError.end("vikdb: stopped by \(name) before the node had started", status: EXIT_SUCCESS)
     }
 
-    /// Makes ``wait(whenHungUp:)`` return as if SIGTERM had come.
+    /// Makes ``wait(whenHungUp:)`` return as if SIGTERM had arrived.
     func end() {
         pthread_kill(mainThread, SIGTERM)
     }
 
-    /// From now on SIGTERM and SIGINT end the process at once.
+    /// From now on SIGTERM and SIGINT terminate the process immediately.
     func restoreDefaults() {
         if Self.isFirstProcess { for number in [SIGTERM, SIGINT] { Self.endAtOnce(on: number) } }
         var signals = Self.set(SIGTERM, SIGINT)

@@ -1,6 +1,6 @@
 import VikDB
 
-/// What the node shows clients and peers, and the files that it comes from.
+/// The credentials that the node presents to clients and peers, and the files they come from.
 struct LiveCredentials {
     var api: Rotating<APICredentials>?
     var peers: Rotating<PeerCredentials>?
@@ -8,7 +8,7 @@ struct LiveCredentials {
 }
 
 extension Flags {
-    /// Reads the files of secrets and certificates.
+    /// Reads the secret and certificate files.
     ///
     /// - Throws: `.flags` if one of them cannot be used.
     func credentials() throws(StartError) -> LiveCredentials {
@@ -57,10 +57,10 @@ extension Flags {
         let credentials = try files.read { certificate, key, authority throws(CredentialsError) in
             try PeerCredentials(certificate: certificate, key: key, authorities: authority, secrets: secrets)
         }
-        // A node alone is refused by nobody.
+        // A single node has no peers to reject it.
         if cluster?.count != 1, let objection = credentials.objectionOfPeers {
             throw .flags(
-                "-peer-cert-file \(peerCertFile): the other nodes would refuse this one by their -peer-ca-file: "
+                "-peer-cert-file \(peerCertFile): the other nodes would reject it, given the same -peer-ca-file: "
                     + "\(objection)")
         }
         return credentials

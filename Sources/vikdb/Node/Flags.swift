@@ -9,18 +9,18 @@ struct Flags: ParsableCommand {
         commandName: "run",
         abstract: "Runs a node, as vikdb does without a command.",
         discussion: """
-            Without -node-id the node runs alone. With -node-id and -cluster it founds a cluster together with other \
+            Without -node-id the node runs standalone. With -node-id and -cluster it founds a cluster with other \
             nodes, which are all started with the same -cluster. With -node-id and -join it joins a running cluster.
 
-            SIGTERM or SIGINT stops the node; a second one ends it at once. SIGHUP makes it read the files of secrets \
-            and certificates anew, and open the audit log anew. SIGQUIT, SIGUSR1 and SIGUSR2 end it at once, as they do \
-            by default.
+            SIGTERM or SIGINT stops the node; a second signal terminates it immediately, as do SIGQUIT, SIGUSR1 and \
+            SIGUSR2. SIGHUP reloads secrets and certificates and reopens the audit log.
             """)
 
     @Option(
         name: .both("addr"),
         help: .value(
-            "host:port", "Address of the HTTP API; without a host, all interfaces.", default: ":8080"),
+            "host:port", "Address of the HTTP API. Without a host, the node listens on all interfaces.",
+            default: ":8080"),
         transform: FlagValues.listenAddress)
     var addr = try! HostPort(host: "", port: 8080, forListening: true)
 
@@ -28,7 +28,10 @@ struct Flags: ParsableCommand {
 
     @Option(
         name: .both("node-id"),
-        help: .value("id", "Unique name of this node in its cluster; needs -cluster or -join."),
+        help: .value(
+            "id",
+            "Unique node name. It has 1 to 128 bytes and requires -cluster or -join. Without it the node runs "
+                + "standalone."),
         transform: FlagValues.nodeName)
     var nodeID: String?
 
@@ -36,8 +39,8 @@ struct Flags: ParsableCommand {
         name: .both("cluster"),
         help: .value(
             "host:port,…",
-            "Replication addresses of all nodes that found the cluster, including this one; needs -node-id. Only used "
-                + "at the first start; after that the stored configuration counts."),
+            "Replication addresses of all founding nodes. Include this node; requires -node-id. Used only at "
+                + "the first start; after that the stored configuration applies."),
         transform: FlagValues.cluster)
     var cluster: [HostPort]?
 
@@ -45,16 +48,17 @@ struct Flags: ParsableCommand {
         name: .both("join"),
         help: .value(
             "host:port,…",
-            "Replication addresses of some members of a running cluster that this node is to join; replaces -cluster. "
-                + "Only used until the node is a member."),
+            "Replication addresses of a cluster to join. A few members are enough. Replaces -cluster, and is "
+                + "used only until the node is a member."),
         transform: FlagValues.addresses)
     var join: [HostPort]?
 
     @Option(
         name: .both("replication-port"),
         help: .value(
-            "port", "Port of this node's entry in -cluster or, with -join, of the address to add it with.",
-            default: "8081"),
+            "port",
+            "This node's replication port. It selects the node's entry in -cluster or, with -join, is the port "
+                + "of the address to add it with.", default: "8081"),
         transform: FlagValues.number(1...65_535))
     var replicationPort = 8081
 
@@ -62,8 +66,8 @@ struct Flags: ParsableCommand {
         name: .both("advertise-addr"),
         help: .value(
             "host:port",
-            "API address that clients are redirected to while this node leads. Default: -addr, with the host of this "
-                + "node's entry in -cluster if -addr has none."),
+            "API address for redirects to this node. Defaults to -addr, with the host of this node's entry in "
+                + "-cluster if -addr has none."),
         transform: FlagValues.address)
     var advertiseAddr: HostPort?
 
@@ -71,8 +75,8 @@ struct Flags: ParsableCommand {
         name: .both("admin-addr"),
         help: .value(
             "host:port",
-            "The only address at which members and leader can be changed. Default: -addr, but only for clients on this "
-                + "machine."),
+            "Separate address for operators. Membership and leadership can then be changed only there. Without "
+                + "it they can be changed at -addr, but only by clients on this machine."),
         transform: FlagValues.listenAddress)
     var adminAddr: HostPort?
 
@@ -80,8 +84,8 @@ struct Flags: ParsableCommand {
         name: .both("advertise-replication"),
         help: .value(
             "host:port",
-            "This node's entry in -cluster or, with -join, the address to add it with, if -replication-port does not "
-                + "determine it."),
+            "This node's replication address. It is the node's entry in -cluster or, with -join, the address "
+                + "to add it with. Needed only if -replication-port does not determine it."),
         transform: FlagValues.address)
     var advertiseReplication: HostPort?
 
@@ -89,8 +93,8 @@ struct Flags: ParsableCommand {
         name: .both("cluster-secret-file"),
         help: .value(
             "path",
-            "File with the secret of the cluster, the same on all nodes, which prove to each other that they know it. "
-                + "vikdb secret prints one."),
+            "Secret shared by all nodes. With it they authenticate each other and encrypt their traffic. vikdb "
+                + "secret generates one."),
         completion: .file(), transform: FlagValues.file)
     var clusterSecretFile: String?
 
@@ -98,14 +102,14 @@ struct Flags: ParsableCommand {
         name: .both("peer-cert-file"),
         help: .value(
             "path",
-            "Certificate that this node shows other nodes, in PEM, followed by those of intermediate authorities; needs "
+            "Certificate presented to peers. In PEM, followed by any intermediate certificates. Requires "
                 + "-peer-key-file, and -peer-ca-file or -cluster-secret-file."),
         completion: .file(), transform: FlagValues.file)
     var peerCertFile: String?
 
     @Option(
         name: .both("peer-key-file"),
-        help: .value("path", "Private key of that certificate in PEM, not encrypted."),
+        help: .value("path", "Private key for -peer-cert-file. In PEM, unencrypted."),
         completion: .file(), transform: FlagValues.file)
     var peerKeyFile: String?
 
@@ -113,29 +117,31 @@ struct Flags: ParsableCommand {
         name: .both("peer-ca-file"),
         help: .value(
             "path",
-            "Authorities in PEM. With it, other nodes must have a certificate of one of them that names the host of "
-                + "their replication address."),
+            "CAs that sign peer certificates. In PEM. Each peer must present a certificate from one of them "
+                + "that names the host of its replication address."),
         completion: .file(), transform: FlagValues.file)
     var peerCAFile: String?
 
     @Flag(
         name: .both("require-secure-peers"),
-        help: "Refuse to start in a cluster without -cluster-secret-file or -peer-ca-file.")
+        help: "Refuse to start without peer authentication. See -cluster-secret-file and -peer-ca-file.")
     var requireSecurePeers = false
 
     @Option(
         name: .both("accept-plain-peers"),
         help: .value(
             "proved|any",
-            "While a cluster begins to encrypt: also let in peers that do not, if they prove the secret as earlier "
-                + "versions do, or all."),
+            "Accept unencrypted peers while enabling encryption. \"proved\" accepts peers that prove they know "
+                + "the secret, as earlier versions do; \"any\" accepts all."),
         transform: FlagValues.plainPeers)
     var acceptPlainPeers: PlainPeers?
 
     @Option(
         name: .both("bootstrap-without"),
         help: .value(
-            "host:port,…", "Entries in -cluster that the very first start waits for only 3 seconds; may be repeated."),
+            "host:port,…",
+            "Founding nodes that may be absent. The first start waits only 3 seconds for these entries of "
+                + "-cluster. May be repeated."),
         transform: FlagValues.addresses)
     var bootstrapWithout: [[HostPort]] = []
 
@@ -143,8 +149,8 @@ struct Flags: ParsableCommand {
         name: .both("new-addresses"),
         help: .value(
             "old=new,…",
-            "Replication addresses that have changed while the cluster was down, as host:port=host:port. Give them to all "
-                + "nodes. Only used until the cluster has recorded them."),
+            "Replication addresses that changed during downtime. Write each as host:port=host:port, and give "
+                + "all nodes the same list. Used only until the cluster has recorded them."),
         transform: FlagValues.addressChanges)
     var newAddresses: AddressChanges?
 
@@ -152,8 +158,8 @@ struct Flags: ParsableCommand {
         name: .both("hold-level"),
         help: .value(
             "level",
-            "Keep the cluster from taking up what a new release adds to its data, so that all nodes can go back to the "
-                + "release before. GET /cluster/status shows the level.",
+            "Highest level the cluster may reach. Keeps it from using a new release's data formats, so that "
+                + "all nodes can be downgraded. GET /cluster/status shows the current level.",
             default: "\(Level.newest)"),
         transform: FlagValues.level)
     var holdLevel = Level.newest
@@ -162,21 +168,22 @@ struct Flags: ParsableCommand {
 
     @Option(
         name: .both("wal-path"),
-        help: .value("directory", "Directory of the replicated log.", default: "./data/wal"),
+        help: .value("directory", "Log directory.", default: "./data/wal"),
         completion: .directory, transform: FlagValues.directory)
     var walPath = "./data/wal"
 
     @Option(
         name: .both("sstable-dir"),
-        help: .value("directory", "Directory of the tables.", default: "./data/sstables"),
+        help: .value("directory", "Table directory.", default: "./data/sstables"),
         completion: .directory, transform: FlagValues.directory)
     var sstableDir = "./data/sstables"
 
     @Option(
         name: .both("memtable-max-size"),
         help: .value(
-            "bytes", "Size of the writes kept in memory before they are flushed to a table.",
-            default: "\(EngineOptions().memtableMaxBytes)"),
+            "bytes",
+            "Memtable size in bytes. Writes are buffered in memory up to this size, then flushed to a table. "
+                + "At least 65536.", default: "\(EngineOptions().memtableMaxBytes)"),
         transform: FlagValues.number(EngineOptions.minMemtableBytes...Memtable.maxCapacity))
     var memtableMaxSize = EngineOptions().memtableMaxBytes
 
@@ -184,33 +191,39 @@ struct Flags: ParsableCommand {
         name: .both("sstable-compression"),
         help: .value(
             "none|zlib",
-            "Compression of new tables. Existing tables stay readable, and merges rewrite them.", default: "none"),
+            "Compression of new tables: none or zlib. Existing tables stay readable, and merges rewrite them.",
+            default: "none"),
         transform: FlagValues.compression)
     var sstableCompression = BlockCompression.none
 
     @Option(
         name: .both("block-cache-size"),
-        help: .value("bytes", "Size of the cache for table blocks.", default: "\(EngineOptions().blockCacheBytes)"),
+        help: .value(
+            "bytes", "Block cache size in bytes. Filters and indexes of open tables take up to 128 MiB more.",
+            default: "\(EngineOptions().blockCacheBytes)"),
         transform: FlagValues.number(0...1 << 40))
     var blockCacheSize = EngineOptions().blockCacheBytes
 
     @Option(
         name: .both("log-segment-size"),
-        help: .value("bytes", "Size of a segment file of the log.", default: "\(LogOptions().segmentBytes)"),
+        help: .value("bytes", "Log segment size in bytes.", default: "\(LogOptions().segmentBytes)"),
         transform: FlagValues.number(4_096...1 << 30))
     var logSegmentSize = LogOptions().segmentBytes
 
     @Option(
         name: .both("log-tail-entries"),
         help: .value(
-            "entries", "Number of newest log entries kept for slow followers although the tables hold them.",
-            default: "\(NodeOptions().logTailEntries)"),
+            "entries",
+            "Log entries kept for slow followers. This many recent entries are kept even after they are "
+                + "flushed to tables.", default: "\(NodeOptions().logTailEntries)"),
         transform: FlagValues.number(0...1 << 40))
     var logTailEntries = Int(NodeOptions().logTailEntries)
 
     @Option(
         name: .both("log-tail-bytes"),
-        help: .value("bytes", "Maximum size of these entries.", default: "\(NodeOptions().logTailBytes)"),
+        help: .value(
+            "bytes", "Size limit for -log-tail-entries. The log discards only whole segments.",
+            default: "\(NodeOptions().logTailBytes)"),
         transform: FlagValues.number(0...1 << 40))
     var logTailBytes = Int(NodeOptions().logTailBytes)
 
@@ -218,9 +231,9 @@ struct Flags: ParsableCommand {
         name: .both("watch-history"),
         help: .value(
             "minutes",
-            "For how long a client that watches may be away and miss nothing, as far as a quarter of -log-retention-max "
-                + "has room.",
-            default: "10"),
+            "Minutes of history kept for watchers. A watcher that resumes within this time misses nothing. The "
+                + "history is limited to a quarter of -log-retention-max, and none is kept while the disk is nearly "
+                + "full. At most 1440; 0 disables it.", default: "10"),
         transform: FlagValues.number(0...1_440))
     var watchHistory = 10
 
@@ -228,9 +241,8 @@ struct Flags: ParsableCommand {
         name: .both("log-retention-max"),
         help: .value(
             "bytes",
-            "Maximum size of the log while a responding follower still needs its entries; doubled with each snapshot "
-                + "in a row that the log outruns.",
-            default: "\(NodeOptions().logRetentionMaxBytes)"),
+            "Maximum log bytes kept for responsive followers. Doubles with each consecutive snapshot that the "
+                + "log outruns.", default: "\(NodeOptions().logRetentionMaxBytes)"),
         transform: FlagValues.number(0...1 << 50))
     var logRetentionMax = Int(NodeOptions().logRetentionMaxBytes)
 
@@ -238,9 +250,8 @@ struct Flags: ParsableCommand {
         name: .both("snapshot-rate"),
         help: .value(
             "bytes",
-            "Maximum rate at which a snapshot is sent, in bytes per second before compression; doubled likewise; 0: no "
-                + "limit.",
-            default: "33554432"),
+            "Maximum snapshot bytes sent per second. Measured before compression. Doubles with each "
+                + "consecutive snapshot that the log outruns; 0 means no limit.", default: "33554432"),
         transform: FlagValues.number(0...1 << 40))
     var snapshotRate = 33_554_432
 
@@ -248,21 +259,25 @@ struct Flags: ParsableCommand {
 
     @Option(
         name: .both("heartbeat"),
-        help: .value("ms", "Interval between a leader's heartbeats.", default: "50"),
+        help: .value("ms", "Heartbeat interval in ms. A multiple of 10.", default: "50"),
         transform: FlagValues.milliseconds(10...60_000))
     var heartbeat = 50
 
     @Option(
         name: .both("election-timeout"),
         help: .value(
-            "ms-ms", "How long a node waits for a leader before it stands for election: a random time in this range.",
+            "ms-ms",
+            "Election timeout range in ms. A node waits a random time in this range for a leader before it "
+                + "starts an election. Both bounds are multiples of 10, and the lower is at least twice -heartbeat.",
             default: "300-600"),
         transform: FlagValues.millisecondRange)
     var electionTimeout = 300...600
 
     @Option(
         name: .both("request-wait"),
-        help: .value("ms", "Maximum time that a request waits for a majority.", default: "5000"),
+        help: .value(
+            "ms", "Request timeout in ms. Limits how long a request waits for a majority. A multiple of 10.",
+            default: "5000"),
         transform: FlagValues.milliseconds(10...600_000))
     var requestWait = 5_000
 
@@ -272,21 +287,22 @@ struct Flags: ParsableCommand {
         name: .both("tls-cert-file"),
         help: .value(
             "path",
-            "Certificate of the API in PEM, followed by those of intermediate authorities. With it, -addr and "
-                + "-admin-addr speak HTTPS alone; needs -tls-key-file."),
+            "HTTPS certificate. In PEM, followed by any intermediate certificates. With it, -addr and "
+                + "-admin-addr serve only HTTPS. Requires -tls-key-file."),
         completion: .file(), transform: FlagValues.file)
     var tlsCertFile: String?
 
     @Option(
         name: .both("tls-key-file"),
-        help: .value("path", "Private key of that certificate in PEM, not encrypted."),
+        help: .value("path", "Private key for -tls-cert-file. In PEM, unencrypted."),
         completion: .file(), transform: FlagValues.file)
     var tlsKeyFile: String?
 
     @Option(
         name: .both("tls-client-ca-file"),
         help: .value(
-            "path", "Authorities in PEM. With it, only clients with a certificate of one of them are served."),
+            "path",
+            "CAs that sign client certificates. In PEM. Only clients with a certificate from one of them are served."),
         completion: .file(), transform: FlagValues.file)
     var tlsClientCAFile: String?
 
@@ -294,8 +310,9 @@ struct Flags: ParsableCommand {
         name: .both("allowed-hosts"),
         help: .value(
             "name,…",
-            "Host names of this node, without ports, besides localhost and those in its addresses. With this flag "
-                + "all requests must name one of them or an IP address, without it only those for operators."),
+            "Host names that requests may use. Omit ports. IP addresses, localhost and the hosts in this "
+                + "node's addresses are always allowed. With this flag all requests are checked; without it, only "
+                + "operator requests."),
         transform: FlagValues.hosts)
     var allowedHosts: [String]?
 
@@ -303,7 +320,7 @@ struct Flags: ParsableCommand {
         name: .both("allowed-origins"),
         help: .value(
             "scheme://host:port,…",
-            "Origins whose web pages may read and write keys from a browser (CORS). Other pages may not."),
+            "Origins allowed by CORS. Their web pages may read and write keys from a browser; other pages may not."),
         transform: FlagValues.origins)
     var allowedOrigins: [String]?
 
@@ -311,51 +328,54 @@ struct Flags: ParsableCommand {
         name: .both("audit-log"),
         help: .value(
             "path",
-            "File that gets a line of JSON for each change of members or leader, and for each client or request that "
-                + "is refused for security."),
+            "Audit log file. It gets one JSON line for each membership or leadership change, and for each "
+                + "client or request rejected for security reasons."),
         completion: .file(), transform: FlagValues.file)
     var auditLog: String?
 
-    @Flag(name: .both("audit-writes"), help: "Record all writes there too, with their keys but without values.")
+    @Flag(name: .both("audit-writes"), help: "Also audit all writes. Keys are recorded, values are not.")
     var auditWrites = false
 
     @Option(
         name: .both("read-consistency"),
         help: .value(
             "linearizable|stale",
-            "Consistency of reads that do not ask for one. Stale reads are answered at once from this node's own "
-                + "state.",
-            default: "linearizable"),
+            "Default read consistency: linearizable or stale. Stale reads are served immediately from this "
+                + "node's own state.", default: "linearizable"),
         transform: FlagValues.readConsistency)
     var readConsistency = ReadConsistency.linearizable
 
     @Flag(
         name: .both("forward-writes"),
-        help: "Pass writes on to the leader while this node is a follower, instead of redirecting clients.")
+        help: "Forward writes to the leader. By default a follower redirects the client.")
     var forwardWrites = false
 
     @Option(
         name: .both("max-key-bytes"),
-        help: .value("bytes", "Maximum size of a key.", default: "\(GatewayLimits().maxKeyBytes)"),
+        help: .value(
+            "bytes", "Maximum key size. Cannot exceed the default.", default: "\(GatewayLimits().maxKeyBytes)"),
         transform: FlagValues.number(1...WireLimits.maxKeyBytes))
     var maxKeyBytes = GatewayLimits().maxKeyBytes
 
     @Option(
         name: .both("max-value-bytes"),
-        help: .value("bytes", "Maximum size of a value.", default: "\(GatewayLimits().maxValueBytes)"),
+        help: .value(
+            "bytes", "Maximum value size. Cannot exceed the default.", default: "\(GatewayLimits().maxValueBytes)"),
         transform: FlagValues.number(1...WireLimits.maxValueBytes))
     var maxValueBytes = GatewayLimits().maxValueBytes
 
     @Option(
         name: .both("max-batch-pairs"),
-        help: .value("pairs", "Maximum number of pairs in a batch.", default: "\(GatewayLimits().maxBatchPairs)"),
+        help: .value(
+            "pairs", "Maximum pairs per batch. Cannot exceed the default.",
+            default: "\(GatewayLimits().maxBatchPairs)"),
         transform: FlagValues.number(1...WireLimits.maxOperationsPerCommand))
     var maxBatchPairs = GatewayLimits().maxBatchPairs
 
     @Option(
         name: .both("max-txn-operations"),
         help: .value(
-            "count", "Maximum number of conditions and operations in a transaction.",
+            "count", "Maximum conditions and operations per transaction. At most 1000.",
             default: "\(GatewayLimits().maxTransactionOperations)"),
         transform: FlagValues.number(1...WireLimits.maxOperationsPerCommand))
     var maxTransactionOperations = GatewayLimits().maxTransactionOperations
@@ -364,8 +384,8 @@ struct Flags: ParsableCommand {
         name: .both("max-idempotency-keys"),
         help: .value(
             "count",
-            "Maximum number of idempotency keys that the cluster remembers; the same at all nodes. Beyond it the "
-                + "oldest make way, unless they are newer than 10 minutes.",
+            "Maximum idempotency keys remembered. Use the same value on all nodes. Beyond it the oldest keys "
+                + "are evicted, unless they are less than 10 minutes old.",
             default: "\(GatewayLimits().idempotencyMemory.maxKeys)"),
         transform: FlagValues.number(1...1_000_000_000))
     var maxIdempotencyKeys = Int(GatewayLimits().idempotencyMemory.maxKeys)
@@ -373,13 +393,14 @@ struct Flags: ParsableCommand {
     @Option(
         name: .both("max-batch-bytes"),
         help: .value(
-            "bytes", "Maximum size of all keys and values in a batch.", default: "\(GatewayLimits().maxBatchBytes)"),
+            "bytes", "Maximum batch size. Counts all keys and values, and cannot exceed the default.",
+            default: "\(GatewayLimits().maxBatchBytes)"),
         transform: FlagValues.number(1...WireLimits.maxCommandPayloadBytes))
     var maxBatchBytes = GatewayLimits().maxBatchBytes
 
     @Option(
         name: .both("max-range-limit"),
-        help: .value("items", "Maximum number of items in a range.", default: "\(GatewayLimits().maxRangeLimit)"),
+        help: .value("items", "Maximum items per range.", default: "\(GatewayLimits().maxRangeLimit)"),
         transform: FlagValues.number(1...1_000_000))
     var maxRangeLimit = GatewayLimits().maxRangeLimit
 
@@ -387,10 +408,11 @@ struct Flags: ParsableCommand {
         name: .both("max-connections"),
         help: .value(
             "count",
-            "Maximum number of API connections, at -addr and -admin-addr together; fewer if the limit of file "
-                + "descriptors is lower. Beyond it idle ones are closed, of the client address with most connections. "
-                + "A reserve for -admin-addr and probes comes on top.",
-            default: "\(GatewayOptions().maxConnections)"),
+            "Maximum API connections. Counts -addr and -admin-addr together. Beyond it, each new connection "
+                + "replaces the longest-idle one of the client address (IPv6: the /64) with the most connections. On "
+                + "top of it comes a reserve of one sixteenth, at least 64: half for replaced connections that are "
+                + "still closing, a quarter for probes and a quarter for -admin-addr. The maximum is lowered if the "
+                + "file descriptor limit requires it.", default: "\(GatewayOptions().maxConnections)"),
         transform: FlagValues.number(1...1_000_000))
     var maxConnections = GatewayOptions().maxConnections
 
@@ -398,9 +420,8 @@ struct Flags: ParsableCommand {
         name: .both("max-body-memory"),
         help: .value(
             "bytes",
-            "Maximum size of the bodies that are arriving, for each of -http-threads. Beyond it the client address "
-                + "with most of them gets 429.",
-            default: "\(GatewayOptions().maxCollectedBytes)"),
+            "Request body bytes buffered per HTTP thread. Beyond this limit, the client address that uses the "
+                + "most gets 429. At least 67108864.", default: "\(GatewayOptions().maxCollectedBytes)"),
         transform: FlagValues.number(GatewayOptions.minMemory...1 << 40))
     var maxBodyMemory = GatewayOptions().maxCollectedBytes
 
@@ -408,14 +429,14 @@ struct Flags: ParsableCommand {
         name: .both("max-answer-memory"),
         help: .value(
             "bytes",
-            "The same for answers that clients have yet to take; ranges that are being read may need half as much "
-                + "again.",
+            "Response bytes buffered per HTTP thread. Like -max-body-memory, but for responses that clients "
+                + "have not read yet. Range reads in progress may need 50% more. At least 67108864.",
             default: "\(GatewayOptions().maxUnsentBytes)"),
         transform: FlagValues.number(GatewayOptions.minMemory...1 << 40))
     var maxAnswerMemory = GatewayOptions().maxUnsentBytes
 
     @Option(
-        name: .both("http-threads"), help: .value("count", "Number of threads that serve the API.", default: "1"),
+        name: .both("http-threads"), help: .value("count", "Number of HTTP threads. At most 64.", default: "1"),
         transform: FlagValues.number(1...64))
     var httpThreads = 1
 
@@ -425,20 +446,27 @@ struct Flags: ParsableCommand {
         name: .both("log-level"),
         help: .value(
             "level",
-            "Minimum level of the messages that are logged to standard error: trace, debug, info, notice, warning, "
-                + "error or critical.", default: "info"),
+            "Minimum severity logged. One of trace, debug, info, notice, warning, error or critical. Messages "
+                + "go to standard error.", default: "info"),
         transform: FlagValues.logLevel)
     var logLevel = Logger.Level.info
 
     @Option(
         name: .both("log-format"),
-        help: .value("text|json", "Format of these messages: lines of text, or a JSON object a line.", default: "text"),
+        help: .value(
+            "text|json",
+            "Message format: text or json. JSON has one object per line, with time, level, message and the "
+                + "event's own fields.", default: "text"),
         transform: FlagValues.logFormat)
     var logFormat = LogFormat.text
 
     @Option(
         name: .both("slow-request"),
-        help: .value("ms", "Log requests that take at least so long, with the stages of a write."),
+        help: .value(
+            "ms",
+            "Slow request threshold in ms. Requests that take at least this long after their last byte are "
+                + "logged, at most ten per second per HTTP thread, with the stages of a write and the client's "
+                + "traceparent."),
         transform: FlagValues.number(1...600_000))
     var slowRequest: Int?
 
@@ -446,8 +474,11 @@ struct Flags: ParsableCommand {
         name: .both(SettingSources.configFlag),
         help: .value(
             "path",
-            "File with flags, a line each: name = value. Flags of the command line and VIKDB_FLAG_<NAME> in the "
-                + "environment count before it."),
+            "Configuration file. It has one flag per line: name = value, with true or false for switches. The "
+                + "command line overrides VIKDB_FLAG_<NAME> in the environment, which overrides the file. In the "
+                + "file and the environment, unknown names are errors, a # after a space starts a comment, quoted "
+                + "values are taken literally, and ~ and $HOME are not expanded. The file may be UTF-8, or UTF-16 "
+                + "with a byte order mark, and may have Windows line endings."),
         completion: .file(), transform: FlagValues.file)
     var config: String?
 
@@ -463,14 +494,14 @@ struct Flags: ParsableCommand {
         }
         if nodeID != nil, cluster == nil, join == nil {
             throw ValidationError(
-                "-node-id is given without -cluster or -join: a cluster needs one of them, a node that runs alone none")
+                "-node-id is given without -cluster or -join: add one of them, or omit -node-id to run standalone")
         }
         if nodeID == nil, cluster != nil {
             throw ValidationError(
-                "-cluster is given without -node-id: a cluster needs both, a node that runs alone neither")
+                "-cluster is given without -node-id: give both for a cluster, or neither to run standalone")
         }
         if nodeID == nil, join != nil {
-            throw ValidationError("-join is given without -node-id, by which the cluster knows a new member")
+            throw ValidationError("-join is given without -node-id, which identifies the new member")
         }
         if let cluster, let stranger = bootstrapWithout.joined().first(where: { !cluster.contains($0) }) {
             throw ValidationError("-bootstrap-without \(stranger) is not an entry in -cluster")
@@ -483,18 +514,18 @@ struct Flags: ParsableCommand {
             if newAddresses != nil { throw ValidationError("-new-addresses needs -cluster or -join") }
         }
         guard (peerCertFile == nil) == (peerKeyFile == nil) else {
-            throw ValidationError("-peer-cert-file and -peer-key-file need each other: only one of them is given")
+            throw ValidationError("-peer-cert-file and -peer-key-file must be given together")
         }
         if peerCertFile == nil, peerCAFile != nil {
             throw ValidationError("-peer-ca-file needs -peer-cert-file and -peer-key-file")
         }
         if peerCertFile != nil, peerCAFile == nil, clusterSecretFile == nil {
             throw ValidationError(
-                "-peer-cert-file keeps nobody out by itself: also give -peer-ca-file or -cluster-secret-file")
+                "-peer-cert-file alone does not authenticate peers: also give -peer-ca-file or -cluster-secret-file")
         }
         try validatePlainPeers()
         guard (tlsCertFile == nil) == (tlsKeyFile == nil) else {
-            throw ValidationError("-tls-cert-file and -tls-key-file need each other: only one of them is given")
+            throw ValidationError("-tls-cert-file and -tls-key-file must be given together")
         }
         if tlsCertFile == nil, tlsClientCAFile != nil {
             throw ValidationError("-tls-client-ca-file needs -tls-cert-file and -tls-key-file")
@@ -504,10 +535,10 @@ struct Flags: ParsableCommand {
         guard electionTimeout.lowerBound >= 2 * heartbeat else {
             throw ValidationError(
                 "-election-timeout \(electionTimeout.lowerBound)-\(electionTimeout.upperBound) is too short for "
-                    + "-heartbeat \(heartbeat): its lower end must be at least twice as long")
+                    + "-heartbeat \(heartbeat): its lower bound must be at least twice as long")
         }
         guard walPath != sstableDir else {
-            throw ValidationError("-wal-path and -sstable-dir are both \(walPath): they must be two directories")
+            throw ValidationError("-wal-path and -sstable-dir are both \(walPath): they must be different directories")
         }
     }
 }
@@ -519,13 +550,12 @@ extension Flags {
                 "-accept-plain-peers needs -cluster-secret-file or -peer-ca-file: without them no peer encrypts")
         }
         if acceptPlainPeers == .proved, clusterSecretFile == nil {
-            throw ValidationError("-accept-plain-peers proved needs -cluster-secret-file, which peers prove")
+            throw ValidationError("-accept-plain-peers proved needs -cluster-secret-file, to check the peers' proofs")
         }
         guard requireSecurePeers, nodeID != nil else { return }
         if clusterSecretFile == nil, peerCAFile == nil {
             throw ValidationError(
-                "-require-secure-peers is given, but neither -cluster-secret-file nor -peer-ca-file: vikdb secret "
-                    + "prints a secret")
+                "-require-secure-peers needs -cluster-secret-file or -peer-ca-file: vikdb secret prints a secret")
         }
         if acceptPlainPeers != nil {
             throw ValidationError("-require-secure-peers and -accept-plain-peers contradict each other")

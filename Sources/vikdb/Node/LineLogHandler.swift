@@ -6,7 +6,7 @@ import VikDB
 enum LogFormat: String, CaseIterable {
     /// `time level message key=value …`.
     case text
-    /// A JSON object a line, with the fields `time`, `level`, `message`, and those of the event.
+    /// One JSON object per line, with `time`, `level`, `message` and the event's own fields.
     case json
 }
 
@@ -39,7 +39,7 @@ struct LineLogHandler: LogHandler {
 }
 
 extension LogFormat {
-    /// A line of the log.
+    /// Formats one log line.
     func line(_ level: String, _ message: String, _ fields: [(name: String, value: String)] = []) -> String {
         guard self == .json else {
             return fields.reduce("\(WallClock.timestamp) \(level) \(LogText.escaped(message))") {

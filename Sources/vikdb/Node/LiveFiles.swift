@@ -1,27 +1,27 @@
 import Glibc
 import VikDB
 
-/// Files that a running node takes up anew, and how.
+/// A group of files that a running node reloads when they change.
 struct LiveFiles: Sendable {
     let paths: [String]
-    /// Which of them hold the node's certificate, and authorities.
+    /// The paths of the node's certificate and of the CA file.
     private let certificate: String?
     private let authorities: String?
-    /// What to say of a file once it is in use.
+    /// Details to log after a file is reloaded, by path.
     var notes: [String: @Sendable () -> String] = [:]
-    /// What the files were when the node last read them, when it last took them up, and when last looked at.
+    /// The file versions at the last read attempt, the last successful load, and the last poll.
     private var tried: [FileVersion?]
     private var taken: [FileVersion?]
     private var seen: [FileVersion?]
-    /// Why they could not be used when last read.
+    /// Why the last read attempt failed.
     private var refusal: String?
     private let read: @Sendable () throws(StartError) -> Void
-    /// When the certificates in use begin and cease to be good.
+    /// The validity periods of the certificates in use.
     let ends: @Sendable () -> [CertificateEnd]
 
-    /// Reads them for the first time.
+    /// Reads the files for the first time.
     ///
-    /// - Throws: what `read` throws.
+    /// - Throws: any error from `read`.
     static func reading<Value: Sendable>(
         _ paths: [String], certificate: String?, authorities: String?,
         ends: @escaping @Sendable (Value) -> [CertificateEnd],
@@ -38,7 +38,7 @@ struct LiveFiles: Sendable {
                     throw .flags("\(certificate ?? ""): the certificate \(problem)")
                 }
                 if let problem = Self.problem(with: found.filter { $0.source == .authorities }) {
-                    throw .flags("\(authorities ?? ""): the authority \(problem)")
+                    throw .flags("\(authorities ?? ""): the CA certificate \(problem)")
                 }
                 value.replace(with: new)
             }, ends: { ends(value.current) })
@@ -57,14 +57,14 @@ struct LiveFiles: Sendable {
         self.ends = ends
     }
 
-    /// Why none of them is good at present, if none is.
+    /// Describes the problem if none of the certificates is currently valid.
     private static func problem(with ends: [CertificateEnd]) -> String? {
         let now = time(nil)
         guard let last = ends.max(by: { $0.validity.upperBound < $1.validity.upperBound }),
             !ends.contains(where: { $0.validity.contains(now) })
         else { return nil }
         if last.validity.upperBound < now { return "has expired" }
-        return "is valid from \(CertificateEnd.date(last.validity.lowerBound)) on: is this machine's clock behind?"
+        return "is not valid until \(CertificateEnd.date(last.validity.lowerBound)): is this machine's clock behind?"
     }
 
     /// The file that holds a certificate.
@@ -72,16 +72,16 @@ struct LiveFiles: Sendable {
         (end.source == .own ? certificate : authorities) ?? ""
     }
 
-    /// Reads the files if they have changed, if they could not be used before, or if somebody asks for it.
+    /// Reads the files if they have changed, if they could not be used before, or on request.
     ///
-    /// - Returns: those that have changed since they were last taken up.
-    /// - Throws: why they cannot be used, once. The former contents stay in use.
+    /// - Returns: the paths that have changed since the last successful load.
+    /// - Throws: if the files cannot be used, once per problem. The previous contents stay in use.
     mutating func update(isAsked: Bool) throws(StartError) -> [String] {
         let versions = paths.map(FileVersion.init)
         defer { seen = versions }
         let isNew = isAsked || versions != tried
-        // Files that are still being written have changed again by the next look. What was no good may be so later
-        // without a change: a certificate becomes valid, others can no longer write to a folder.
+        // Wait for two identical polls, since the files may still be being written. Retry rejected files even if they
+        // are unchanged: a certificate may have become valid, or a directory's permissions may have been fixed.
         guard isAsked || (isNew || refusal != nil) && versions == seen else { return [] }
         tried = versions
         do throws(StartError) {
@@ -98,7 +98,7 @@ struct LiveFiles: Sendable {
     }
 }
 
-/// Tells whether a file was written or replaced, or has another owner or mode.
+/// Changes when a file is written or replaced, or gets a new owner or mode.
 struct FileVersion: Equatable {
     private let device: UInt
     private let inode: UInt

@@ -6,16 +6,16 @@ import VikWire
 
 /// Runs a node until a signal or a failure stops it.
 enum NodeProgram {
-    /// Of the log, once the flags are read.
+    /// Set once the flags are parsed.
     private static let logFormat = Mutex(LogFormat.text)
-    /// Nil if nobody has started the process who wants to know.
+    /// Nil unless a service manager started the process.
     private static let manager = ServiceManager()
 
     /// - Parameters:
-    ///   - signals: blocked before the flags were read, so that a SIGHUP that early does not end the process.
-    ///   - notes: what the log should say of where the flags come from.
+    ///   - signals: blocked before the flags were read, so that an early SIGHUP does not kill the process.
+    ///   - notes: warnings to log about the configuration file and the environment.
     static func run(_ flags: Flags, _ signals: EndingSignals, notes: [String]) -> Never {
-        // A node that started anew would be called "exe".
+        // After re-executing itself, the process would otherwise be called "exe".
         nameThread("vikdb")
         logFormat.withLock { $0 = flags.logFormat }
         let logger = Logger(
@@ -80,14 +80,14 @@ enum NodeProgram {
         StandardError.end(status: EXIT_SUCCESS)
     }
 
-    /// The same program with the same flags takes the process over. A signal that comes meanwhile ends that one.
+    /// Re-executes the program with the same flags. A signal that arrives meanwhile stops the new program.
     ///
-    /// Only after a complete stop: the system waits for threads that hang in a disk, and NIO's sockets would be
+    /// Call this only after a complete stop: exec waits for threads blocked on disk I/O, and NIO's sockets would be
     /// inherited.
     private static func startAnew(asking members: [HostPort]) -> Never {
         StandardError.drain()
         Successor.start(asking: members)
-        refuse("cannot start anew: \(errorText(errno))", status: EXIT_FAILURE)
+        refuse("cannot restart: \(errorText(errno))", status: EXIT_FAILURE)
     }
 
     /// Opens the stores and starts the node. Returns nil if a signal came while the node was waiting to join a cluster.
@@ -145,7 +145,7 @@ enum NodeProgram {
 
     private struct Ending {
         var isStopping = false
-        /// The node is another member of its cluster than it took itself for, as these members know.
+        /// Set if the node's member id turns out to be wrong: the members that know the right one.
         var membersToAsk: [HostPort]?
         var failure: StorageError?
     }

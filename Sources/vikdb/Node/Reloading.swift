@@ -3,10 +3,10 @@ import Glibc
 import Logging
 import VikDB
 
-/// Takes up secrets and certificates within seconds after their files have changed, and at once on request. Warns
-/// before a certificate expires.
+/// Reloads secrets and certificates within seconds of a change to their files, or immediately on request. Warns before
+/// a certificate expires.
 ///
-/// On a thread of its own, because the files' disk may hang.
+/// Runs on its own thread, because the files' disk may hang.
 struct Reloading: Sendable {
     private let request = Semaphore()
     private let logger: Logger
@@ -29,18 +29,18 @@ struct Reloading: Sendable {
                     if isNews { isUnchanged = false }
                 }
                 if isUnchanged {
-                    logger.notice("SIGHUP: no file of secrets or certificates has changed")
+                    logger.notice("SIGHUP: no secret or certificate file has changed")
                 }
             }
         }
     }
 
-    /// Reads all files anew, soon, because of a SIGHUP. Safe on any thread.
+    /// Schedules a reload of all files, after a SIGHUP. Safe on any thread.
     func ask() {
         request.signal()
     }
 
-    /// - Returns: whether there was something to say.
+    /// - Returns: whether anything was logged.
     private static func update(_ files: inout LiveFiles, isAsked: Bool, _ logger: Logger) -> Bool {
         do throws(StartError) {
             let changed = try files.update(isAsked: isAsked)

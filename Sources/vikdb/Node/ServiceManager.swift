@@ -2,13 +2,13 @@ import Glibc
 import Synchronization
 import VikDB
 
-/// Tells systemd how the node is, if that has started it: `sd_notify(3)`, without its library.
+/// Reports the node's state to systemd. Implements `sd_notify(3)` without libsystemd.
 ///
-/// On a thread of its own, so that a node that hangs is noticed: the watchdog is fed only while the node's loop ticks.
+/// Runs on its own thread, so that a hung node is detected: the watchdog is fed only while the node's loop ticks.
 final class ServiceManager: Sendable {
     typealias Health = (isLive: Bool, isReady: Bool, status: String)
 
-    /// What the node does at present.
+    /// The node's current stage.
     private struct Stage {
         var patience = StartPatience()
         var health: @Sendable () -> Health
@@ -24,7 +24,7 @@ final class ServiceManager: Sendable {
     private let stage = Mutex(Stage(health: { (true, false, "starting") }))
     private let isOver = OneTimeEvent()
 
-    /// Nil if there is nobody to tell.
+    /// Nil if there is no notification socket.
     init?() {
         guard let path = getenv("NOTIFY_SOCKET").map({ String(cString: $0) }),
             let (address, length) = Self.address(of: path)
@@ -33,7 +33,7 @@ final class ServiceManager: Sendable {
         self.length = length
     }
 
-    /// Begins to tell.
+    /// Starts reporting.
     func starts() {
         let watchdog = Self.watchdogMilliseconds
         _ = DetachedThread.run { [self] in
@@ -42,7 +42,7 @@ final class ServiceManager: Sendable {
         }
     }
 
-    /// The node serves clients from now on, if only by telling them what it waits for.
+    /// Records that the node now serves clients, even if only to tell them what it is waiting for.
     func serves(_ health: @escaping @Sendable () -> Health) {
         stage.withLock { stage in
             stage.patience.begin(at: MonotonicClock.nanoseconds)
@@ -50,7 +50,7 @@ final class ServiceManager: Sendable {
         }
     }
 
-    /// How often systemd wants to hear of this process at least; nil: it does not.
+    /// systemd's watchdog timeout, or nil if this process has none.
     private static var watchdogMilliseconds: UInt64? {
         let process = getenv("WATCHDOG_PID").map { String(cString: $0) }
         guard process == nil || process == "\(getpid())" else { return nil }
@@ -64,7 +64,7 @@ final class ServiceManager: Sendable {
             let stage = self.stage.withLock(\.self)
             let health = stage.health()
             if watchdog != nil, health.isLive { send("WATCHDOG=1") }
-            // What did not get through is sent again in the next round.
+            // A failed send is retried in the next round.
             if health.status != lastStatus, send("STATUS=\(health.status)") { lastStatus = health.status }
             let isStarted = stage.patience.isStarted(
                 isLive: health.isLive, isReady: health.isReady, at: MonotonicClock.nanoseconds)
@@ -72,13 +72,13 @@ final class ServiceManager: Sendable {
         } while !isOver.wait(milliseconds: min(isReady ? Self.pause : Self.startPause, watchdog.map { $0 / 2 } ?? .max))
     }
 
-    /// - Parameter isForGood: whether the process ends, too. Otherwise systemd must not wait for that.
+    /// - Parameter isForGood: whether the process will exit. If not, systemd must not wait for it to.
     func end(isForGood: Bool) {
         isOver.signal()
         if isForGood { send("STOPPING=1\nSTATUS=stopping") }
     }
 
-    /// - Returns: whether the manager has got it. Its queue may be full.
+    /// - Returns: whether the manager received the message. Its queue may be full.
     @discardableResult
     private func send(_ text: String) -> Bool {
         let descriptor = socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
@@ -93,7 +93,7 @@ final class ServiceManager: Sendable {
         }
     }
 
-    /// - Parameter path: of a socket; one that begins with `@` is abstract.
+    /// - Parameter path: a socket path; a leading `@` denotes an abstract socket.
     private static func address(of path: String) -> (sockaddr_un, socklen_t)? {
         var address = sockaddr_un()
         address.sun_family = sa_family_t(AF_UNIX)
@@ -104,7 +104,7 @@ final class ServiceManager: Sendable {
         withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: bytes) }
         let isAbstract = first == UInt8(ascii: "@")
         if isAbstract { withUnsafeMutableBytes(of: &address.sun_path) { $0[0] = 0 } }
-        // The name of an abstract socket ends with the address, that of another with a zero.
+        // An abstract name is delimited by the address length; a path is null-terminated.
         let length = MemoryLayout<sa_family_t>.size + bytes.count + (isAbstract ? 0 : 1)
         return (address, socklen_t(length))
     }

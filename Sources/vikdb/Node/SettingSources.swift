@@ -4,18 +4,18 @@ import Glibc
 import NIOCore
 import VikDB
 
-/// The flags of a node from three places. The command line counts before the environment (`VIKDB_FLAG_…`), and that
-/// before the file of `-config`.
+/// Collects a node's flags from three sources. The command line overrides the environment (`VIKDB_FLAG_…`), which
+/// overrides the `-config` file.
 ///
-/// Each setting becomes an argument before those of the command line, and the parser takes the last one of a name. So
-/// all three obey the same rules, and have the same errors.
+/// Each setting is prepended to the command line as an argument, and the parser uses the last occurrence of a flag. All
+/// three sources therefore share the same rules and errors.
 struct SettingSources {
     private struct Setting {
         let name: String
         let value: String
-        /// The line or the variable that has it.
+        /// The line or environment variable that sets it.
         let origin: String
-        /// What the log should say of it.
+        /// A warning to log about it.
         let note: String?
 
         /// - Parameter text: the value as it was typed.
@@ -25,7 +25,7 @@ struct SettingSources {
             self.origin = origin
             let meaning = try SettingSources.placing(origin) { () throws(Misuse) in try SettingsText.value(text) }
             let typed = String(text.trimmed)
-            // Earlier versions took quotes and comments for a part of the value, and may have stored data there.
+            // Earlier versions treated quotes and comments as part of the value, and may have stored data there.
             let isName = typed != meaning && access(typed, F_OK) == 0
             value = isName ? typed : meaning
             note =
@@ -40,12 +40,12 @@ struct SettingSources {
     private static let maxFileBytes = 1 << 20
 
     private let settings: [Setting]
-    /// All of them, in the order that makes the right one count.
+    /// All arguments, in order of increasing precedence.
     let arguments: [String]
-    /// What the log should say of them.
+    /// Warnings to log about the settings.
     let notes: [String]
 
-    /// - Throws: ``Misuse`` if a file cannot be read, or has something else than flags and their values.
+    /// - Throws: ``Misuse`` if a file cannot be read, or contains anything other than flags and their values.
     init(commandLine: [String]) throws(Misuse) {
         let environment = try Self.environment()
         var settings: [Setting] = []
@@ -79,7 +79,7 @@ struct SettingSources {
         self.arguments = commandLine.prefix(isNamed ? 1 : 0) + arguments + commandLine.dropFirst(isNamed ? 1 : 0)
     }
 
-    /// Where the flag is set that an error is about; nil: on the command line.
+    /// Where the flag named in an error message was set, or nil if on the command line.
     func origin(of message: String) -> String? {
         settings.last { setting in
             ["-\(setting.name) ", "-\(setting.name)=", "-\(setting.name)'"].contains { message.contains($0) }
@@ -114,7 +114,7 @@ struct SettingSources {
         return settings.sorted { $0.name < $1.name }
     }
 
-    /// Reads lines `name = value`.
+    /// Reads `name = value` lines.
     private static func read(_ path: String) throws(Misuse) -> [Setting] {
         let text: String
         do throws(CommandFailure) {
@@ -126,18 +126,18 @@ struct SettingSources {
             throw Misuse(sentence: "-config: \(error.sentence)")
         }
         var settings: [Setting] = []
-        // Not at "\n": in Swift the end of a line of Windows is another character.
+        // Splitting at "\n" would miss CRLF, which Swift treats as a single, different character.
         for (number, line) in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).enumerated() {
             let origin = "\(path):\(number + 1)"
             let setting = try placing(origin) { () throws(Misuse) in try SettingsText.setting(line) }
             guard let (name, value) = setting else { continue }
-            guard name != configFlag else { throw Misuse(sentence: "\(origin): a file cannot name another") }
+            guard name != configFlag else { throw Misuse(sentence: "\(origin): -config cannot be set in a file") }
             settings.append(try Setting(name, value, from: origin))
         }
         return settings
     }
 
-    /// Puts the place before what is wrong there.
+    /// Prefixes any error from `body` with `origin`.
     private static func placing<Result>(
         _ origin: String, _ body: () throws(Misuse) -> Result
     ) throws(Misuse) -> Result {
@@ -150,7 +150,7 @@ struct SettingSources {
 
     // MARK: Flags
 
-    /// What the parser says of itself.
+    /// The argument parser's JSON description of a command.
     private struct Description: Decodable {
         struct Command: Decodable {
             let arguments: [Argument]

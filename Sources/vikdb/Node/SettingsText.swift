@@ -1,10 +1,10 @@
 import NIOCore
 
-/// Settings as people type them, and as their editors save them.
+/// Parses settings as people type them, and as their editors save them.
 enum SettingsText {
     private static let quotes: [Character: Character] = ["\"": "\"", "'": "'", "“": "”", "‘": "’"]
 
-    /// Editors on Windows put a mark before the text, and may save it in UTF-16.
+    /// Editors on Windows may add a byte order mark and save the text as UTF-16.
     static func decode(_ file: ByteBuffer) -> String {
         var file = file
         for order in [Endianness.big, .little]
@@ -16,9 +16,9 @@ enum SettingsText {
         return String(buffer: file)
     }
 
-    /// Reads a line `name = value`. Nil: it is empty, or a comment.
+    /// Parses a `name = value` line. Returns nil for a blank line or a comment.
     ///
-    /// - Throws: ``Misuse`` without the place of the line.
+    /// - Throws: ``Misuse`` without the line's location.
     static func setting(_ line: Substring) throws(Misuse) -> (name: String, value: Substring)? {
         let line = line.trimmed
         guard let first = line.first, !"#;".contains(first) else { return nil }
@@ -26,7 +26,7 @@ enum SettingsText {
             throw Misuse(sentence: "it is not UTF-8: save the file in that encoding")
         }
         let parts = line.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-        // Dashes may stand before it, as on the command line.
+        // The name may have leading dashes, as on the command line.
         let name = parts[0].trimmed.drop { $0 == "-" }
         guard parts.count == 2, !name.isEmpty, !name.contains(where: \.isWhitespace),
             !(try value(parts[1])).isEmpty
@@ -34,7 +34,7 @@ enum SettingsText {
         return (String(name), parts[1])
     }
 
-    /// What a value means: without spaces around it, a comment behind it, or quotes. In quotes everything counts.
+    /// Strips surrounding spaces, a trailing comment and quotes from a value. Quoted text is taken literally.
     ///
     /// - Throws: ``Misuse`` if a quote is not closed, or something follows it.
     static func value(_ text: Substring) throws(Misuse) -> String {
@@ -57,7 +57,8 @@ enum SettingsText {
 }
 
 extension Substring {
-    /// Without white space at both ends, and without marks of byte order, which files that were joined have inside.
+    /// The text without leading and trailing whitespace or byte order marks, which concatenated files have on inner
+    /// lines.
     var trimmed: Substring {
         func isBlank(_ character: Character) -> Bool { character.isWhitespace || character == "\u{FEFF}" }
         let start = drop(while: isBlank)

@@ -1,13 +1,13 @@
 import Glibc
 import VikWire
 
-/// The process that this one becomes when its node is another member of the cluster than it took itself for: the same
-/// program with the same flags, which first asks members of that cluster who it is. It gets their addresses in its
-/// environment, because the flags stay what the operator wrote.
+/// Re-executes the program when the node's member id turns out to be wrong. The new program first asks members of the
+/// cluster for the right id. Their addresses are passed in the environment, so that the flags stay as the operator
+/// wrote them.
 enum Successor {
     private static let variable = "VIKDB_MEMBERS_TO_ASK"
 
-    /// What the process before this one has left; empty if there was none.
+    /// The addresses passed by the previous program; empty if there was none.
     static var membersToAsk: [HostPort] {
         guard let text = getenv(variable) else { return [] }
         return String(cString: text).split(separator: ",").compactMap { try? HostPort.parse(String($0)) }
@@ -15,7 +15,7 @@ enum Successor {
 
     /// Returns only if it fails; `errno` says why.
     static func start(asking members: [HostPort]) {
-        // Not with setenv: a look-up that still hangs on a thread of its own may read the present environment.
+        // Avoid setenv: a DNS lookup still blocked on another thread may be reading the current environment.
         let own = strdup("\(variable)=\(members.map(\.description).joined(separator: ","))")
         var environment: [UnsafeMutablePointer<CChar>?] = [own]
         var next = environ

@@ -1,9 +1,9 @@
 import NIOCore
 
 // Both sides of an encrypted connection prove that they know the cluster's secret before anything else is decoded.
-// `proto-spec.md` defines what each proof is computed over, and how earlier builds did without encryption.
+// `proto-spec.md` defines what each proof is computed over, and the plaintext exchange used by earlier builds.
 
-/// The first frame of earlier builds where the cluster has a secret.
+/// The first frame that earlier builds send if the cluster has a secret.
 package struct AuthenticationChallenge: Equatable, Sendable {
     package static let nonceBytes = 32
     static let bodyBytes = 12 + nonceBytes
@@ -56,7 +56,7 @@ package struct AuthenticationReply: Equatable, Sendable {
     }
 }
 
-/// That its sender knows the cluster's secret.
+/// Proves that the sender knows the cluster's secret.
 package struct AuthenticationProof: Equatable, Sendable {
     /// The size of an HMAC-SHA256.
     package static let proofBytes = 32

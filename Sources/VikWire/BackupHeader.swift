@@ -1,7 +1,6 @@
 import NIOCore
 
-/// The beginning of a backup file. What follows are the frames that a leader sends to a new member: the offer of a
-/// snapshot, its chunks, and its end.
+/// The header of a backup file. It is followed by the frames of a snapshot transfer: the offer, the chunks and the end.
 package struct BackupHeader: Equatable, Sendable {
     package static let magic: UInt64 = 0x56_69_6b_44_42_62_61_6b  // "VikDBbak"
     package static let version: UInt32 = 1
@@ -12,7 +11,7 @@ package struct BackupHeader: Equatable, Sendable {
     package var clusterID: ClusterID
     /// When the backup began, by the clock of the node that wrote it, in seconds since 1970.
     package var time: UInt64
-    /// Nobody had confirmed that the node knew the newest state.
+    /// The node had not confirmed that its state was up to date.
     package var isStale: Bool
 
     package init(clusterID: ClusterID, time: UInt64, isStale: Bool) {
@@ -30,8 +29,8 @@ package struct BackupHeader: Equatable, Sendable {
 
     /// Reads the first ``byteCount`` bytes of `buffer`, and removes them.
     ///
-    /// - Throws: `.truncated` if there are fewer, `.badChecksum` if they are damaged, `.unknown` if this is no backup,
-    ///   or one of a later version.
+    /// - Throws: `.truncated` if there are fewer, `.badChecksum` if they are damaged, `.unknown` if this is not a
+    ///   backup or has a later version.
     package init(from buffer: inout ByteBuffer) throws(WireError) {
         guard let checked = buffer.getSlice(at: buffer.readerIndex, length: Self.byteCount - 4),
             let (magic, version, flags, high, low, time, reserved, checksum) = buffer.readMultipleIntegers(

@@ -1,19 +1,19 @@
 import NIOCore
 
-/// What an entry of the log did to a key. Key and value share the storage of the entry.
+/// A change that a log entry made to a key. The key and value share the entry's storage.
 package struct Change: Equatable, Sendable {
     package var key: ByteBuffer
-    /// Nil: the key was deleted, if there was one.
+    /// Nil for a delete, whether or not the key existed.
     package var value: ByteBuffer?
     /// Why it was deleted.
     package var cause: Cause
 
     package enum Cause: String, Sendable {
-        /// Somebody wanted that.
+        /// A client deleted it.
         case delete
-        /// Its time was over.
+        /// Its TTL expired.
         case expired
-        /// Its lease was over.
+        /// Its lease ended.
         case lease
     }
 
@@ -24,7 +24,7 @@ package struct Change: Equatable, Sendable {
     }
 }
 
-/// What consecutive entries of the log did.
+/// The changes made by consecutive log entries.
 package struct ChangeBatch: Equatable, Sendable {
     package struct Entry: Equatable, Sendable {
         package var index: LogIndex
@@ -36,9 +36,9 @@ package struct ChangeBatch: Equatable, Sendable {
         }
     }
 
-    /// Those that did something.
+    /// Only the entries that made changes.
     package var entries: [Entry]
-    /// The last entry that was looked at.
+    /// The index of the last entry examined.
     package var through: LogIndex
 
     package init(_ entries: [Entry] = [], through: LogIndex) {
@@ -48,7 +48,7 @@ package struct ChangeBatch: Equatable, Sendable {
 }
 
 extension Command {
-    /// The operations of a command, in their order.
+    /// The operations of a command, in order.
     package static func changes(in payload: ByteBuffer) throws(WireError) -> [Change] {
         var changes: [Change] = []
         var offset = payload.readerIndex + headerBytes

@@ -16,7 +16,7 @@ package struct ChunkCompressor: ~Copyable {
         stream = .allocate(capacity: 1)
         stream.initialize(to: z_stream())
         let code = deflateInit_(stream, Self.level, ZLIB_VERSION, Int32(MemoryLayout<z_stream>.size))
-        precondition(code == Z_OK, "zlib is the one that this was built with, and has memory")
+        precondition(code == Z_OK, "zlib failed to initialize: version mismatch or out of memory")
     }
 
     deinit {
@@ -57,7 +57,7 @@ package struct ChunkDecompressor: ~Copyable {
         stream = .allocate(capacity: 1)
         stream.initialize(to: z_stream())
         let code = inflateInit_(stream, ZLIB_VERSION, Int32(MemoryLayout<z_stream>.size))
-        precondition(code == Z_OK, "zlib is the one that this was built with, and has memory")
+        precondition(code == Z_OK, "zlib failed to initialize: version mismatch or out of memory")
     }
 
     deinit {
@@ -122,7 +122,8 @@ package struct SnapshotDecoder: ~Copyable {
 
     /// Returns the records of the next chunk.
     ///
-    /// - Throws: `.invalid` if the chunk does not inflate to what it announces, `.badChecksum` if that is damaged.
+    /// - Throws: `.invalid` if the chunk does not inflate to its declared size, `.badChecksum` if the records are
+    ///   damaged.
     package mutating func decode(_ chunk: SnapshotChunk) throws(WireError) -> ByteBuffer {
         let raw =
             switch chunk.encoding {
@@ -139,7 +140,7 @@ package struct SnapshotDecoder: ~Copyable {
 
     /// Whether the snapshot is complete.
     ///
-    /// - Parameter records: how many the chunks had.
+    /// - Parameter records: the number of records found in the chunks.
     package func matches(_ end: SnapshotEnd, records: UInt64) -> Bool {
         chunks == end.chunks && records == end.records && rawBytes == end.rawBytes && checksum == end.checksum
     }

@@ -1,18 +1,19 @@
 import NIOCore
 
-/// The payload of an entry of kind ``EntryKind/clock``. It moves the cluster's clock, and ends what is due by then.
+/// The payload of an entry of kind ``EntryKind/clock``. It advances the cluster's clock and expires the items that are
+/// due.
 ///
-/// The clock counts for how long leaders have been able to serve. So neither wall clocks nor a time without a majority
-/// ever end anything.
+/// The clock only counts time during which a leader was able to serve, so neither a wall clock change nor a loss of
+/// quorum can expire anything.
 ///
 ///     offset size
-///     0      8    for how many milliseconds the leader of this term has been able to serve
+///     0      8    how long this term's leader has been able to serve, in milliseconds
 ///     8      2    number of deadlines (0...1000), then for each:
-///     0      2    length of what follows
+///     0      2    length of the deadline
 ///     2      …    see ``Deadline/bytes``
 package struct ClockEntry: Equatable, Sendable {
     package var served: UInt64
-    /// Each of them ends only if it still has this deadline.
+    /// An item expires only if its deadline is still the one listed here.
     package var due: [Deadline]
 
     package init(served: UInt64, due: [Deadline] = []) {
@@ -55,12 +56,12 @@ package struct ClockEntry: Equatable, Sendable {
     }
 }
 
-/// When a key or a lease ends, on the cluster's clock.
+/// When a key or a lease expires, on the cluster's clock.
 package struct Deadline: Hashable, Sendable {
     package enum Subject: Hashable, Sendable {
         case key([UInt8])
         case lease(LogIndex)
-        /// The oldest ones that the cluster remembers.
+        /// The oldest idempotency keys that the cluster remembers.
         case idempotencyKeys
     }
 
@@ -83,8 +84,8 @@ package struct Deadline: Hashable, Sendable {
         self.subject = subject
     }
 
-    /// Time (8), kind (1: a key, 2: a lease, 3: idempotency keys), and the key, or the id of the lease (8). They are in
-    /// the order of time.
+    /// The encoding: time (8), kind (1: key, 2: lease, 3: idempotency keys), then the key or the lease id (8). Encoded
+    /// deadlines sort by time.
     package var bytes: [UInt8] {
         let time = withUnsafeBytes(of: time.bigEndian) { Array($0) }
         return switch subject {
@@ -94,7 +95,7 @@ package struct Deadline: Hashable, Sendable {
         }
     }
 
-    /// Nil: no deadline has these bytes.
+    /// Returns nil if `bytes` is not a valid encoding.
     package init?(_ bytes: some Collection<UInt8>) {
         var buffer = ByteBuffer(bytes: bytes)
         guard let (time, kind) = buffer.readMultipleIntegers(as: (UInt64, UInt8).self), time <= 2 * WireLimits.maxTime

@@ -80,8 +80,8 @@ package enum Command {
     /// Calls `body` with each operation in order; `value` is nil for a delete.
     ///
     /// - Returns: The number of operations.
-    /// - Throws: Any ``WireError`` but `.badChecksum` and `.badMagic` if the payload is malformed, after `body` has
-    ///   been called with the operations before that place.
+    /// - Throws: Any ``WireError`` except `.badChecksum` and `.badMagic` if the payload is malformed. By then `body`
+    ///   has been called for the preceding operations.
     @discardableResult
     package static func forEachOperation(
         in payload: ByteBuffer,
@@ -138,7 +138,7 @@ package enum Command {
             switch kind {
             case putKind: body(ordinal, key, value)
             case deleteKind where valueLength == 0: body(ordinal, key, nil)
-            case deleteKind: return .failure(.invalid("a delete has no value"))
+            case deleteKind: return .failure(.invalid("a delete must not have a value"))
             default: return .failure(.unknown(field: "operation kind", value: UInt64(kind)))
             }
         }
@@ -172,7 +172,7 @@ extension Command {
     /// - Parameters:
     ///   - valueBytes: the length of the value, in bytes.
     ///   - writeValue: appends exactly that many bytes.
-    /// - Throws: what `writeValue` throws.
+    /// - Throws: Any error thrown by `writeValue`.
     package static func put<Failure: Error>(
         key: RawSpan, valueBytes: Int, _ writeValue: (inout OutputSpan<UInt8>) throws(Failure) -> Void
     ) throws(Failure) -> ByteBuffer {
@@ -189,10 +189,10 @@ extension Command {
                 return output.finalize(for: space)
             }
         }
-        precondition(buffer.readableBytes == start + valueBytes, "the value has the length that was announced")
+        precondition(buffer.readableBytes == start + valueBytes, "the value must have the declared length")
         return buffer
     }
 
-    /// In an operation's header.
+    /// The offset of the value length within an operation's header.
     private static let valueLengthOffset = 3
 }

@@ -1,6 +1,6 @@
 import NIOCore
 
-/// A member's part in elections and commits.
+/// A member's role in elections and commits.
 package enum MemberRole: UInt8, Sendable, CaseIterable {
     /// Votes and counts towards the majority.
     case voter = 0
@@ -13,13 +13,13 @@ package enum MemberRole: UInt8, Sendable, CaseIterable {
 /// One member of a cluster, as its configuration records it.
 package struct Member: Equatable, Sendable {
     package let id: MemberID
-    /// The store on record for this member. A member that shows another store has lost its disk. It counts for nothing
-    /// until a quorum of the others has committed an entry with its new store (invariant 10).
+    /// The store on record for this member. A member that presents a different store has lost its disk, and is not
+    /// counted until a quorum of the others has committed an entry with its new store (invariant 10).
     package var store: StoreID
     package var role: MemberRole
     /// The replication address, `host:port`.
     package var address: String
-    /// Of a node alone, which has no `-node-id` and no replication address.
+    /// The name and address of a standalone node, which has no `-node-id` and no replication address.
     package static let loneName = "single-node"
     package static let loneAddress = ""
 
@@ -37,13 +37,13 @@ package struct Member: Equatable, Sendable {
 
 /// The payload of an entry of kind ``EntryKind/configuration``: which cluster this is and who belongs to it.
 ///
-/// The first entry of every log is one (invariant 7). The layout is in `proto-spec.md`.
+/// Every log starts with a configuration (invariant 7). The layout is in `proto-spec.md`.
 package struct Configuration: Equatable, Sendable {
     package var clusterID: ClusterID
     /// Sorted by id, so that equal configurations have equal bytes.
     package private(set) var members: [Member]
-    /// What all members know, so that the log may have it. It never falls, and who does not know it is no peer any more
-    /// (invariant 38).
+    /// The level that all members support, which determines what the log may contain. It never falls, and nodes that do
+    /// not support it are rejected as peers (invariant 38).
     package private(set) var level: Level
 
     package init(clusterID: ClusterID, members: [Member], level: Level = .first) {
@@ -95,7 +95,7 @@ extension Configuration {
             buffer.writeWireString(member.address)
             buffer.writeWireString(member.nodeName)
         }
-        // Builds that know no levels read the configuration of the first one.
+        // Omitted at the first level, so that builds that predate levels can read the configuration.
         if level > .first { buffer.writeInteger(level.rawValue) }
         return buffer
     }
@@ -116,13 +116,13 @@ extension Configuration {
         for _ in 0..<count {
             let member = try Member(from: &body)
             guard member.id > members.last?.id ?? .none else {
-                throw .invalid("members are not in the order of their ids")
+                throw .invalid("members are not sorted by id")
             }
             members.append(member)
         }
         let level = try Self.level(from: &body)
         guard count == 1 || !members.contains(where: { $0.address.isEmpty }) else {
-            throw .invalid("a member of several has no address")
+            throw .invalid("a member of a multi-node cluster has no address")
         }
         guard members.contains(where: { $0.role == .voter }) else { throw .invalid("a configuration without voters") }
         self.init(clusterID: clusterID, members: members, level: level)

@@ -1,13 +1,13 @@
 import NIOCore
 
-/// A decision as other nodes are told it, and as the state remembers it.
+/// The encoding of a decision, both in replies to other nodes and in the state machine.
 ///
 ///     offset size
-///     0      1    outcome; with 0x80, the id of a lease follows the first fields; with 0x40, the entry that it repeats
+///     0      1    outcome, plus 0x80 if a lease id is present and 0x40 if the index of the first run is
 ///     1      8    version that was found
-///     9      2    number of deletions, then the fields that the first byte announces (8 each), then for each deletion:
+///     9      2    number of deletions, then those optional fields (8 each), then for each deletion:
 ///     0      2    number of keys
-///     2      2    length of the first key that was left, and that key
+///     2      2    length of the first remaining key, then that key
 extension Decision {
     private static let leaseFlag: UInt8 = 0x80
     private static let repetitionFlag: UInt8 = 0x40
@@ -34,7 +34,7 @@ extension Decision {
         self.init(outcome, found: found)
         if rawOutcome & Self.leaseFlag != 0 { lease = try Self.index(from: &body, "a lease without an id") }
         if rawOutcome & Self.repetitionFlag != 0 {
-            firstRun = try Self.index(from: &body, "a repetition of no entry")
+            firstRun = try Self.index(from: &body, "a duplicate transaction refers to entry 0")
         }
         for _ in 0..<count {
             guard let (deleted, length) = body.readMultipleIntegers(as: (UInt16, UInt16).self),

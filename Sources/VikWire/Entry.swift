@@ -1,6 +1,6 @@
 import NIOCore
 
-/// What the payload of a log entry is.
+/// The type of a log entry's payload.
 package enum EntryKind: UInt8, Sendable {
     /// Empty: a new leader's first entry, which commits the entries of earlier terms.
     case noOp = 0
@@ -15,7 +15,7 @@ package enum EntryKind: UInt8, Sendable {
     /// A ``LeaseCommand``.
     case lease = 5
 
-    /// Whether it takes reads to apply such an entry.
+    /// Whether applying such an entry requires reading the state.
     package var readsState: Bool {
         switch self {
         case .noOp, .command, .configuration: false
@@ -24,16 +24,16 @@ package enum EntryKind: UInt8, Sendable {
     }
 }
 
-/// What an entry is to say, before it has its place in the log.
+/// The contents of an entry that has not been assigned a log position yet.
 package struct Proposal: Sendable {
     package var kind: EntryKind
     package var payload: ByteBuffer
-    /// Of a transaction. Not part of the entry.
+    /// A transaction's reads. They are not part of the entry.
     package var reads: TransactionReads?
-    /// A node that does not lead may pass it on to the leader.
+    /// Whether a follower may forward the proposal to the leader.
     package var mayBeForwarded = false
 
-    /// What it keeps in memory until its client has an answer.
+    /// The memory that the proposal holds until its client gets a response.
     package var bytes: Int { payload.readableBytes + (reads?.keyBytes ?? 0) }
 
     package init(_ kind: EntryKind, _ payload: ByteBuffer) {
@@ -146,7 +146,7 @@ package struct Entry: Sendable, Equatable {
     /// Reads one entry from the front of `buffer`; on an error `buffer` is unchanged.
     ///
     /// - Throws: `.unknown` for a kind or flag that this build does not know: a node must never skip an entry that
-    ///   others apply. `.truncated`, `.tooLarge` or `.invalid` if the bytes are no entry.
+    ///   others apply. `.truncated`, `.tooLarge` or `.invalid` if the bytes are not a valid entry.
     package init(from buffer: inout ByteBuffer) throws(WireError) {
         let start = buffer.readerIndex
         guard

@@ -1,13 +1,13 @@
 import NIOCore
 
-/// A client's write that a follower passes on to the leader, which passes it on no further.
+/// A client's write that a follower forwards to the leader. It is never forwarded a second time.
 package struct ForwardedWrite: Equatable, Sendable {
-    /// Chosen by the follower; a process never uses one again.
+    /// Chosen by the follower; a process never reuses one.
     package var id: UInt64
     /// ``EntryKind/command``, ``EntryKind/transaction`` or ``EntryKind/lease``.
     package var kind: EntryKind
     package var payload: ByteBuffer
-    /// What the client wants to read along with a transaction.
+    /// The reads that accompany a transaction.
     package var reads: TransactionReads?
 
     package init(id: UInt64, kind: EntryKind, payload: ByteBuffer, reads: TransactionReads? = nil) {
@@ -17,7 +17,7 @@ package struct ForwardedWrite: Equatable, Sendable {
         self.reads = reads
     }
 
-    /// Without reads and payload.
+    /// The size of the body without the reads and the payload.
     private static let fixedBytes = 13
     static let bodyBytes = fixedBytes + 1...WireLimits.maxFrameBodyBytes
 
@@ -37,17 +37,17 @@ package struct ForwardedWrite: Equatable, Sendable {
             var readBytes = body.readSlice(length: Int(length))
         else { throw .truncated("forwarded write") }
         let payload = body.readSlice(length: body.readableBytes)!
-        // Check it before it reaches a log, as the entries of an append are.
+        // Validate the payload before it reaches a log, as for the entries of an append.
         var reads: TransactionReads?
         switch EntryKind(rawValue: rawKind) {
         case .command:
-            guard length == 0 else { throw .invalid("a command reads nothing") }
+            guard length == 0 else { throw .invalid("a command must not have reads") }
             _ = try payload.withUnsafeReadableBytes { Command.check($0) }.get()
         case .transaction:
             let transaction = try Transaction(from: payload)
             if length > 0 { reads = try TransactionReads(from: &readBytes, along: transaction) }
         case .lease:
-            guard length == 0 else { throw .invalid("a lease command reads nothing") }
+            guard length == 0 else { throw .invalid("a lease command must not have reads") }
             _ = try LeaseCommand(from: payload)
         case .noOp, .configuration, .clock, nil:
             throw .unknown(field: "kind of a forwarded write", value: UInt64(rawKind))
@@ -56,17 +56,17 @@ package struct ForwardedWrite: Equatable, Sendable {
     }
 }
 
-/// What became of a ``ForwardedWrite``.
+/// The result of a ``ForwardedWrite``.
 package struct ForwardedReply: Equatable, Sendable {
     package enum Outcome: Equatable, Sendable {
-        /// The command is applied, as the entry with this index.
+        /// The command was applied at this index.
         case applied(LogIndex)
-        /// The same of a transaction, with what it came to, but for the keys of the ranges that it deleted, and with
-        /// what its client wanted to read along.
+        /// The transaction was applied at this index, with this decision and these read results. The decision omits the
+        /// keys of deleted ranges.
         case decided(LogIndex, Decision, [ReadAlong])
-        /// The same of a lease command.
+        /// The lease command was applied at this index.
         case leased(LogIndex, LeaseOutcome)
-        /// It was certainly not applied.
+        /// The write was definitely not applied.
         case notApplied(Refusal)
         /// It may still take effect.
         case unknown
@@ -90,7 +90,7 @@ package struct ForwardedReply: Equatable, Sendable {
         self.outcome = outcome
     }
 
-    /// Of a write that was refused, and of the most ranges with the longest keys and the most values.
+    /// The smallest body is a rejection. The largest has the maximum number of ranges and values, all at full size.
     static let bodyBytes =
         10...17 + 27 + 2 + WireLimits.maxReadAlongBytes
         + WireLimits.maxOperationsPerCommand * (4 + WireLimits.maxKeyBytes + ReadAlong.headerBytes)
@@ -142,7 +142,9 @@ package struct ForwardedReply: Equatable, Sendable {
             guard let refusal = Refusal(rawValue: raw) else { throw .unknown(field: "refusal", value: UInt64(raw)) }
             outcome = .notApplied(refusal)
         case .unknown:
-            guard body.readInteger() == UInt8(0) else { throw .invalid("an unknown outcome has no detail") }
+            guard body.readInteger() == UInt8(0) else {
+                throw .invalid("an unknown outcome must be followed by a zero byte")
+            }
             outcome = .unknown
         case nil: throw .unknown(field: "outcome of a forwarded write", value: UInt64(rawKind))
         }
@@ -156,7 +158,7 @@ package struct ForwardedReply: Equatable, Sendable {
     }
 }
 
-// MARK: - What is read along
+// MARK: - Transaction reads
 
 extension TransactionReads {
     private static let fixedBytes = 6
@@ -174,14 +176,14 @@ extension TransactionReads {
         }
     }
 
-    /// - Throws: ``WireError`` unless each read has its place among the operations of its side.
+    /// - Throws: ``WireError`` unless each read has a valid position among the operations of its branch.
     fileprivate init(from buffer: inout ByteBuffer, along transaction: Transaction) throws(WireError) {
         guard let (maxBytes, thenCount) = buffer.readMultipleIntegers(as: (UInt32, UInt16).self) else {
             throw .truncated("reads of a transaction")
         }
         guard maxBytes <= WireLimits.maxReadAlongBytes else {
             throw .tooLarge(
-                field: "bytes to read along", value: UInt64(maxBytes), limit: UInt64(WireLimits.maxReadAlongBytes))
+                field: "transaction read size", value: UInt64(maxBytes), limit: UInt64(WireLimits.maxReadAlongBytes))
         }
         var reads: [Read] = []
         while buffer.readableBytes > 0 {
@@ -199,7 +201,7 @@ extension TransactionReads {
         for (reads, operations) in [(then, transaction.then), (otherwise, transaction.otherwise)] {
             let places = reads.map(\.place)
             guard places.allSatisfy({ $0 <= operations.count }), zip(places, places.dropFirst()).allSatisfy(<=) else {
-                throw .invalid("a read has no place in its transaction")
+                throw .invalid("a read has an invalid position in its transaction")
             }
         }
     }
@@ -219,7 +221,7 @@ extension ReadAlong {
         case withLease = 2
     }
 
-    /// Of one with a value, without its bytes.
+    /// The maximum size of a read result, excluding the value itself.
     fileprivate static let headerBytes = 38
 
     fileprivate func write(into buffer: inout ByteBuffer) {
@@ -242,7 +244,7 @@ extension ReadAlong {
     }
 
     fileprivate init(from buffer: inout ByteBuffer) throws(WireError) {
-        guard let raw: UInt8 = buffer.readInteger() else { throw .truncated("what was read along") }
+        guard let raw: UInt8 = buffer.readInteger() else { throw .truncated("read result") }
         let tag = Tag(rawValue: raw)
         switch tag {
         case .omitted: self = .omitted
@@ -251,27 +253,27 @@ extension ReadAlong {
             guard
                 let (version, created, writes, length) = buffer.readMultipleIntegers(
                     as: (UInt64, UInt64, UInt64, UInt32).self)
-            else { throw .truncated("what was read along") }
+            else { throw .truncated("read result") }
             let ending = tag == .value ? nil : try Self.ending(from: &buffer)
-            guard let bytes = buffer.readBytes(length: Int(length)) else { throw .truncated("what was read along") }
+            guard let bytes = buffer.readBytes(length: Int(length)) else { throw .truncated("read result") }
             self = .value(
                 StoredValue(bytes: bytes, version: version, created: created, writes: writes, ending: ending))
-        case nil: throw .unknown(field: "what was read along", value: UInt64(raw))
+        case nil: throw .unknown(field: "read result", value: UInt64(raw))
         }
     }
 
     private static func ending(from buffer: inout ByteBuffer) throws(WireError) -> Ending {
         guard let (kind, number) = buffer.readMultipleIntegers(as: (UInt8, UInt64).self) else {
-            throw .truncated("what was read along")
+            throw .truncated("read result")
         }
         switch EndingKind(rawValue: kind) {
         case .after:
-            guard number <= WireLimits.maxTime else { throw .invalid("a key that lasts longer than any clock") }
+            guard number <= WireLimits.maxTime else { throw .invalid("a key's remaining TTL is out of range") }
             return .after(number)
         case .withLease:
             try checkIndex(number)
             return .withLease(number)
-        case nil: throw .unknown(field: "end of a key", value: UInt64(kind))
+        case nil: throw .unknown(field: "expiry kind", value: UInt64(kind))
         }
     }
 }

@@ -130,10 +130,10 @@ package enum FrameEncoder {
 package struct FrameDecoder: Sendable {
     /// The frames that the state of the connection allows.
     package enum Mode: Equatable, Sendable {
-        /// The first frames of builds that do not encrypt.
+        /// The first frames sent by builds that do not encrypt.
         case authenticationChallenge
         case authenticationReply
-        /// The first frame of each side where the cluster has a secret.
+        /// Each side's first frame if the cluster has a secret.
         case authenticationProof
         /// The dialler's first frame, or its first one after the proof: a Hello or a JoinRequest.
         case hello
@@ -207,7 +207,7 @@ package struct FrameDecoder: Sendable {
 /// CRC-32 (IEEE 802.3, as in zlib), the checksum of frames, log records, table blocks and small files.
 ///
 /// Computed by libdeflate, which uses carry-less multiplication. With zlib's own implementation, checksums took a fifth
-/// of the time of a scan (docs/performance.md).
+/// of the time of a scan (see also docs/decisions/0003-crc32-by-libdeflate.md).
 package enum Checksum {
     /// The checksum of `bytes`, continuing from `seed`, the checksum of the bytes before them.
     package static func crc32(_ bytes: UnsafeRawBufferPointer, seed: UInt32 = 0) -> UInt32 {

@@ -10,7 +10,7 @@ package enum PeerChannel: UInt8, Sendable, CaseIterable {
     case snapshot = 2
 }
 
-/// What a store remembers of its cluster, which decides who may bootstrap one (invariant 9).
+/// How much Raft state a store holds, which determines who may bootstrap a cluster (invariant 9).
 package enum StoreState: UInt8, Sendable, CaseIterable {
     /// It has seen neither a term nor an entry.
     case empty = 0
@@ -34,7 +34,7 @@ package struct HelloFeatures: OptionSet, Sendable {
     package static let logEnd = HelloFeatures(rawValue: 1 << 2)
     /// A heartbeat reply may say that the disk is full.
     package static let diskReports = HelloFeatures(rawValue: 1 << 4)
-    /// The sender serves clients by HTTPS. That is a statement, so a reply has this bit whether or not the Hello does.
+    /// The sender serves clients over HTTPS. This is not negotiated, so a reply may set it even if the Hello does not.
     package static let https = HelloFeatures(rawValue: 1 << 5)
 
     /// The sender answers a ``MemberQuestion``.
@@ -87,8 +87,8 @@ package struct AcknowledgedLog: Equatable, Sendable {
 /// What a node says about its own log in a handshake with one peer.
 package struct LocalHello: Equatable, Sendable {
     package var clusterID: ClusterID
-    /// The cluster that the node's log names while that entry is not known to be committed. It is never sent, but it is
-    /// enough to believe what a peer of that cluster replies about this node.
+    /// The cluster id in the node's log while that entry is not known to be committed. It is never sent, but it is
+    /// enough for this node to trust the replies of peers from that cluster.
     package var presumedClusterID: ClusterID
     package var state: StoreState
     package var recordedStore: StoreID
@@ -117,12 +117,12 @@ package struct LocalHello: Equatable, Sendable {
 /// acceptor replies with its own. Anything else closes the connection before a byte of it is trusted.
 @dynamicMemberLookup
 package struct Hello: Equatable, Sendable {
-    /// The oldest and newest protocol version spoken. The connection uses the lower of the two newest versions. A
-    /// member speaks none that is older than the ``Level`` of its cluster, and may keep newer ones to itself, so that
-    /// the cluster does not rise to them.
+    /// The oldest and newest supported protocol versions. The connection uses the lower of the two newest versions. A
+    /// member never offers a version below its cluster's ``Level``, and may withhold newer ones to keep the level from
+    /// rising.
     package var minVersion: UInt16
     package var maxVersion: UInt16
-    /// Bits of ``HelloFeatures``, perhaps with some that only later builds know. A reply leaves out those that the
+    /// The ``HelloFeatures`` bits, possibly including some defined by later builds. A reply omits those that the
     /// dialler lacks.
     package var features: UInt64
     package var channel: PeerChannel
@@ -145,12 +145,12 @@ package struct Hello: Equatable, Sendable {
     /// The newest version that this build speaks.
     package static let currentVersion = Level.newest.rawValue
 
-    /// Who sends a Hello. Its fields are those of the Hello, too.
+    /// The sender of a Hello. Its fields are also accessible directly on the Hello.
     package struct Sender: Equatable, Sendable {
         package var member: MemberID
         package var store: StoreID
         package var nodeName: String
-        /// The replication address, `host:port`, as the configuration has it.
+        /// The replication address, `host:port`, as recorded in the configuration.
         package var address: String
         /// The API address announced to clients, `host:port` (invariant 13).
         package var apiAddress: String
@@ -332,7 +332,7 @@ extension StoreVerdict {
         else { throw .truncated("store verdict") }
         try checkTerm(term)
         try checkIndex(index)
-        guard index > 0 else { throw .invalid("a verdict about no entry") }
+        guard index > 0 else { throw .invalid("a store verdict refers to entry 0") }
         guard entryTerm <= term else { throw .invalid("an entry's term is later than the message's") }
         switch Outcome(rawValue: rawOutcome) {
         case .lost:

@@ -1,16 +1,16 @@
 import NIOCore
 
-/// By what a client marks a write that it may send several times: the cluster carries it out once.
+/// Identifies a write that a client may retry, so that the cluster executes it only once.
 ///
-/// It stands in front of the payload of a ``Transaction``:
+/// It precedes the payload of a ``Transaction``:
 ///
 ///     offset size
 ///     0      1    layout, 3
-///     1      8    an entry that the client knew before it sent the write for the first time; 0: it names none
-///     9      4    for how many milliseconds the cluster remembers the key, by its clock
-///     13     4    maximum number of keys that it remembers; beyond it the oldest make way
-///     17     4    unless they are not older than so many milliseconds
-///     21     8    digest of what the client asks for
+///     1      8    an index that the client knew before its first attempt, or 0
+///     9      4    how long the key is remembered, in milliseconds on the cluster's clock
+///     13     4    maximum number of remembered keys; beyond it the oldest are evicted
+///     17     4    age that a key must exceed to be evicted, in milliseconds
+///     21     8    digest of the client's request
 ///     29     1    length of the key (1...255)
 ///     30     …    the key, and the transaction
 package struct IdempotencyKey: Equatable, Sendable {
@@ -21,10 +21,11 @@ package struct IdempotencyKey: Equatable, Sendable {
     package var bytes: [UInt8]
     package var since: LogIndex
     package var memory: Memory
-    /// Tells another request that has the same key by mistake. The transactions of one request may differ.
+    /// Detects a different request that reuses the key by mistake. Retries of one request may be encoded as different
+    /// transactions.
     package var digest: UInt64
 
-    /// How much the cluster remembers. Each entry says so itself, because entries alone decide what they do.
+    /// The retention limits. Each entry carries them, because its outcome must not depend on a node's settings.
     package struct Memory: Equatable, Sendable {
         package var milliseconds: UInt32 = 24 * 3_600_000
         package var maxKeys: UInt32 = 5_000_000
@@ -33,7 +34,7 @@ package struct IdempotencyKey: Equatable, Sendable {
         package init() {}
     }
 
-    /// - Parameter request: the payload of a transaction that says what the client asks for.
+    /// - Parameter request: a transaction payload that represents the client's request.
     package init(_ bytes: [UInt8], for request: ByteBuffer, since: LogIndex = 0, _ memory: Memory = Memory()) {
         self.init(
             bytes, digest: UInt64(Checksum.crc32(request)) << 32 | UInt64(request.readableBytes), since: since, memory)
@@ -46,10 +47,10 @@ package struct IdempotencyKey: Equatable, Sendable {
         self.memory = memory
     }
 
-    /// Length of what stands in front of the transaction.
+    /// The size of the prefix that precedes the transaction.
     var encodedBytes: Int { Self.headerBytes + bytes.count }
 
-    /// What the payload of a transaction becomes.
+    /// Returns the transaction's payload prefixed with this key.
     package func marking(_ transaction: ByteBuffer) -> ByteBuffer {
         var payload = ByteBufferAllocator().buffer(
             capacity: encodedBytes + transaction.readableBytes)
@@ -63,7 +64,7 @@ package struct IdempotencyKey: Equatable, Sendable {
 
     static func isMarked(_ payload: ByteBuffer) -> Bool { payload.getInteger(at: payload.readerIndex) == layout }
 
-    /// Takes the key from the front of a payload, if there is one.
+    /// Removes and returns the key at the front of a payload, if there is one.
     package static func remove(from payload: inout ByteBuffer) throws(WireError) -> IdempotencyKey? {
         guard isMarked(payload) else { return nil }
         guard
@@ -71,7 +72,7 @@ package struct IdempotencyKey: Equatable, Sendable {
                 as: (UInt8, LogIndex, UInt32, UInt32, UInt32, UInt64, UInt8).self),
             let bytes = payload.readBytes(length: Int(length))
         else { throw .truncated("idempotency key") }
-        guard length > 0, maxKeys > 0 else { throw .invalid("an empty idempotency key, or one that nobody remembers") }
+        guard length > 0, maxKeys > 0 else { throw .invalid("an empty idempotency key, or a key limit of 0") }
         var memory = Memory()
         (memory.milliseconds, memory.maxKeys, memory.leastMilliseconds) = (milliseconds, maxKeys, leastMilliseconds)
         try checkIndex(since)

@@ -6,8 +6,8 @@ package typealias Term = UInt64
 
 /// The identity of a cluster member, never reused once that member is gone (invariant 8).
 ///
-/// A founder's id is a hash of its `-cluster` entry, see ``MemberID/founder(address:)``. That of any other member is
-/// the index of the entry that added it.
+/// A founder's id is a hash of its `-cluster` entry; see ``MemberID/founder(address:)``. Any other member's id is the
+/// index of the entry that added it.
 package struct MemberID: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
     package let rawValue: UInt64
 
@@ -21,8 +21,8 @@ package struct MemberID: RawRepresentable, Hashable, Comparable, Sendable, Custo
     /// The ids of founders are above this limit, which no log index reaches.
     package static let indexLimit: UInt64 = 1 << 48
 
-    /// Whether this is the id of a founder. In clusters that an earlier build has bootstrapped, one founder in 65,536
-    /// has an id that is taken for an index.
+    /// Whether this is a founder's id. In clusters bootstrapped by an earlier build, one founder in 65,536 has an id
+    /// that is mistaken for an index.
     package var isFounder: Bool { rawValue > Self.indexLimit }
 
     /// The stable id of a founder: the 64-bit FNV-1a hash of the UTF-8 bytes of its `host:port` in `-cluster`, with the
@@ -72,7 +72,7 @@ package typealias StoreID = RandomID
 /// Identifies a cluster from its first committed entry on (invariant 7).
 package typealias ClusterID = RandomID
 
-/// Who a member is. Fixed while its node runs.
+/// A member's identity, which is fixed while its node runs.
 package struct MemberIdentity: Sendable {
     package let id: MemberID
     package let store: StoreID

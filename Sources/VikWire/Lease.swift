@@ -1,12 +1,12 @@
 import NIOCore
 
-/// The payload of an entry of kind ``EntryKind/lease``: what clients do with leases. A lease ends unless somebody
-/// renews it, and deletes the keys that were put with it.
+/// The payload of an entry of kind ``EntryKind/lease``: a client's lease operation. A lease expires unless it is
+/// renewed, and its keys are deleted when it ends.
 ///
 ///     offset size
 ///     0      1    1 = grant, 2 = renew, 3 = end
-///     1      2    number of what follows (1...1000; 1 for a grant or an end)
-///     3      8N   milliseconds to live of a grant, or ids of leases
+///     1      2    count N (1...1000; 1 for a grant or an end)
+///     3      8N   TTL in milliseconds for a grant, otherwise lease ids
 package enum LeaseCommand: Equatable, Sendable {
     /// The index of the entry is the lease's id, and `milliseconds` its time to live.
     case grant(milliseconds: UInt64)
@@ -41,7 +41,7 @@ package enum LeaseCommand: Equatable, Sendable {
         guard 1...WireLimits.maxOperationsPerCommand ~= Int(count), kind == .renew || count == 1 else {
             throw .invalid("\(count) leases in one command")
         }
-        guard body.readableBytes == 8 * Int(count) else { throw .invalid("a lease command of another length") }
+        guard body.readableBytes == 8 * Int(count) else { throw .invalid("a lease command has the wrong length") }
         let numbers = (0..<count).map { _ in body.readInteger(as: UInt64.self)! }
         if kind == .grant {
             try WireLimits.checkLifetime(numbers[0])
@@ -53,13 +53,13 @@ package enum LeaseCommand: Equatable, Sendable {
     }
 }
 
-/// What a ``LeaseCommand`` came to, the same on every node.
+/// The result of a ``LeaseCommand``, which is the same on every node.
 package enum LeaseOutcome: Equatable, Sendable {
     case granted
-    /// - milliseconds: the shortest time to live of those that were renewed; 0 if none was.
-    /// - gone: the leases that are over.
+    /// - milliseconds: the shortest TTL among the renewed leases; 0 if none was renewed.
+    /// - gone: the leases that had already ended.
     case renewed(milliseconds: UInt64, gone: [LogIndex])
-    /// The lease is over, and so many keys with it; nil: there was none.
+    /// The lease was ended and this many keys were deleted; nil if there was no such lease.
     case ended(keys: Int?)
 
     private enum Kind: UInt8 {
@@ -109,10 +109,10 @@ package enum LeaseOutcome: Equatable, Sendable {
 /// A lease as clients see it.
 package struct LeaseState: Equatable, Sendable {
     package var id: LogIndex
-    /// Its time to live, and what is left of it, in milliseconds.
+    /// The lease's full and remaining TTL, in milliseconds.
     package var milliseconds: UInt64
     package var left: UInt64
-    /// Those that end with it; nil if nobody has asked.
+    /// The keys attached to the lease; nil if they were not requested.
     package var keys: [[UInt8]]?
 
     package init(id: LogIndex, milliseconds: UInt64, left: UInt64, keys: [[UInt8]]? = nil) {

@@ -1,20 +1,21 @@
-/// What the log and the state of a cluster may have. Each release that adds to them adds one level with all that is
-/// new, and a cluster rises to it once its members know it (invariant 38).
+/// Determines what a cluster's log and state may contain. A release that extends them adds one level for all of its
+/// additions, and a cluster moves to that level once all members support it (invariant 38).
 ///
-/// What decides the outcome of an entry belongs here too: members with different builds must come to the same result.
+/// Limits that affect an entry's outcome also belong here, because members on different builds must reach the same
+/// result.
 package enum Level: UInt16, Comparable, CaseIterable, CustomStringConvertible, Sendable {
     /// Commands and configurations.
     case first = 1
-    /// Transactions, and writes that followers pass on.
+    /// Transactions and forwarded writes.
     case transactions = 2
-    /// The cluster's clock, keys that end by themselves, and leases.
+    /// The cluster's clock, expiring keys and leases.
     case lifetimes = 3
-    /// Writes that clients may send several times, by their idempotency keys.
+    /// Idempotency keys, which make writes safe to retry.
     case idempotencyKeys = 4
 
     package static let newest = Level.allCases.last!
 
-    /// The highest level that a node knows which speaks this version of the protocol, as far as this build knows it.
+    /// The highest level supported by both this build and a node that speaks the given protocol version.
     package init(ofVersion version: UInt16) {
         self = Level(rawValue: min(version, Level.newest.rawValue)) ?? .first
     }
@@ -23,15 +24,15 @@ package enum Level: UInt16, Comparable, CaseIterable, CustomStringConvertible, S
 
     package static func < (left: Level, right: Level) -> Bool { left.rawValue < right.rawValue }
 
-    /// The most keys that one entry deletes by their ranges.
+    /// The maximum number of keys that one entry may delete by range.
     package var maxDeletedKeys: Int { 1_000 }
 
-    /// Whether the log may have what `proposal` says.
+    /// Whether `proposal` may be appended to the log at this level.
     package func allows(_ proposal: Proposal) -> Bool { proposal.level <= self }
 }
 
 extension Proposal {
-    /// From which level on the log may have it.
+    /// The lowest level at which the log may contain this proposal.
     package var level: Level {
         switch kind {
         case .noOp, .command, .configuration: .first

@@ -1,14 +1,14 @@
 import NIOCore
 
-/// How long a key exists that a ``Transaction`` puts.
+/// The lifetime of a key written by a ``Transaction``.
 package enum Lifetime: Hashable, Sendable {
-    /// Until somebody deletes it.
+    /// Until it is deleted.
     case unlimited
-    /// For so many milliseconds of the cluster's clock.
+    /// For this many milliseconds on the cluster's clock.
     case limited(UInt64)
     /// As long as the lease with this id.
     case leased(LogIndex)
-    /// If there is such a key, as long as it would have existed anyway.
+    /// Keeps the key's current expiry, if the key exists.
     case kept
 
     /// The fields that follow the key of such a put: kind (1), number (8).
@@ -22,7 +22,7 @@ package enum Lifetime: Hashable, Sendable {
 
     func write(into buffer: inout ByteBuffer) {
         switch self {
-        case .unlimited: preconditionFailure("a plain put does not say that it is one")
+        case .unlimited: preconditionFailure("a plain put has no encoded lifetime")
         case .limited(let milliseconds): buffer.writeMultipleIntegers(Kind.limited.rawValue, milliseconds)
         case .leased(let lease): buffer.writeMultipleIntegers(Kind.leased.rawValue, lease)
         case .kept: buffer.writeMultipleIntegers(Kind.kept.rawValue, UInt64(0))
@@ -41,22 +41,22 @@ package enum Lifetime: Hashable, Sendable {
             try checkIndex(number)
             self = .leased(number)
         case .kept:
-            guard number == 0 else { throw .invalid("a lifetime that is kept has no number") }
+            guard number == 0 else { throw .invalid("a kept lifetime must have the number 0") }
             self = .kept
         case nil: throw .unknown(field: "lifetime", value: UInt64(kind))
         }
     }
 }
 
-/// When a stored key ends by itself.
+/// When a stored key expires.
 package enum Ending: Hashable, Sendable {
     /// Once the cluster's clock is past this, in milliseconds.
     case at(UInt64)
     case withLease(LogIndex)
-    /// Instead of ``at(_:)`` for those who do not know the clock: after so many milliseconds.
+    /// After this many milliseconds. Replaces ``at(_:)`` for recipients that do not know the cluster's clock.
     case after(UInt64)
 
-    /// The same for somebody who does not know the clock, which is at `time`.
+    /// Makes an absolute expiry relative to the current `time`, for recipients that do not know the cluster's clock.
     package func told(at time: UInt64) -> Ending {
         if case .at(let end) = self { .after(end - min(end, time)) } else { self }
     }
@@ -65,7 +65,7 @@ package enum Ending: Hashable, Sendable {
 extension WireLimits {
     /// Lifetimes, in milliseconds: from a second to ten years.
     package static let lifetimes: ClosedRange<UInt64> = 1_000...315_360_000_000
-    /// More than any clock of a cluster gets to, and clear of overflow.
+    /// Higher than any cluster's clock will reach, and low enough to avoid overflow.
     package static let maxTime: UInt64 = 1 << 60
 
     static func checkLifetime(_ milliseconds: UInt64) throws(WireError) {

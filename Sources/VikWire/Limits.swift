@@ -30,10 +30,10 @@ package enum WireLimits {
     /// Highest term accepted from a peer: far above any real one, and far enough below 2^64 that arithmetic on it
     /// cannot overflow.
     package static let maxTerm: Term = 1 << 62
-    /// No cluster gets beyond this term by elections: at a thousand a second that takes 70 million years.
+    /// Elections never take a cluster beyond this term: at a thousand per second that would take 70 million years.
     package static let maxElectedTerm: Term = 1 << 61
-    /// How far ahead of a node's own term a message may be beyond ``maxElectedTerm``, so that what is left of all terms
-    /// lasts.
+    /// Beyond ``maxElectedTerm``, how far a message's term may be ahead of the node's own. This keeps the remaining
+    /// terms from being exhausted.
     package static let maxTermLeap: Term = 1 << 24
     /// Highest log index accepted from a peer, for the same reason as ``maxTerm``.
     package static let maxIndex: LogIndex = 1 << 62
@@ -41,7 +41,7 @@ package enum WireLimits {
     package static let maxRound: UInt64 = 1 << 62
     /// Maximum number of snapshot chunks in flight: sent, but not yet accepted.
     package static let maxSnapshotWindow = 32
-    /// Maximum number of chunks in a snapshot: more than any disk holds, and clear of overflow.
+    /// Maximum number of chunks in a snapshot: more than any disk holds, and low enough to avoid overflow.
     package static let maxSnapshotChunks: UInt64 = 1 << 48
     /// Maximum total size of a snapshot's records, in bytes, for the same reason. It bounds their number, too.
     package static let maxSnapshotBytes: UInt64 = 1 << 56

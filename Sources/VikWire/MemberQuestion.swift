@@ -1,17 +1,17 @@
 import NIOCore
 
-/// What one member asks another for a client that reaches only the first. Whoever is asked answers by itself, and asks
-/// nobody else.
+/// A request that one member sends to another on behalf of a client. The receiver handles it locally and never forwards
+/// it.
 package struct MemberQuestion: Equatable, Sendable {
     package enum Subject: Equatable, Sendable {
-        /// What it would answer to `GET /cluster/status` and `GET /metrics`.
+        /// The receiver's responses to `GET /cluster/status` and `GET /metrics`.
         case status
         case metrics
-        /// To change the cluster, which the leader does. Never ``AdminRequest/mergeTables``.
+        /// A cluster change for the leader to make. Never ``AdminRequest/mergeTables``.
         case change(AdminRequest)
     }
 
-    /// Chosen by the member that asks; a process never uses one again.
+    /// Chosen by the sender; a process never reuses one.
     package var id: UInt64
     package var subject: Subject
 
@@ -50,7 +50,7 @@ package struct MemberQuestion: Equatable, Sendable {
         case .change(.transferLeadership(let nodeName)):
             buffer.writeInteger(Kind.transferLeadership.rawValue)
             buffer.writeWireString(nodeName ?? "")
-        case .change(.mergeTables): preconditionFailure("a node merges its own tables alone")
+        case .change(.mergeTables): preconditionFailure("merge requests are never forwarded")
         }
     }
 
@@ -66,10 +66,10 @@ package struct MemberQuestion: Equatable, Sendable {
             let nodeName = try Self.nodeName(from: &body)
             let text = try body.readWireString("address", limit: WireLimits.maxAddressBytes)
             let address = try HostPort.parse(text)
-            guard address.description == text else { throw .invalid("an address of a member is spelled unusually") }
+            guard address.description == text else { throw .invalid("a member address is not in canonical form") }
             guard let flag: UInt8 = body.readInteger() else { throw .truncated("question") }
             guard flag <= 1 else { throw .unknown(field: "role of a new member", value: UInt64(flag)) }
-            guard !address.isUnspecified else { throw .invalid("a member at all interfaces") }
+            guard !address.isUnspecified else { throw .invalid("a member has a wildcard address") }
             subject = .change(.setMember(nodeName: nodeName, address: address.description, becomesVoter: flag == 1))
         case .promote: subject = .change(.promote(nodeName: try Self.nodeName(from: &body)))
         case .remove: subject = .change(.remove(nodeName: try Self.nodeName(from: &body)))
@@ -87,12 +87,12 @@ package struct MemberQuestion: Equatable, Sendable {
     }
 }
 
-/// The answer to a ``MemberQuestion``.
+/// The response to a ``MemberQuestion``.
 package struct MemberAnswer: Equatable, Sendable {
     package enum Outcome: Equatable, Sendable {
-        /// The text that was asked for, in UTF-8.
+        /// The requested text, in UTF-8.
         case text(ByteBuffer)
-        /// The change is committed, with the entry at this index; or another node leads now.
+        /// The change was committed at this index, or leadership was transferred.
         case changed(LogIndex)
         /// Nothing was changed. A `notLeader` has no address here.
         case notChanged(AdminRefusal)
@@ -108,9 +108,9 @@ package struct MemberAnswer: Equatable, Sendable {
         self.outcome = outcome
     }
 
-    /// More than the metrics of the largest cluster have, in bytes.
+    /// Maximum size of a text, in bytes: enough for the metrics of the largest cluster.
     package static let maxTextBytes = 1 << 18
-    /// The same for the sentence of a refusal.
+    /// Maximum size of a refusal's reason, in bytes.
     private static let maxReasonBytes = 1 << 12
     static let bodyBytes = 9...9 + maxTextBytes
 
@@ -189,14 +189,14 @@ package enum AdminRequest: Equatable, Sendable {
 }
 
 extension AdminRequest: CustomStringConvertible {
-    /// For the log.
+    /// Used in log messages.
     package var description: String {
         switch self {
         case .setMember(let nodeName, let address, let becomesVoter):
-            "\(nodeName) is to be at \(address)\(becomesVoter ? "" : " as a learner")"
+            "set member \(nodeName) at \(address)\(becomesVoter ? "" : " as a learner")"
         case .promote(let nodeName): "make \(nodeName) a voter"
         case .remove(let nodeName): "remove \(nodeName)"
-        case .transferLeadership(let nodeName): "\(nodeName ?? "another voter") is to lead"
+        case .transferLeadership(let nodeName): "transfer leadership to \(nodeName ?? "another voter")"
         case .mergeTables: "merge tables"
         }
     }
@@ -204,10 +204,10 @@ extension AdminRequest: CustomStringConvertible {
 
 /// Why an operator's request was refused.
 package enum AdminRefusal: Error, Equatable, Sendable {
-    /// This node does not lead. `leader` is the leader's API address, if known.
+    /// This node is not the leader. `leader` is the leader's API address, if known.
     case notLeader(leader: APIAddress?)
     case noSuchMember(String)
-    /// Try again in a moment; the sentence says why.
+    /// The request can be retried shortly; the string gives the reason.
     case busy(String)
     /// The request contradicts the current members, or would leave the cluster without a majority.
     case impossible(String)

@@ -5,7 +5,7 @@ package struct VoteRequest: Equatable, Sendable {
     /// The candidate's term; in a pre-vote the term it would campaign in.
     package var term: Term
     package var isPreVote: Bool
-    /// The leader itself asked for this election (dissertation §3.10), so voters answer although they still hear it.
+    /// The leader requested this election (dissertation §3.10), so voters respond even if they still hear from it.
     package var isLeadershipTransfer: Bool
     /// Index and term of the candidate's last durable entry.
     package var lastIndex: LogIndex
@@ -56,8 +56,8 @@ package struct AppendReply: Equatable, Sendable {
     package enum Outcome: Equatable, Sendable {
         /// Everything up to here is durable at the follower and equal to the leader's log.
         case matched(LogIndex)
-        /// The entry at `previousIndex` was missing or of another term. The hint is the last place where the
-        /// follower's log may agree: its index there and the term it has there (0, 0: nothing).
+        /// The entry at `previousIndex` was missing or had a different term. The hint is the index and term of the
+        /// follower's last entry that may match, or (0, 0) if there is none.
         case rejected(previousIndex: LogIndex, hintIndex: LogIndex, hintTerm: Term)
     }
 
@@ -175,7 +175,7 @@ package enum Message: Equatable, Sendable {
     case memberQuestion(MemberQuestion)
     case memberAnswer(MemberAnswer)
 
-    /// The sender's; 0 for what is not for the core.
+    /// The sender's term; 0 for messages that are not for the Raft core.
     package var term: Term {
         switch self {
         case .voteRequest(let message): message.term

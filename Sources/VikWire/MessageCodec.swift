@@ -136,11 +136,10 @@ func checkCount(_ field: String, _ value: UInt64, limit: UInt64) throws(WireErro
     guard value <= limit else { throw .tooLarge(field: field, value: value, limit: limit) }
 }
 
-/// Checks the index and term of an entry that a message of `term` names: both are 0 before the first entry, neither is
-/// after it.
+/// Checks an entry's index and term in a message of `term`. Both are 0 before the first entry; otherwise neither is.
 func checkPosition(_ index: LogIndex, _ entryTerm: Term, in term: Term) throws(WireError) {
     try checkIndex(index)
-    guard (index == 0) == (entryTerm == 0) else { throw .invalid("an index and its term are both 0 or neither") }
+    guard (index == 0) == (entryTerm == 0) else { throw .invalid("only one of an index and its term is 0") }
     guard entryTerm <= term else { throw .invalid("an entry's term is later than the message's") }
 }
 
@@ -248,7 +247,7 @@ extension AppendReply {
                 throw .truncated("append reply")
             }
             try checkPosition(hintIndex, hintTerm, in: term)
-            guard hintIndex < index else { throw .invalid("a rejection's hint is not before what it rejects") }
+            guard hintIndex < index else { throw .invalid("a rejection's hint is not below the rejected index") }
             self.init(
                 term: term, outcome: .rejected(previousIndex: index, hintIndex: hintIndex, hintTerm: hintTerm))
         case nil:

@@ -4,43 +4,43 @@ import NIOCore
 package enum Query: Equatable, Sendable {
     case get(key: [UInt8])
     case range(RangeQuery)
-    /// A page of a range whose pages all show one state.
+    /// A page of a range scan whose pages all come from the same state.
     case pinned(Pin, RangeQuery)
     /// A hash of the whole state, members included. Reads every key.
     case stateHash
-    /// A part of an answer that is too long for one reply.
+    /// One part of a response that is too long for a single reply.
     case stream(StreamStep)
-    /// What a transaction without writes comes to.
+    /// Evaluates a read-only transaction.
     indirect case decide(Transaction, TransactionReads)
-    /// What the entries after this index did to keys; nil: nothing, only how far the node is.
+    /// The changes made by the entries after this index. With nil, returns only the node's current index.
     case changes(after: LogIndex?, maxBytes: Int)
     /// A lease, with its keys.
     case lease(LogIndex)
-    /// The first leases whose ids are not before this one.
+    /// A page of leases, starting at this id.
     case leases(from: LogIndex, limit: Int)
 
     package var isForChanges: Bool { if case .changes = self { true } else { false } }
 }
 
-/// A client reads a long answer part by part, in order, and says when it has no use for the rest.
+/// A step in reading a long response. The client requests the parts in order, and may abandon the rest.
 package enum StreamStep: Equatable, Sendable {
     /// The first part.
     case begin(StreamContent)
-    /// The next part of the answer with this ``StreamPart/id``.
+    /// The next part of the response with this ``StreamPart/id``.
     case next(UInt64)
     case abandon(UInt64)
 
     package var begins: Bool { if case .begin = self { true } else { false } }
 }
 
-/// What an answer in parts can be.
+/// The content of a streamed response.
 package enum StreamContent: Equatable, Sendable {
     /// The whole state, as a backup file. `isStale`: the client does not wait until a majority has confirmed that this
     /// is the newest state.
     case backup(isStale: Bool)
 }
 
-/// Some bytes of an answer in parts.
+/// One part of a streamed response.
 package struct StreamPart: Equatable, Sendable {
     package var id: UInt64
     package var bytes: ByteBuffer
@@ -53,13 +53,13 @@ package struct StreamPart: Equatable, Sendable {
     }
 }
 
-/// The state that the pages of a range show.
+/// The state from which the pages of a range are read.
 package enum Pin: Equatable, Sendable {
-    /// The present one, which the node keeps for the next pages.
+    /// The current state, which the node keeps for the following pages.
     case new
-    /// The same, kept even if this page is the last: those of other ranges follow.
+    /// Like ``new``, but kept even after the last page, because other ranges will follow.
     case newForMore
-    /// That of an earlier page, by ``RangePage/pin``.
+    /// The state of an earlier page, identified by ``RangePage/pin``.
     case kept(UInt64)
 }
 
@@ -68,15 +68,15 @@ package struct RangeQuery: Equatable, Sendable {
     package enum Content: Sendable {
         case keysAndValues
         case keys
-        /// How many there are.
+        /// Only the number of keys.
         case count
     }
 
     package var start: [UInt8]
     package var end: [UInt8]
-    /// The most keys of a page.
+    /// The maximum number of keys per page.
     package var limit: Int
-    /// Approximately the most bytes of keys and values of a page, which has at least one key if there is any.
+    /// The approximate limit on a page's keys and values, in bytes. A page of a non-empty range has at least one key.
     package var maxBytes: Int
     /// From the last key to the first.
     package var isDescending: Bool
@@ -109,10 +109,10 @@ package enum QueryResult: Equatable, Sendable {
     /// The same on all nodes at the same index.
     case stateHash(UInt64)
     case part(StreamPart)
-    /// Nil: the log no longer has those entries, or the node has not got as far.
+    /// Nil if the log no longer has those entries, or the node has not reached them yet.
     case changes(ChangeBatch?)
     case decided(Decision, [ReadAlong])
-    /// Nil: there is none.
+    /// Nil if there is no such lease.
     case lease(LeaseState?)
     /// With the id at which the next page begins, if there is one.
     case leases([LeaseState], next: LogIndex?)
@@ -122,10 +122,10 @@ package struct StoredValue: Equatable, Sendable {
     package var bytes: [UInt8]
     /// Index of the entry that wrote it.
     package var version: LogIndex
-    /// Index of the entry since which the key exists, and how many times it was written since. A plain put begins anew.
+    /// The index of the entry that created the key, and the number of writes since then. A plain put resets both.
     package var created: LogIndex
     package var writes: UInt64
-    /// When the key ends by itself; nil: never.
+    /// When the key expires; nil if it never does.
     package var ending: Ending?
 
     /// - Parameter created: nil for a value that a plain put wrote.
@@ -139,7 +139,7 @@ package struct StoredValue: Equatable, Sendable {
         self.writes = writes
     }
 
-    /// The same for somebody who does not know the cluster's clock, which is at `time`.
+    /// Returns the value with its expiry relative to `time`, for recipients that do not know the cluster's clock.
     package func told(at time: UInt64) -> StoredValue {
         var value = self
         value.ending = ending?.told(at: time)
@@ -153,7 +153,7 @@ package struct RangePage: Equatable, Sendable {
         /// Empty if only keys were asked for.
         package var value: [UInt8]
         package var version: LogIndex
-        /// When the key ends by itself; nil: never.
+        /// When the key expires; nil if it never does.
         package var ending: Ending?
 
         package init(key: [UInt8], value: [UInt8], version: LogIndex, ending: Ending? = nil) {
@@ -165,12 +165,12 @@ package struct RangePage: Equatable, Sendable {
     }
 
     package var items: [Item]
-    /// Also if only that was asked for.
+    /// The number of keys. It is also set if only the count was requested.
     package var count: Int
-    /// Where the next page starts: the first key that was left out, or in descending order the key before which it
-    /// ends. Nil if the range is complete.
+    /// Where the next page starts: the first omitted key or, in descending order, the next page's exclusive upper
+    /// bound. Nil if the range is complete.
     package var next: [UInt8]?
-    /// Names the state of this page, for the next ones; nil if the node does not keep it.
+    /// Identifies this page's state for use by later pages; nil if the node does not keep it.
     package var pin: UInt64?
 
     package init(items: [Item], next: [UInt8]?) {
@@ -184,8 +184,8 @@ package struct RangePage: Equatable, Sendable {
 package enum CommandResult: Equatable, Sendable {
     /// All operations of a ``Command`` took effect.
     case applied(operations: Int)
-    /// What a ``Transaction`` came to, and what its client wanted to read along.
+    /// A ``Transaction``'s decision and read results.
     indirect case decided(Decision, [ReadAlong])
-    /// What a ``LeaseCommand`` came to.
+    /// The result of a ``LeaseCommand``.
     case leased(LeaseOutcome)
 }

@@ -13,8 +13,8 @@ extension SnapshotOffer {
         else { throw .truncated("snapshot offer") }
         try checkTerm(term)
         try checkPosition(index, indexTerm, in: term)
-        guard index > 0 else { throw .invalid("a snapshot ends with an entry") }
-        try checkCount("estimate of a snapshot", estimatedBytes, limit: WireLimits.maxSnapshotBytes)
+        guard index > 0 else { throw .invalid("a snapshot's index must be at least 1") }
+        try checkCount("estimated snapshot size", estimatedBytes, limit: WireLimits.maxSnapshotBytes)
         self.init(
             term: term, transfer: transfer, index: index, indexTerm: indexTerm, estimatedBytes: estimatedBytes)
     }
@@ -38,7 +38,7 @@ extension SnapshotChunk {
         else { throw .truncated("snapshot chunk") }
         try checkTerm(term)
         guard sequence >= 1 else { throw .invalid("chunks are numbered from 1") }
-        try checkCount("number of a chunk", sequence, limit: WireLimits.maxSnapshotChunks)
+        try checkCount("chunk number", sequence, limit: WireLimits.maxSnapshotChunks)
         guard let encoding = ChunkEncoding(rawValue: rawEncoding) else {
             throw .unknown(field: "chunk encoding", value: UInt64(rawEncoding))
         }
@@ -51,7 +51,7 @@ extension SnapshotChunk {
         let bytes = body.readSlice(length: body.readableBytes)!
         switch encoding {
         case .stored:
-            guard bytes.readableBytes == Int(rawBytes) else { throw .invalid("a stored chunk has another size") }
+            guard bytes.readableBytes == Int(rawBytes) else { throw .invalid("a stored chunk has the wrong size") }
         case .zlib:
             guard bytes.readableBytes < Int(rawBytes) else { throw .invalid("a compressed chunk is not smaller") }
         }
@@ -72,8 +72,8 @@ extension SnapshotEnd {
                 as: (UInt64, UInt64, UInt64, UInt64, UInt64, UInt32).self)
         else { throw .truncated("snapshot end") }
         try checkTerm(term)
-        try checkCount("chunks of a snapshot", chunks, limit: WireLimits.maxSnapshotChunks)
-        try checkCount("bytes of a snapshot", rawBytes, limit: WireLimits.maxSnapshotBytes)
+        try checkCount("snapshot chunk count", chunks, limit: WireLimits.maxSnapshotChunks)
+        try checkCount("snapshot size", rawBytes, limit: WireLimits.maxSnapshotBytes)
         // Every state holds at least the cluster's configuration, every chunk a record, every record more than a byte.
         guard chunks >= 1, records >= chunks, rawBytes > records else {
             throw .invalid("a snapshot of \(chunks) chunks, \(records) records and \(rawBytes) bytes")
@@ -111,14 +111,14 @@ extension SnapshotReply {
         case .wants:
             guard value >= 1 else { throw .invalid("chunks are numbered from 1") }
             // One past the last chunk.
-            try checkCount("number of a chunk", value, limit: WireLimits.maxSnapshotChunks + 1)
+            try checkCount("chunk number", value, limit: WireLimits.maxSnapshotChunks + 1)
             outcome = .wants(sequence: value)
         case .installed:
             try checkIndex(value)
-            guard value >= 1 else { throw .invalid("a snapshot ends with an entry") }
+            guard value >= 1 else { throw .invalid("a snapshot's index must be at least 1") }
             outcome = .installed(value)
         case .refused:
-            guard value == 0 else { throw .invalid("a refusal has no value") }
+            guard value == 0 else { throw .invalid("a refusal must have the value 0") }
             outcome = .refused
         case nil:
             throw .unknown(field: "snapshot outcome", value: UInt64(rawOutcome))
@@ -136,7 +136,7 @@ package struct SnapshotOffer: Equatable, Sendable {
     /// The last entry that the state includes.
     package var index: LogIndex
     package var indexTerm: Term
-    /// The approximate size of the state's records, in bytes; used to report progress only.
+    /// The approximate size of the state's records, in bytes; used to report progress and to check for disk space.
     package var estimatedBytes: UInt64
 
     package init(term: Term, transfer: UInt64, index: LogIndex, indexTerm: Term, estimatedBytes: UInt64) {

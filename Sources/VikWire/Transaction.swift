@@ -1,6 +1,6 @@
-/// Writes that depend on the state that they find: the payload of an entry of kind ``EntryKind/transaction``.
+/// Conditional writes: the payload of an entry of kind ``EntryKind/transaction``.
 ///
-/// Nothing but the replicated state decides it, when the entry is applied, so every node comes to the same
+/// A transaction is evaluated when its entry is applied, using only replicated state, so every node reaches the same
 /// ``Decision``. The layout is in `proto-spec.md`.
 package struct Transaction: Equatable, Sendable {
     /// If all of them hold, or there are none, ``then`` takes effect.
@@ -8,9 +8,9 @@ package struct Transaction: Equatable, Sendable {
     package var then: [Operation]
     /// Takes effect if a condition does not hold.
     package var otherwise: [Operation]
-    /// Its puts do not look at what was there, like those of a ``Command``.
+    /// Whether puts ignore the key's previous version, as they do in a ``Command``.
     package var isBlind = false
-    /// With one, the cluster carries the transaction out once, however often it is in the log.
+    /// If set, the cluster executes the transaction only once, however often it appears in the log.
     package var idempotencyKey: IdempotencyKey?
 
     package init(conditions: [Condition] = [], then: [Operation], otherwise: [Operation] = []) {
@@ -19,7 +19,7 @@ package struct Transaction: Equatable, Sendable {
         self.otherwise = otherwise
     }
 
-    /// A comparison of one key with what the client expects of it.
+    /// Compares one key against the client's expectation.
     package struct Condition: Equatable, Sendable {
         package var key: [UInt8]
         package var test: Test
@@ -31,14 +31,14 @@ package struct Transaction: Equatable, Sendable {
     }
 
     package enum Test: Equatable, Sendable {
-        /// Compares a number with one operand, or asks whether it is among several (`equal`) or among none of them
-        /// (`notEqual`).
+        /// Compares a number with one operand, or tests whether it matches any (`equal`) or none (`notEqual`) of
+        /// several.
         case number(Number, Comparison, [UInt64])
         /// Compares the value as bytes. False for a key that does not exist, whatever the comparison.
         case value(Comparison, [UInt8])
     }
 
-    /// What is known of a key besides its value. All of them are 0 for a key that does not exist.
+    /// A key's numeric metadata. All fields are 0 for a key that does not exist.
     package enum Number: UInt8, Sendable, CaseIterable {
         /// Index of the entry that wrote the value.
         case version = 1
@@ -55,50 +55,50 @@ package struct Transaction: Equatable, Sendable {
         case greater = 4
     }
 
-    /// One write. It finds what those before it have written.
+    /// One write. It sees the effects of the operations before it.
     package enum Operation: Equatable, Sendable {
         case put(key: [UInt8], value: [UInt8], Lifetime = .unlimited)
         case delete(key: [UInt8])
-        /// Deletes the keys in `[start, end)`; an empty `end` means no upper bound. With a `limit`, it deletes so many
-        /// of them, the first ones. Without one it deletes all, or refuses the whole transaction if they are more than
+        /// Deletes the keys in `[start, end)`; an empty `end` means no upper bound. With a `limit`, it deletes only the
+        /// first `limit` keys. Without one it deletes them all, or rejects the whole transaction if there are more than
         /// ``Level/maxDeletedKeys``.
         case deleteRange(start: [UInt8], end: [UInt8], limit: Int?)
     }
 }
 
-/// What a ``Transaction`` came to, the same on every node.
+/// The result of a ``Transaction``, which is the same on every node.
 package struct Decision: Equatable, Sendable {
     package enum Outcome: UInt8, Sendable {
         case then = 1
         case otherwise = 2
         /// It would have deleted more keys than a transaction may, so it changed nothing.
         case refused = 3
-        /// The same if a put names a lease that is over, or that has as many keys as it may.
+        /// Nothing changed, because a put names a lease that has ended or is full.
         case leaseOver = 4
         case leaseFull = 5
-        /// The same if its idempotency key belongs to another transaction.
+        /// Nothing changed, because the idempotency key belongs to another transaction.
         case keyReused = 6
-        /// The same if nobody knows any more whether the transaction was carried out before.
+        /// Nothing changed, because the cluster can no longer tell whether the transaction was already executed.
         case keyForgotten = 7
-        /// The same if the cluster remembers as many idempotency keys as it may, and all of them are new.
+        /// Nothing changed, because the idempotency key limit has been reached and no key is old enough to evict.
         case tooManyKeys = 8
     }
 
     package var outcome: Outcome
     /// The version of the key of the first condition that did not hold; 0 if there was no such key, or all held.
     package var found: LogIndex = 0
-    /// The lease with which that key ends, or the one for which the transaction was refused; 0 if there is none.
+    /// That key's lease, or the lease that caused the transaction to be rejected; 0 if there is none.
     package var lease: LogIndex = 0
-    /// The entry that carried the transaction out, if this one came later and did nothing; else 0.
+    /// For a duplicate, which changes nothing, the index of the entry that executed the transaction; otherwise 0.
     package var firstRun: LogIndex = 0
     /// One for each ``Transaction/Operation/deleteRange(start:end:limit:)`` that took effect, in order.
     package var deletions: [Deletion] = []
 
     package struct Deletion: Equatable, Sendable {
         package var count: Int
-        /// The keys that it deleted, in ascending order. Unknown to a node that only passed the transaction on.
+        /// The deleted keys, in ascending order. Not available on a node that only forwarded the transaction.
         package var keys: [[UInt8]]
-        /// The first key that its limit left; nil if none is left.
+        /// The first key that remains because of the limit; nil if none remains.
         package var next: [UInt8]?
 
         package init(keys: [[UInt8]], next: [UInt8]? = nil) {
@@ -114,7 +114,7 @@ package struct Decision: Equatable, Sendable {
         }
     }
 
-    /// What another node is told of it.
+    /// The decision without the deleted keys, as it is sent to other nodes.
     package var withoutKeys: Decision {
         var decision = self
         decision.deletions = deletions.map { Deletion(count: $0.count, next: $0.next) }
@@ -129,11 +129,11 @@ package struct Decision: Equatable, Sendable {
     }
 }
 
-/// What a client wants to read along with its transaction. Only the node that it asked knows of it: the log does not.
+/// The reads that accompany a client's transaction. They stay with the request and never enter the log.
 package struct TransactionReads: Equatable, Sendable {
     package struct Read: Equatable, Sendable {
         package var key: [UInt8]
-        /// How many operations of its side come before it.
+        /// The number of operations that precede the read in its branch.
         package var place: Int
 
         package init(key: [UInt8], place: Int) {
@@ -142,7 +142,7 @@ package struct TransactionReads: Equatable, Sendable {
         }
     }
 
-    /// For either side, in ascending order of places.
+    /// The reads of each branch, in ascending order of `place`.
     package var then: [Read]
     package var otherwise: [Read]
     /// Values beyond this many bytes are left out.
@@ -160,8 +160,8 @@ package struct TransactionReads: Equatable, Sendable {
 }
 
 package enum ReadAlong: Equatable, Sendable {
-    /// Nil: there was no such key.
+    /// Nil if there was no such key.
     case value(StoredValue?)
-    /// The results before it have so many bytes already.
+    /// Earlier results have used up the byte limit.
     case omitted
 }

@@ -4,9 +4,9 @@ import NIOCore
 extension Transaction {
     /// The first byte of a payload. Later versions may have more conditions and operations.
     package static let layout: UInt8 = 1
-    /// That of transactions with a ``Lifetime``.
+    /// The layout of transactions with a ``Lifetime``.
     private static let layoutWithLifetimes: UInt8 = 2
-    /// That of blind ones.
+    /// The layout of blind transactions.
     private static let blindLayout: UInt8 = 4
     private static let headerBytes = 7
     private static let thenCountOffset = 3
@@ -15,10 +15,10 @@ extension Transaction {
     private static let deleteRangeKind: UInt8 = 3
     /// The value follows a ``Lifetime``.
     private static let limitedPutKind: UInt8 = 4
-    /// In front of the end of a range.
+    /// The size of the limit that precedes a range's end key.
     private static let limitBytes = 2
 
-    /// From which level on there may be such an entry.
+    /// The lowest level at which the log may contain this payload.
     package static func level(of payload: ByteBuffer) -> Level {
         switch payload.getInteger(at: payload.readerIndex) as UInt8? {
         case IdempotencyKey.layout, blindLayout: .idempotencyKeys
@@ -29,7 +29,7 @@ extension Transaction {
 
     /// A transaction that does what `command` does if all conditions hold.
     ///
-    /// - Parameter lifetime: that of the keys that it puts.
+    /// - Parameter lifetime: the lifetime of the keys that the command puts.
     package static func encoded(
         if conditions: [Condition], _ command: ByteBuffer, _ lifetime: Lifetime = .unlimited
     ) -> ByteBuffer {
@@ -40,7 +40,7 @@ extension Transaction {
             }
             return Transaction(conditions: conditions, then: then).encoded()
         }
-        // Its operations are copied as they are.
+        // The command's operations are copied verbatim.
         let count: UInt32 = command.getInteger(at: command.readerIndex)!
         var buffer = Transaction(conditions: conditions, then: []).encoded(room: command.readableBytes)
         buffer.setInteger(UInt16(count), at: buffer.readerIndex + thenCountOffset)
@@ -50,14 +50,14 @@ extension Transaction {
         return buffer
     }
 
-    /// A transaction that does no more and no less than `command`.
+    /// A transaction that is exactly equivalent to `command`.
     package static func encoded(_ command: ByteBuffer) -> ByteBuffer {
         var buffer = encoded(if: [], command)
         buffer.setInteger(blindLayout, at: buffer.readerIndex)
         return buffer
     }
 
-    /// - Parameter room: for what is to follow it in the buffer.
+    /// - Parameter room: extra capacity to reserve after the payload, in bytes.
     package func encoded(room: Int = 0) -> ByteBuffer {
         if let idempotencyKey {
             var transaction = self
@@ -68,7 +68,7 @@ extension Transaction {
         let hasLifetimes = (then + otherwise).contains { operation in
             if case .put(_, _, let lifetime) = operation { lifetime != .unlimited } else { false }
         }
-        precondition(!isBlind || !hasLifetimes, "when a key ends depends on when it would have ended")
+        precondition(!isBlind || !hasLifetimes, "a blind transaction cannot have lifetimes")
         buffer.writeMultipleIntegers(
             hasLifetimes ? Self.layoutWithLifetimes : isBlind ? Self.blindLayout : Self.layout,
             UInt16(conditions.count), UInt16(then.count), UInt16(otherwise.count))
@@ -78,20 +78,20 @@ extension Transaction {
         return buffer
     }
 
-    /// Length of the payload, at most ``WireLimits/maxEntryPayloadBytes`` for one that may be proposed.
+    /// The length of the payload. A proposal must not exceed ``WireLimits/maxEntryPayloadBytes``.
     package var encodedBytes: Int {
         (idempotencyKey?.encodedBytes ?? 0) + Self.headerBytes
             + conditions.reduce(0) { $0 + Self.conditionHeaderBytes + $1.key.count + $1.test.operandBytes }
             + (then + otherwise).reduce(0) { $0 + Command.operationHeaderBytes + $1.dataBytes }
     }
 
-    /// - Throws: `.unknown` for what only a later build knows, and `.truncated`, `.tooLarge` or `.invalid` if the
-    ///   payload is malformed.
+    /// - Throws: `.unknown` for values that this build does not define, and `.truncated`, `.tooLarge` or `.invalid` if
+    ///   the payload is malformed.
     package init(from payload: ByteBuffer) throws(WireError) {
         try self.init(from: payload, keepingBytes: true)
     }
 
-    /// Throws what ``init(from:)`` throws, without a copy of keys and values.
+    /// Validates a payload as ``init(from:)`` does, without copying keys and values.
     package static func check(_ payload: ByteBuffer) throws(WireError) {
         _ = try Transaction(from: payload, keepingBytes: false)
     }
@@ -119,10 +119,10 @@ extension Transaction {
         otherwise = try Self.operations(otherwiseCount, from: &body)
         guard body.rest.readableBytes == 0 else { throw .invalid("bytes after the last operation") }
         guard idempotencyKey == nil || max(then.deletedRanges, otherwise.deletedRanges) <= Self.maxRememberedRanges
-        else { throw .invalid("an idempotency key of a transaction that deletes too many ranges") }
+        else { throw .invalid("a transaction with an idempotency key deletes too many ranges") }
     }
 
-    /// What became of each of them is remembered, and one record has room for so many.
+    /// The result of each deleted range is stored with the idempotency key, and all of them must fit in one record.
     private static let maxRememberedRanges = 128
 
     private static func check(_ count: UInt16, _ what: String) throws(WireError) {
@@ -178,9 +178,9 @@ extension Transaction.Condition {
             throw .unknown(field: "condition", value: UInt64(kind))
         }
         let count = Int(operandLength) / 8
-        guard operandLength % 8 == 0, count >= 1 else { throw .invalid("a condition without a whole number") }
+        guard operandLength % 8 == 0, count >= 1 else { throw .invalid("a condition has an incomplete number") }
         guard count == 1 || comparison == .equal || comparison == .notEqual else {
-            throw .invalid("an order among several numbers")
+            throw .invalid("an ordering comparison has more than one operand")
         }
         guard count <= WireLimits.maxOperationsPerCommand else {
             throw .tooLarge(
@@ -247,7 +247,7 @@ extension Transaction.Operation {
             let lifetime = try Lifetime(from: &body.rest)
             self = .put(key: key, value: try body.readValue(valueLength - UInt32(Lifetime.byteCount)), lifetime)
         case Command.deleteKind:
-            guard valueLength == 0 else { throw .invalid("a delete has no value") }
+            guard valueLength == 0 else { throw .invalid("a delete must not have a value") }
             self = .delete(key: try body.readKey(keyLength))
         case Transaction.deleteRangeKind:
             let start = keyLength == 0 ? [] : try body.readKey(keyLength)
@@ -272,9 +272,9 @@ extension Transaction.Operation {
 
 private struct PayloadReader {
     var rest: ByteBuffer
-    /// Else all keys and values read as empty.
+    /// If false, all keys and values are read as empty.
     let keepsBytes: Bool
-    /// Whether puts may have one.
+    /// Whether puts may have a lifetime.
     var hasLifetimes = false
 
     mutating func readBytes(length: Int) -> [UInt8]? {

@@ -1,6 +1,6 @@
 /// Why bytes from a peer, a log or a command were refused.
 package enum WireError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// The bytes end before the value that they announce.
+    /// The input ends before the value is complete.
     case truncated(String)
     /// A length or count is above its limit.
     case tooLarge(field: String, value: UInt64, limit: UInt64)
@@ -12,7 +12,7 @@ package enum WireError: Error, Equatable, Sendable, CustomStringConvertible {
     case badChecksum(expected: UInt32, found: UInt32)
     /// The first bytes are not VikDB's.
     case badMagic
-    /// The first bytes are HTTP: somebody has mixed up the ports.
+    /// The first bytes are HTTP, which means that the API and replication ports were mixed up.
     case http
 
     /// The type of a frame is undefined, or not allowed in the state of the connection.

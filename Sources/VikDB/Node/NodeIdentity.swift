@@ -1,6 +1,6 @@
 import VikWire
 
-/// Who a node is, and whom it knows before its log names any members. Fixed while it runs.
+/// A node's identity, and the peers it knows before its log names any members. Constant while the node runs.
 package struct NodeIdentity: Sendable {
     package let member: MemberIdentity
     /// The founders of the cluster; empty if the store already belongs to one, or is to join one.
@@ -30,7 +30,7 @@ package struct NodeIdentity: Sendable {
     /// False for a single node, which has no `-node-id`.
     var isReplicated: Bool { member.address != nil }
 
-    /// What the log does not say yet: where a node that ran alone is now a member, and which addresses have changed.
+    /// Changes that the log does not record yet: the address of a formerly standalone node, and changed addresses.
     func relocations(in configuration: Configuration) -> [Relocation] {
         zip(configuration.members, addressChanges.applied(to: configuration.members)).compactMap { known, present in
             if known.id == member.id, known.address == Member.loneAddress {

@@ -7,18 +7,18 @@ package enum NodeInput: Sendable {
     case tick
     case write(Proposal, Caller)
     case read(Query, ReadOptions, Caller)
-    /// A message from a member, with the store that its handshake showed.
+    /// A message from a member, with the store that it presented in the handshake.
     case message(Message, from: MemberID, store: StoreID)
-    /// A connection that this node dialled is through its handshake.
+    /// An outbound connection completed its handshake.
     case peerConnected(Hello, acknowledged: AcknowledgedLog? = nil)
-    /// A connection that a member dialled is through its handshake.
+    /// An inbound connection completed its handshake.
     case peerAccepted(Hello)
     /// A connection to a member broke. Messages in flight may be lost.
     case peerDisconnected(MemberID)
     /// The connection that carries entries to a member is open, or broke.
     case appendsOpened(MemberID)
     case appendsCutOff(MemberID)
-    /// A node of this cluster dialled that the log does not name. It may have become a member while this node was away.
+    /// A node of this cluster connected, but the log does not name it. It may have joined while this node was offline.
     case acquainted(Hello)
     /// The snapshot connection to a member is open, or broke and is dialled again.
     case snapshotConnected(MemberID)
@@ -35,7 +35,7 @@ package enum NodeInput: Sendable {
     case logHasRoom
     /// The apply lane applied a run of entries.
     case applied(AppliedRun)
-    /// The read lane looked what ends next, for the leader of a term.
+    /// The read lane looked up the next expiry deadlines for the leader of this term.
     case deadlines(ListedDeadlines, in: Term)
     /// The read lane fetched old entries for a follower.
     case fetched([Entry], for: MemberID)
@@ -44,22 +44,22 @@ package enum NodeInput: Sendable {
     case snapshotInstallation(InstallationProgress)
     /// The snapshot lane hashed part of the state for a read. The hash comes with the last part.
     case stateHashed(StateHasher, UInt64?, Caller)
-    /// The snapshot lane made the last part of a backup.
+    /// The snapshot lane produced the last part of a backup.
     case backupEnded(StreamPart, index: LogIndex, Caller)
-    /// An operator's request. `passesOn`: whether this node may pass it on to the leader.
+    /// An operator's request. `passesOn` is whether this node may forward it to the leader.
     case administer(AdminRequest, passesOn: Bool, Caller)
     /// A client's question to the member with this name.
     case ask(MemberQuestion.Subject, of: String, Caller)
-    /// What became of writes that another member has passed on to this node.
+    /// The outcomes of writes that another member forwarded to this node.
     case repliedToForwarded(MemberID, [Reply])
-    /// The same of changes of the cluster.
+    /// The outcomes of cluster changes that another member forwarded to this node.
     case repliedToQuestions(MemberID, [Reply])
     /// Transfer leadership before a stop.
     case transferLeadership
     case backgroundDone(BackgroundOutcome)
     /// Free space on the file system of the log or of the tables, whichever has less.
     case freeSpace(bytes: UInt64, files: UInt64 = .max)
-    /// A disk failed or a file is damaged: the node must not go on.
+    /// A disk failed or a file is damaged, so the node must stop.
     case failed(StorageError)
     /// Accept no more requests, finish those in progress, and close.
     case stop
@@ -75,7 +75,7 @@ package struct AppliedRun: Sendable {
     /// The size of the entries.
     package let bytes: Int
 
-    /// - Parameter results: those of the first `entries`, which may not all be applied.
+    /// - Parameter results: one result per applied entry. Possibly only a prefix of `entries` was applied.
     init(_ entries: [Entry], _ results: [CommandResult?]) {
         let applied = entries.prefix(results.count)
         through = applied.last!.index
@@ -149,7 +149,7 @@ struct NodeLanes: Sendable {
     }
 }
 
-/// Takes the replies to what another member has passed on to this node, back to the node's loop. Any thread.
+/// Posts the replies to another member's forwarded requests back to the node's loop. Callable from any thread.
 final class MemberSink: ReplySink {
     private let lanes: NodeLanes
     private let input: @Sendable ([Reply]) -> NodeInput

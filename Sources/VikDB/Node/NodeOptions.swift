@@ -5,7 +5,7 @@ package struct NodeOptions: Sendable {
     /// The length of a tick, the only unit of time in the consensus core.
     package var tickMilliseconds = 10
     package var raft = RaftOptions()
-    /// `-hold-level`: the cluster does not rise beyond it, so that its nodes can go back to the release before.
+    /// `-hold-level`: caps the cluster's level, so that its nodes can be downgraded to the previous release.
     package var heldLevel = Level.newest
     /// How long a write or a read may wait before it is answered with an unknown outcome or a refusal.
     package var requestWaitTicks = 500
@@ -14,65 +14,65 @@ package struct NodeOptions: Sendable {
     package var maxWaitingReads = 65_536
     /// Writes are refused while this many committed entries wait for the engine.
     package var maxUnappliedEntries: UInt64 = 65_536
-    /// Transactions are refused while what is committed takes this long to be applied, because everybody's writes wait
-    /// for them; all writes once it takes half of `requestWaitTicks`.
+    /// Transactions are rejected while the apply lag is at least this long, because they delay all other writes. Every
+    /// write is rejected once the lag reaches half of `requestWaitTicks`.
     package var transactionLagTicks: UInt64 = 100
-    /// A node that takes this long stands for election after the others, and takes over from no leader.
+    /// A node with this much apply lag stands for election later than the others and declines leadership transfers.
     package var successorLagTicks: UInt64 = 100
     /// The maximum number of entries, and approximately of bytes, that one job applies.
     package var maxApplyEntries = 1_024
     package var maxApplyBytes = 4 << 20
-    /// Up to this many puts and deletes, and bytes of their entries, are applied on the node's loop at once. They take
-    /// no longer than it takes to wake the apply lane, and to be woken by it.
+    /// Puts and deletes up to this count and total entry size are applied directly on the node's loop. That takes no
+    /// longer than a round trip to the apply lane.
     package var maxDirectOperations = 16
     package var maxDirectBytes = 8 << 10
     /// Bytes of entries applied per second while the engine asks for a slowdown.
     package var slowedBytesPerSecond = 16 << 20
     /// The maximum number of gets that one job of the read lane answers.
     package var maxReadsPerJob = 64
-    /// How long the state of a range with several pages is kept after the last one was read: a minute.
+    /// How long the view of a paginated range stays pinned after the most recent page was read: one minute.
     package var pinTicks = 6_000
     /// The same for a backup, whose client may read slowly: ten minutes.
     package var backupTicks = 60_000
     /// Ticks between two rounds of housekeeping, which saves the commit index and measures free space.
     package var housekeepingTicks = 100
-    /// Below this much free space writes are refused, so that those already accepted can still be stored. Deletes free
-    /// space in the end, so they are accepted down to a fraction of it, one in `reservePart`.
+    /// Writes are rejected below this much free space, so that those already accepted can still be stored. Deletes
+    /// eventually free space, so they are accepted down to `minFreeBytes / reservePart`.
     package var minFreeBytes: UInt64 = 64 << 20
     package static let reservePart: UInt64 = 4
     /// The same limit for the number of files that can still be created.
     package var minFreeFiles: UInt64 = 16
     /// Ticks between two requests to the engine to reclaim space while the disk is full.
     package var spaceTicks: UInt64 = 1_000
-    /// Minimum ticks between two flushes of a small memtable for the sake of its tombstones.
+    /// Minimum ticks between two flushes of a small memtable that are triggered by its tombstones.
     package var reclaimTicks: UInt64 = 1_000
     /// A write to the log that has been pending for this long makes the node not ready. So do committed entries that
     /// have waited for the engine this long, or for `requestWaitTicks` if that is longer.
     package var writeStallTicks: UInt64 = 200
-    /// How long there must be no stall before one counts as over.
+    /// The stall-free time after which a stall counts as over.
     package var stallCalmTicks: UInt64 = 1_000
     /// The first and the longest interval between reminders of what the node is waiting for: a minute and an hour.
     package var reminderTicks: UInt64 = 6_000
     package var maxReminderTicks: UInt64 = 360_000
-    /// How long another member may take to say how it is.
+    /// The timeout for a status request to another member.
     package var memberAnswerTicks = 200
     /// A write that takes at least this long is answered with its ``WriteStages``, for the log.
     package var slowNanoseconds = UInt64.max
-    /// How long a first start waits for founders that it may leave out. Those that run answer sooner.
+    /// How long the first start waits for optional founders. Founders that are running respond sooner.
     package var optionalFounderTicks = 300
-    /// How long the only founder of a cluster listens for members that know better. While its machine was down, they
-    /// have dialled it every four seconds at least.
+    /// How long a sole founder listens for members of an existing cluster. While its machine is down, they dial it at
+    /// least every four seconds.
     package var loneFounderTicks = 500
     /// How long a write may wait for a leader during an election or a leadership transfer.
     package var leaderWaitTicks = 120
-    /// The newest entries are kept for slow followers although the tables hold them: this many, but not more than this
-    /// many bytes.
+    /// The newest entries are kept for slow followers even though the tables hold them, up to this count and this size.
     package var logTailEntries: UInt64 = 100_000
     package var logTailBytes: UInt64 = 64 << 20
     /// Entries that a responsive follower needs next, or will need after its snapshot, are kept until the log reaches
     /// this size.
     package var logRetentionMaxBytes: UInt64 = 1 << 30
-    /// Clients that watch may resume after so long: ten minutes. A quarter of the size above is kept for them.
+    /// How long a disconnected watcher can still resume: ten minutes. Up to a quarter of `logRetentionMaxBytes` is kept
+    /// for watchers.
     package var historyTicks: UInt64 = 60_000
     /// The rate at which a snapshot is sent, in bytes per second before compression; nil for no limit.
     package var snapshotBytesPerSecond: Int?
@@ -80,7 +80,7 @@ package struct NodeOptions: Sendable {
     package var snapshotChunkBytes = WireLimits.targetSnapshotChunkBytes
     /// The maximum number of snapshot chunks that are in flight or produced ahead.
     package var snapshotWindow = WireLimits.maxSnapshotWindow
-    /// A transfer without progress for the first of these times is offered again, and after the second it is abandoned.
+    /// A stalled transfer is offered again after the first of these timeouts, and abandoned after the second.
     package var snapshotOfferTicks: UInt64 = 100
     package var snapshotPatienceTicks: UInt64 = 6_000
 

@@ -1,10 +1,10 @@
 import VikWire
 
-/// Writes that clients send to a follower with `forward=true`: it passes them on, and the leader replies.
+/// Writes that clients send to a follower with `forward=true`. The follower forwards them, and the leader replies.
 extension NodeShell {
     // MARK: At the follower
 
-    /// The leader, if this node can pass `proposal` on to it.
+    /// The leader, if this node can forward `proposal` to it.
     func leader(for proposal: Proposal) -> MemberID? {
         guard proposal.mayBeForwarded, !core.isLeader, mayForward(proposal), let leader = core.leader,
             openLinks.contains(leader), ForwardedWrite.canCarry(proposal)
@@ -12,7 +12,7 @@ extension NodeShell {
         return leader
     }
 
-    /// Whether `proposal` can be passed on once this node reaches the leader. If that has crashed, it is the next one.
+    /// Whether `proposal` can be forwarded once this node reaches the leader, or its successor if it has crashed.
     func awaitsLeader(_ proposal: Proposal) -> Bool {
         guard phase == .running, proposal.mayBeForwarded, !core.isLeader, mayForward(proposal),
             let leader = core.leader, !openLinks.contains(leader)
@@ -56,12 +56,12 @@ extension NodeShell {
 
     private func refusal(_ refusal: ForwardedReply.Refusal) -> Refusal {
         switch refusal {
-        // By now this node may lead itself.
+        // This node may have become the leader in the meantime.
         case .notLeader: .notLeader(leader: core.isLeader ? nil : leaderHello?.apiAddress)
         case .overloaded: .overloaded
         case .engineBehind: .engineBehind
         case .noQuorum: .noQuorum
-        case .notReady: .notReady("the leader does not take writes now")
+        case .notReady: .notReady("the leader is not accepting writes")
         case .diskFull: .diskFull
         case .notEnabled: .notEnabled
         }

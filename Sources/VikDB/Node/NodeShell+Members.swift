@@ -4,7 +4,7 @@ import VikWire
 extension NodeShell {
     // MARK: Operators' requests
 
-    /// - Parameter passesOn: whether the leader may be asked instead, if that is another node.
+    /// - Parameter passesOn: whether the request may be forwarded if another node is the leader.
     func administer(_ request: AdminRequest, passesOn: Bool, _ caller: Caller) {
         func refuse(_ refusal: AdminRefusal) {
             replies.append(.notAdministered(refusal), to: caller)
@@ -16,12 +16,12 @@ extension NodeShell {
         }
         guard phase == .running else { return refuse(.notReady("the node is stopping")) }
         if request == .mergeTables {
-            // Answer at once, because it may take long. Metrics show its progress.
+            // Respond immediately, because the merge may take a long time. Metrics show its progress.
             lanes.engine.requestMerge()
             events.mergesOnRequest()
             return replies.append(.administered(index: applied), to: caller)
         }
-        guard identity.isReplicated else { return refuse(.impossible("a node alone has no other members")) }
+        guard identity.isReplicated else { return refuse(.impossible("a standalone node has no other members")) }
         guard core.isLeader, let current = core.configuration else {
             if passesOn, passOn(request, caller) { return }
             return refuse(.notLeader(leader: leaderHello?.apiAddress))
@@ -50,7 +50,7 @@ extension NodeShell {
             return .add(nodeName: nodeName, address: address, becomesVoter: becomesVoter)
         case .promote(let nodeName): return .promote(try known(nodeName, in: current).id)
         case .remove(let nodeName): return .remove(try known(nodeName, in: current).id)
-        case .transferLeadership, .mergeTables: preconditionFailure("no change of the members")
+        case .transferLeadership, .mergeTables: preconditionFailure("not a membership change")
         }
     }
 
@@ -62,7 +62,7 @@ extension NodeShell {
     }
 
     private func propose(_ change: MembershipChange) throws(AdminRefusal) -> (index: LogIndex, term: Term) {
-        // It comes first: others cannot be added to a member whose address the log does not have.
+        // Record addresses first: no node can be added while the log lacks an existing member's address.
         relocate()
         do throws(MembershipRefusal) {
             let (index, term) = try core.propose(change)
@@ -81,10 +81,10 @@ extension NodeShell {
         let target: Member? = if let nodeName { try Self.known(nodeName, in: current) } else { nil }
         if let target {
             guard target.id != identity.member.id else { throw .impossible("\(target.nodeName) is the leader already") }
-            guard target.role == .voter else { throw .impossible("\(target.nodeName) is no voter") }
+            guard target.role == .voter else { throw .impossible("\(target.nodeName) is not a voter") }
         }
         guard core.transferLeadership(to: target?.id) else {
-            throw .busy(target.map { "\($0.nodeName) does not answer" } ?? "no other voter answers")
+            throw .busy(target.map { "\($0.nodeName) is not responding" } ?? "no other voter is responding")
         }
     }
 
@@ -117,17 +117,17 @@ extension NodeShell {
         }
     }
 
-    /// Once all members speak a newer version of the protocol, the log says so, and its entries may need it.
+    /// Raises the level in the log once all members speak a newer protocol version, so that entries can rely on it.
     func raiseLevel() {
         guard core.isLeader, let configuration = core.configuration, configuration.level < highestLevel,
             let common = members.commonLevel(of: configuration.members), common > configuration.level
         else { return }
-        // Refused while another change is under way or a member is silent. The next attempt is due in a moment.
+        // Rejected while another change is in progress or a member is silent. It is retried shortly.
         _ = try? core.propose(.raiseLevel(to: min(common, highestLevel)))
     }
 
-    /// The log learns where its members are, if they have moved while the cluster was down, and how they are called, if
-    /// the cluster was made without asking them.
+    /// Records in the log the addresses of members that moved while the cluster was down, and the names of members that
+    /// were not contacted when the cluster was created.
     func relocate() {
         guard identity.isReplicated, core.isLeader, let configuration = core.configuration else { return }
         var relocations = identity.relocations(in: configuration)
@@ -146,8 +146,8 @@ extension NodeShell {
         events.relocates(relocations)
     }
 
-    /// Each node says for itself when it can do without `-new-addresses`. The leader's log has the addresses before a
-    /// follower's, and a follower that restarts without either looks for its peers where they were.
+    /// Each node logs when it no longer needs `-new-addresses`. The addresses reach the leader's log before a
+    /// follower's, and a follower that restarts with neither the entry nor the flag dials the old addresses.
     func noteNewAddresses() {
         guard !identity.addressChanges.isEmpty, let committed = core.committedConfiguration?.configuration,
             identity.addressChanges.areMade(in: committed.members)
@@ -155,15 +155,15 @@ extension NodeShell {
         events.recordsNewAddresses()
     }
 
-    /// What entries may need. The entry that says so need not be committed yet, because those that need it follow it in
-    /// the log.
+    /// The level that new entries may rely on. The entry that sets it need not be committed yet, because dependent
+    /// entries follow it in the log.
     var level: Level { core.configuration?.level ?? .first }
 
-    /// The level to which this node lets its cluster rise: ``NodeOptions/heldLevel``, unless the cluster is further
-    /// already, as the log or another member says.
+    /// The highest level that this node allows: ``NodeOptions/heldLevel``, unless the log or another member shows that
+    /// the cluster is already at a higher one.
     var highestLevel: Level { max(options.heldLevel, level, members.clusterLevel) }
 
-    // MARK: Who the others are
+    // MARK: Peers
 
     func connected(_ hello: Hello, _ acknowledged: AcknowledgedLog?) {
         if let other = members.record(hello) { events.sharesAddress(hello, with: other) }
@@ -203,7 +203,8 @@ extension NodeShell {
             && core.mayBeNew(hello.member)
     }
 
-    /// The cluster that this node takes for its own, committed or not; zero while it would bootstrap one.
+    /// The id of the cluster that this node presumes it belongs to, committed or not; zero while it would bootstrap
+    /// one.
     package var cluster: ClusterID {
         clusterID == .zero ? core.presumedClusterID : clusterID
     }
@@ -216,8 +217,9 @@ extension NodeShell {
             ? identity.addressChanges.applied(to: core.peers, besides: identity.member.address) : identity.firstPeers
     }
 
-    /// The cluster that this node belongs to. While its log is empty, that is the one that it was told to join, or
-    /// whose entries a member of `-cluster` holds. So it accepts a leader that was added to that cluster later.
+    /// The cluster that this node belongs to. While the log is empty, this is the cluster that the node was told to
+    /// join, or the cluster whose entries a member of `-cluster` holds. That lets the node accept a leader that was
+    /// added to the cluster later.
     private var clusterID: ClusterID {
         if core.clusterID != .zero { return core.clusterID }
         return identity.joined?.clusterID ?? bootstrap.plan?.memberWithEntries?.clusterID ?? .zero
@@ -225,12 +227,12 @@ extension NodeShell {
 
     var leaderHello: (nodeName: String, apiAddress: APIAddress)? {
         guard let leader = core.leader else { return nil }
-        // Nobody tells a removed node about new leaders, so the one it last followed may lead no more.
+        // A removed node is not told about new leaders, so its last known leader may be out of date.
         if leader != identity.member.id, core.isRemoved { return nil }
         return members.apiAddress(of: leader).map { (members.nodeName(of: leader), $0) }
     }
 
-    // MARK: Who this node is
+    // MARK: This node's identity
 
     /// What this node says about its store in a handshake.
     package func localHello(to member: MemberID) -> LocalHello {
@@ -259,14 +261,14 @@ extension NodeShell {
 
     /// Answers a join request with the node's member id.
     ///
-    /// The answer waits for a read index that is requested after the question. It proves that this node knows
-    /// everything that was committed before. A member that lags behind could hand out an id that has since been
-    /// removed, and the joining node would use it for as long as it runs.
+    /// The reply waits for a read index obtained after the request arrived, which proves that this node knows
+    /// everything committed before then. Otherwise a lagging member could hand out an id that has since been removed,
+    /// and the joining node would use it for as long as it runs.
     ///
     /// - Parameter answer: called once, with nil if no read index arrives in time.
     package func tell(_ request: JoinRequest, _ answer: @escaping (JoinReply?) -> Void) {
         guard phase == .running, reads.joins.count < PendingJoins.limit else { return answer(nil) }
-        // Half the time of a client's request, because the waiting connection has a limit of its own.
+        // Half the client request timeout, because the waiting connection has its own timeout.
         let deadline = now + UInt64(options.requestWaitTicks / 2)
         reads.append(PendingJoins.Pending(request: request, deadline: deadline, answer: answer))
     }

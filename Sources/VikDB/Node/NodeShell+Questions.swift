@@ -1,10 +1,10 @@
 import VikWire
 
-/// What clients want of a member that they do not reach themselves, or that is not the one they should have asked.
+/// Relays client requests to another member, when the client cannot reach that member or has contacted the wrong one.
 extension NodeShell {
-    // MARK: At the member that the client reaches
+    // MARK: At the relaying member
 
-    /// Asks the member with this name what it says of itself.
+    /// Requests the status or metrics of the named member.
     func ask(_ subject: MemberQuestion.Subject, of nodeName: String, _ caller: Caller) {
         guard let member = core.configuration?.members.first(where: { $0.nodeName == nodeName }) else {
             return replies.append(.notAdministered(.noSuchMember(nodeName)), to: caller)
@@ -12,9 +12,9 @@ extension NodeShell {
         ask(subject, member.id, caller)
     }
 
-    /// Passes a change on to the leader.
+    /// Forwards a change to the leader.
     ///
-    /// - Returns: whether there is one that can be asked.
+    /// - Returns: whether there is a leader that can accept it.
     func passOn(_ request: AdminRequest, _ caller: Caller) -> Bool {
         guard let leader = core.leader, leader != identity.member.id, canAsk(leader) else { return false }
         ask(.change(request), leader, caller)
@@ -32,9 +32,9 @@ extension NodeShell {
             } else if !openLinks.contains(member) {
                 "the member is not connected"
             } else if !members.understands(.questions, member) {
-                "the member runs an earlier version, which cannot be asked from here"
+                "the member runs an older version that cannot be queried through this node"
             } else if !questions.hasRoom {
-                "too many requests wait for other members"
+                "too many requests are waiting for other members"
             } else {
                 nil
             }
@@ -51,9 +51,9 @@ extension NodeShell {
         if let violation = questions.finish(answer, from: member, &replies) { refuse(member, violation) }
     }
 
-    // MARK: At the member that is asked
+    // MARK: At the target member
 
-    /// Only changes come here: ``NodeLoop`` answers the rest, which needs nothing of the shell.
+    /// Only changes arrive here. ``NodeLoop`` answers the other questions, which do not need the shell.
     func receive(_ question: MemberQuestion, from member: MemberID) {
         guard case .change(let request) = question.subject else { return }
         events.passesOn(request, from: member)
@@ -66,7 +66,7 @@ extension NodeShell {
             let outcome: MemberAnswer.Outcome =
                 switch reply.outcome {
                 case .administered(let index): .changed(index)
-                // Whoever asked knows better who leads.
+                // The relaying member has better information about the leader.
                 case .notAdministered(.notLeader): .notChanged(.notLeader(leader: nil))
                 case .notAdministered(let refusal): .notChanged(refusal)
                 default: .unknown

@@ -1,7 +1,7 @@
 import NIOCore
 import VikWire
 
-/// Clients' reads and writes, from admission to the answer. Every request gets exactly one reply.
+/// Client reads and writes, from admission to response. Every request gets exactly one reply.
 extension NodeShell {
     static let stopping = "the node is stopping"
     private static let removed = "this node was removed from the cluster"
@@ -9,7 +9,7 @@ extension NodeShell {
     // MARK: Writes
 
     func admitWrite(_ proposal: Proposal, _ caller: Caller) {
-        // What is passed on needs no room in this node's log and engine.
+        // A forwarded write needs no room in this node's log or engine.
         let isForwarded = leader(for: proposal) != nil
         if let refusal = isForwarded ? refusalOfForwarding(proposal) : refusalOfWrite(proposal) {
             if proposal.renewsLeases { time.interrupt() }
@@ -39,13 +39,13 @@ extension NodeShell {
         return nil
     }
 
-    /// Whether entries take too long to be applied for another one of this kind. Few requests can be much work, and
-    /// only the work itself tells.
+    /// Whether the apply lag is too high to admit another entry of this kind. A few requests can cause a lot of work,
+    /// which only shows when they are applied.
     private func isApplyingLate(for kind: EntryKind) -> Bool {
         let half = UInt64(options.requestWaitTicks / 2)
         let most = kind.readsState ? min(half, options.transactionLagTicks) : half
         guard core.applicable > applied, apply.ticksBehind >= most else { return false }
-        // While merges are behind, applying is slow on purpose, and what is admitted is counted in bytes.
+        // While merges are behind, applying is throttled on purpose, and admission is limited by bytes instead.
         return lanes.engine.pressure == .none
     }
 
@@ -58,12 +58,12 @@ extension NodeShell {
         }
     }
 
-    /// Proposes the admitted writes, or passes them or their clients on to the leader. While no leader is known, or
-    /// leadership is being transferred, they wait.
+    /// Proposes the admitted writes, forwards them to the leader, or redirects their clients. The writes wait while no
+    /// leader is known or leadership is being transferred.
     func propose() {
         guard writes.hasAdmitted else { return }
         if core.isLeader, !core.isTransferringLeadership {
-            // The entry that raised the level may have been lost with its leader since they were admitted.
+            // Since these writes were admitted, the entry that raised the level may have been lost in a leader change.
             if writes.neededLevel > level { writes.refuse(above: level, &replies) }
             if writes.neededLevel >= .lifetimes { sayTime() }
             writes.propose(to: &core, deadline: now + UInt64(options.requestWaitTicks), &replies)
@@ -104,7 +104,7 @@ extension NodeShell {
         }
     }
 
-    /// Applies entries on this thread, and answers what has waited for them.
+    /// Applies entries on this thread, and responds to the requests that were waiting for them.
     ///
     /// - Returns: false if that might take longer than microseconds.
     private func applyAtOnce(_ entries: [Entry]) -> Bool {
@@ -121,7 +121,7 @@ extension NodeShell {
         return true
     }
 
-    /// Nil: there are many, or some that read.
+    /// Returns nil if there are too many operations or bytes, or if any entry reads state.
     private func operationsIfFew(in entries: [Entry]) -> Int? {
         guard entries.count <= options.maxDirectOperations else { return nil }
         var (operations, bytes) = (0, 0)
@@ -160,9 +160,9 @@ extension NodeShell {
         stages.forget(through: applied)
     }
 
-    /// Observes where an applied write spent its time.
+    /// Records the stage timings of an applied write.
     ///
-    /// - Returns: the same, if that was long enough to tell whoever waits for the write.
+    /// - Returns: the timings, if the write was slow enough to report them to its caller.
     private func note(_ write: PendingWrites.Pending, appliedAt now: UInt64) -> WriteStages? {
         let (durable, committed) = stages.times(of: write.index, from: write.since, to: now)
         status.metrics.commitLatency.observe(now - write.since)
@@ -189,7 +189,7 @@ extension NodeShell {
             } else {
                 nil
             }
-        // What was begun is not a read that could wait.
+        // Later steps of a stream bypass the read queue.
         if case .stream(let step) = query, !step.begins, phase == .running {
             return stream(step, caller)
         }
@@ -240,7 +240,7 @@ extension NodeShell {
                     lanes.post(.failed(error))
                 }
             }
-            // Whoever watches waits for others to write.
+            // Watchers wait for other clients' writes, so they do not count towards read latency.
             board.observeReads(since: batch.lazy.filter { !$0.query.isForChanges }.map(\.since))
             replies.deliver()
             return nil
@@ -283,7 +283,7 @@ extension NodeShell {
         replies.append(outcome, to: caller)
     }
 
-    // MARK: Answers in parts
+    // MARK: Streamed responses
 
     private func stream(_ step: StreamStep, _ caller: Caller) {
         let id: UInt64
@@ -327,7 +327,7 @@ extension NodeShell {
         }
     }
 
-    /// The client gets the last part only now that the backup is over: it may ask for another one at once.
+    /// Sends the last part only after the backup has ended, because the client may request another one immediately.
     func endBackup(with part: StreamPart, at index: LogIndex, _ caller: Caller) {
         release(backups.end(part.id))
         replies.append(.answered(.part(part), index: index), to: caller)
@@ -341,9 +341,9 @@ extension NodeShell {
         }
     }
 
-    // MARK: Ends
+    // MARK: Shutdown
 
-    /// Answers everything that waits, because the node is stopping or has failed.
+    /// Responds to all pending requests, because the node is stopping or has failed.
     package func abandonEverything() {
         let refusal = failure.map { Refusal.failed("\($0)") } ?? .notReady(Self.stopping)
         writes.abandonProposed(after: 0, .stopping, &replies)
@@ -369,8 +369,8 @@ extension NodeShell {
 }
 
 extension Proposal {
-    /// Whether this is a single delete, of a key or a range, which frees space in the end; or keeps a lease, without
-    /// which keys would be lost.
+    /// Whether this is a single key or range delete, which eventually frees space, or lease upkeep, without which keys
+    /// would be lost.
     fileprivate var needsNoSpace: Bool {
         switch kind {
         case .command:

@@ -2,7 +2,7 @@ import VikWire
 
 /// What the node publishes about itself, for probes, status and metrics.
 extension NodeShell {
-    /// Publishes what may change in every round of the loop.
+    /// Publishes the values that can change in every loop iteration.
     func publish() {
         let leader = leaderHello
         catchingUp.noteApplied(applied)
@@ -26,7 +26,7 @@ extension NodeShell {
         }
     }
 
-    /// Publishes what changes slowly and costs more to collect. Called once a tick.
+    /// Publishes the values that change slowly and cost more to collect. Called once per tick.
     func publishSizes() {
         let engine = lanes.engine.statistics
         let logBytes = lanes.log.bytesOnDisk
@@ -46,7 +46,7 @@ extension NodeShell {
                 stalls.log.isStalled ? "a write to the log has been pending for \(seconds(stalls.log)) s" : nil
             status.applyStall =
                 stalls.apply.isStalled
-                ? "what was committed \(seconds(stalls.apply)) s ago is not applied yet" : nil
+                ? "entries committed \(seconds(stalls.apply)) s ago are not applied yet" : nil
             status.trouble = trouble
             status.failure = failure.map { "\($0)" }
         }
@@ -68,7 +68,7 @@ extension NodeShell {
         let hasSeenTerm = core.storeState == .voted
         if let failure { return "\(failure)" }
         if core.isRemoved {
-            return "this node was removed from the cluster: stop it, or add it again, and it is a member once more"
+            return "this node was removed from the cluster: stop it, or re-add it to make it a member again"
         }
         if core.leader == nil {
             if objections.isUnknown { return MemberObjections.unknown }

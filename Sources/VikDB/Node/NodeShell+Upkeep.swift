@@ -1,6 +1,6 @@
 import VikWire
 
-/// Maintenance of the log and the engine, and what to do about disks that are full or hang.
+/// Maintenance of the log and the engine, and handling of full or stalled disks.
 extension NodeShell {
     // MARK: Housekeeping
 
@@ -24,7 +24,7 @@ extension NodeShell {
         catchingUp.isAskDue = core.leader != nil && !core.isLeader
     }
 
-    /// A backup keeps tables that merges have replaced. It has to go if the disk is full, or its client has gone.
+    /// A backup retains tables that merges have replaced, so it is dropped if the disk is full or its client is gone.
     private func dropBackup() {
         let oldest = now - min(now, UInt64(options.backupTicks))
         guard let stream = backups.drop(unusedSince: oldest, isShort: disk.isFull || phase != .running) else { return }
@@ -32,7 +32,7 @@ extension NodeShell {
         release(stream)
     }
 
-    /// States that clients read page by page cost memory and disk space, so they go first when either is short.
+    /// Views pinned for pagination use memory and disk space, so they are dropped first when either runs low.
     private func dropPins() {
         let isShort = disk.isFull || lanes.engine.pressure == .stall || phase != .running
         let oldest = now - min(now, UInt64(options.pinTicks))
@@ -43,7 +43,7 @@ extension NodeShell {
         }
     }
 
-    /// Once a tick, because a memtable may fill up within a second.
+    /// Called once per tick, because a memtable can fill up within a second.
     func boundPins() {
         guard pins.beginFitting() else { return }
         lanes.run(.read) { [pins, engine = lanes.engine] () throws(StorageError) in
@@ -68,7 +68,8 @@ extension NodeShell {
         upkeep.discard(retention, on: lanes)
     }
 
-    /// Watchers that were away for some minutes find their place again, as far as a part of the log's size allows.
+    /// The last entry that no resuming watcher needs. A few minutes of history are kept, up to a fraction of the log's
+    /// size limit.
     private var resumable: LogIndex? {
         guard options.historyTicks > 0 else { return nil }
         let byTime = upkeep.noteHistory(core.lastIndex, at: now, length: options.historyTicks)
@@ -110,7 +111,7 @@ extension NodeShell {
         core.installed(through: offer.index, term: offer.indexTerm, configuration)
         apply.jump(to: offer.index)
         upkeep.begin(after: offer.index)
-        // Nobody can tell which of this node's own proposals the snapshot includes.
+        // There is no way to tell which of this node's proposals the snapshot includes.
         writes.abandonProposed(through: applied, .leadershipLost, &replies)
         status.board.count { $0.snapshotsInstalled += 1 }
         events.installed(offer)
@@ -133,8 +134,8 @@ extension NodeShell {
         events.disk(disk)
     }
 
-    /// Finds out whether the log has space again by creating a segment. If the waiting entries were tried instead, they
-    /// would be accepted and taken back each time.
+    /// Checks whether the log has space again by creating a segment. Retrying the pending entries instead would accept
+    /// them and roll them back on every attempt.
     private func probeLog() {
         // No job may follow the one that closes the log.
         guard phase == .running || phase == .draining else { return }
@@ -163,9 +164,9 @@ extension NodeShell {
         events.leavesLeadership(to: target.member)
     }
 
-    // MARK: Hanging disks
+    // MARK: Stalled disks
 
-    /// Once a tick.
+    /// Called once per tick.
     func watchForStalls() {
         // Groups and housekeeping both wait for the log's disk.
         let logTicksOut = max(core.ticksOfWriteOut ?? 0, upkeep.outSince.map { now - $0 } ?? 0)

@@ -204,8 +204,8 @@ package final class NodeShell {
             if core.isLeader, !catchingUp.isOver {
                 catchingUp.lead(committed: core.commit, inOwnTerm: core.termOfEntry(at: core.commit) == core.term)
             }
-            // A follower hears of a commit with the next entries or heartbeat. Those who watch should not wait for it:
-            // once its own disk has all entries, and no others have come meanwhile, they are likely to be committed.
+            // A follower learns of a commit from the next append or heartbeat, but watchers should not have to wait for
+            // that. Once all entries are durable locally and no more have arrived, they are probably committed.
             let isIdle = core.durableIndex == core.lastIndex
             let awaitsCommit =
                 core.commit < core.lastIndex && isIdle && !core.isLeader && core.leader != nil && reads.awaitsChanges
@@ -216,7 +216,7 @@ package final class NodeShell {
             installation.replaceIfPossible(&core, isEngineQuiet: !apply.isRunning && !background.isBusy)
             answerRequests()
             applyCommitted()
-            // Once the node is stopping, a merge would only delay the end.
+            // Once the node is stopping, a merge would only delay shutdown.
             if phase == .running, !installation.isReplacing {
                 background.startIfDue(on: lanes, probesDisk: disk.refusedTable != nil, options: options, now: now)
             }
@@ -224,7 +224,7 @@ package final class NodeShell {
         case .closing, .closed, .failed: break
         }
         status.noteRole(core.role)
-        // Publish first, so that whoever gets an answer finds its effect in the status.
+        // Publish first, so that a client that gets a response also sees its effect in the status.
         publish()
         replies.deliver()
         peers.flush()
@@ -247,7 +247,7 @@ package final class NodeShell {
         questions.expire(at: now, &replies)
         watchForStalls()
         boundPins()
-        // Members change rarely, so once a tick is often enough.
+        // Members change rarely, so once per tick is often enough.
         updatePeers()
         publishSizes()
         // No job may follow the one that closes the log.
@@ -258,9 +258,9 @@ package final class NodeShell {
 
     /// Passes a message to the core, and refuses a member that violates the protocol.
     ///
-    /// This node cannot tell whether that member is hostile or damaged, or whether it is right and another one is
-    /// wrong. So it closes the connection and goes on with the others. The one exception is a leader that lacks an
-    /// entry that is committed here: then this node stops.
+    /// This node cannot tell whether that member is hostile or damaged, or whether another member is at fault. So it
+    /// closes the connection and continues with the others. The one exception is a leader that lacks an entry committed
+    /// here, in which case this node stops.
     private func receive(_ message: Message, from member: MemberID, store: StoreID) {
         switch message {
         case .forwardedWrite(let write): return receive(write, from: member)
@@ -271,19 +271,19 @@ package final class NodeShell {
         }
         do throws(PeerViolation) {
             let isForSnapshots = try core.step(message, from: member, store: store)
-            // The engine takes nothing more once the log is being closed.
+            // The engine accepts no more work once the log is closing.
             guard isForSnapshots, phase == .running || phase == .draining else { return }
             switch message {
             case .snapshotOffer(let offer): installation.offered(offer, core: &core, disk: disk, now: now)
             case .snapshotChunk(let chunk): try installation.received(chunk, core: &core, disk: disk, now: now)
             case .snapshotEnd(let end): installation.ended(end, core: &core, now: now)
             case .snapshotReply(let reply): try outgoing.answered(by: member, reply, core: &core, now: now)
-            default: preconditionFailure("the core hands on what belongs to snapshots")
+            default: preconditionFailure("the core returns only snapshot messages to the shell")
             }
         } catch {
             refuse(member, error)
-            // A majority elected this leader, so a majority has lost what is committed here. To go on would be to
-            // answer reads with data that the leader does not have.
+            // A majority elected this leader, so a majority has lost entries that are committed here. If this node
+            // continued, it would serve data that the leader does not have.
             if case .contradictsCommitted(let index, let leaderTerm) = error {
                 core.noteContradiction(at: index, leaderTerm: leaderTerm, leader: member)
             }
@@ -363,7 +363,7 @@ package final class NodeShell {
         events.follows(leader, term: core.term)
     }
 
-    // MARK: Ends
+    // MARK: Shutdown
 
     /// A node must neither vote nor serve after a ``StoreLoss``.
     private func stopIfStoreIsLost() {

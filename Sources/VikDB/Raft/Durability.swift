@@ -36,7 +36,7 @@ struct Durability {
 
     var isWriting: Bool { group != nil }
 
-    /// The tick since which the current group is being written; nil if there is none.
+    /// The tick at which the write of the current group began; nil if there is none.
     var writingSince: UInt64? { group?.since }
 
     /// Makes the next group save term, vote and commit index.
@@ -44,7 +44,7 @@ struct Durability {
         isHardStateDirty = true
     }
 
-    /// The group after which everything known now is durable; nil if it is already.
+    /// The group whose completion makes all current state durable; nil if it already is.
     func sequenceOfEverything(hasUnemittedEntries: Bool) -> UInt64? {
         isHardStateDirty || hasUnemittedEntries ? nextSequence : group?.sequence
     }
@@ -62,7 +62,7 @@ struct Durability {
         return PersistGroup(sequence: sequence, hardState: isHardStateDirty ? hardState : nil, entries: entries)
     }
 
-    /// The group `sequence` is durable: releases what waited for it.
+    /// The group `sequence` is durable: releases the messages that waited for it.
     ///
     /// - Returns: the last index of the group that is still valid.
     mutating func completeGroup(_ sequence: UInt64, term: Term) -> LogIndex {
@@ -142,7 +142,7 @@ struct Durability {
 
     // MARK: Invariants
 
-    /// The first formula that does not hold; nil if all do.
+    /// The first violated invariant, as a formula; nil if all hold.
     func violatedInvariant(emitted: LogIndex, applicable: LogIndex) -> String? {
         let awaited = group?.sequence ?? nextSequence
         return firstViolated([

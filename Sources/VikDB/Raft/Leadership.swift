@@ -10,8 +10,8 @@ struct Leadership {
     var reads = ReadRounds()
     /// The leadership transfer in progress.
     var transfer: LeadershipTransfer?
-    /// Members whose store has lost data, or holds data that a majority has lost. They are sent this finding and
-    /// nothing else, and nothing that they say counts.
+    /// Members whose store has lost data, or holds data that a majority has lost. They are sent only this finding, and
+    /// their messages are ignored.
     var findings: [MemberID: StoreVerdict.Finding] = [:]
     /// Ticks since the last heartbeat.
     private var heartbeatElapsed = 0
@@ -37,7 +37,7 @@ struct Leadership {
         return true
     }
 
-    /// Forgets who was heard, because a new check-quorum period begins (dissertation §6.2).
+    /// Marks every peer inactive at the start of a new check-quorum period (dissertation §6.2).
     mutating func beginActivityPeriod() {
         for position in peers.indices { peers[position].isActive = false }
     }
@@ -50,7 +50,7 @@ struct Leadership {
         return peers[position].nextTransmission(log: log, term: term, commit: commit, options: options)
     }
 
-    /// What `member` lacks of the log up to `index` does not wait for further entries.
+    /// Ensures that entries up to `index` are sent to `member` without being held back for batching.
     mutating func awaitLog(through index: LogIndex, at member: MemberID) {
         guard let position = position(of: member) else { return }
         peers[position].awaited = max(peers[position].awaited, index)
@@ -68,7 +68,7 @@ struct Leadership {
         return true
     }
 
-    // MARK: Members that come and go
+    // MARK: Membership changes
 
     /// Adopts the configuration in entry `index`. Its members get the log, and for a while so do those that it removes.
     mutating func follow(
@@ -103,7 +103,7 @@ struct Leadership {
 
     // MARK: Invariants
 
-    /// The first formula that does not hold; nil if all do.
+    /// The first violated invariant, as a formula; nil if all hold.
     func violatedInvariant(lastIndex: LogIndex) -> String? {
         for peer in peers {
             if let formula = peer.violatedInvariant(lastIndex: lastIndex) { return "\(formula) of \(peer.member)" }
@@ -119,13 +119,13 @@ struct Leadership {
 /// transfer has taken too long.
 struct LeadershipTransfer {
     private(set) var target: MemberID
-    /// Whether it must be this one.
+    /// Whether the caller chose the target, so that no other member may be substituted.
     let isTargetNamed: Bool
     /// The tick at which it began.
     let since: UInt64
-    /// The tick at which the target was told to stand for election; nil: not yet.
+    /// The tick at which the target was told to stand for election; nil until then.
     var toldAt: UInt64?
-    /// Those that were told before, and did not stand.
+    /// Earlier targets that did not stand for election.
     private(set) var unwilling: [MemberID] = []
 
     init(target: MemberID, isTargetNamed: Bool, since: UInt64) {
@@ -160,12 +160,12 @@ struct ReadRounds {
     private(set) var current: Round?
     /// The number of the newest round; 0 if none has begun.
     private(set) var newest: UInt64 = 0
-    /// What the next round will confirm.
+    /// The reads that the next round will confirm.
     private var waiting: [Read] = []
 
     var canBegin: Bool { current == nil && !waiting.isEmpty }
 
-    /// A member waits only for its newest context, so a repeated or replaced request takes no second place.
+    /// A member waits only for its newest context, so each request replaces that member's previous one.
     mutating func add(_ read: Read) {
         waiting.removeAll { $0.member == read.member }
         waiting.append(read)

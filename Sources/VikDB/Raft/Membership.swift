@@ -13,14 +13,14 @@ package struct IndexedConfiguration: Equatable, Sendable {
 
 /// The members of the cluster according to this log.
 ///
-/// The log may hold several configurations. "Elections while logs differ" in docs/architecture.md says which of them
-/// answers which question.
+/// The log may hold several configurations. "Elections while logs differ" in docs/architecture.md explains which one
+/// applies to each decision.
 struct Membership {
     /// Every configuration in the log that may still matter: the newest committed one and all after it. Invariant: in
     /// log order, and none beyond the end of the log.
     private(set) var configurations: [IndexedConfiguration]
-    /// The entry with which this node would bootstrap the cluster, while every founder has answered as empty (invariant
-    /// 9). It counts only while the log holds no configuration.
+    /// The entry with which this node would bootstrap the cluster, set while every founder reports an empty store
+    /// (invariant 9). It counts only while the log holds no configuration.
     var bootstrap: Configuration?
 
     init(configurations: [IndexedConfiguration]) {
@@ -64,7 +64,7 @@ struct Membership {
         return configurations.drop { $0.index <= counting }
     }
 
-    /// The counting configuration and those after it, as far as they are durable here.
+    /// The counting configuration and its successors, limited to those that are durable on this node.
     func durable(commit: LogIndex, stable: LogIndex) -> some Collection<IndexedConfiguration> {
         let counting = newest(through: min(commit, stable))?.index ?? configurations.first?.index ?? 0
         return configurations.filter { $0.index >= counting && $0.index <= stable }

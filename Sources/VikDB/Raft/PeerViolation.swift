@@ -1,14 +1,14 @@
 import VikWire
 
 /// A well-formed message that no correct member sends, so its sender or another member is broken or hostile. The
-/// message is refused before it changes anything, and the sender's connections are closed. The node goes on (invariant
-/// 29).
+/// message is rejected before it changes anything, and the sender's connections are closed. The node keeps running
+/// (invariant 29).
 package enum PeerViolation: Error, Equatable, Sendable {
-    /// Its term would use up those that are left for elections.
+    /// The message's term is so high that it would use up the terms left for elections.
     case leapsAhead(to: Term, from: Term)
     /// A leader's message from a member other than the known leader of `term`.
     case secondLeader(term: Term, leader: MemberID)
-    /// A leader's log has another entry at this index than the committed one.
+    /// A leader's entry at this index differs from the committed one.
     case contradictsCommitted(LogIndex, leaderTerm: Term)
     /// A leader replaces an entry that it sent in the same term.
     case takesBack(LogIndex, term: Term)
@@ -20,11 +20,11 @@ package enum PeerViolation: Error, Equatable, Sendable {
     case confirmsUnknown(round: UInt64, newest: UInt64)
     /// A leader's read index is lower than the one that it gave before.
     case readIndexWentBack(from: LogIndex, to: LogIndex)
-    /// A chunk of a snapshot beyond the window that follows what was received.
+    /// A snapshot chunk is beyond the receive window.
     case chunkBeyondWindow(sequence: UInt64, takenIn: UInt64)
-    /// The receiver of a snapshot asks for a chunk that does not exist, or not yet.
+    /// The receiver of a snapshot requests a chunk that does not exist or has not been produced yet.
     case wantsUnknownChunk(sequence: UInt64, next: UInt64)
-    /// The leader replies to a write that was passed on to it with what cannot have come of it.
+    /// The leader replies to a forwarded write with a result that the write cannot have produced.
     case answersOtherwise(UInt64)
 
     /// The kind of violation without its numbers, so that repetitions can be recognized.
@@ -73,11 +73,12 @@ package enum PeerViolation: Error, Equatable, Sendable {
 extension PeerViolation: CustomStringConvertible {
     package var description: String {
         switch self {
-        case .leapsAhead(let term, let own): "it is in term \(term), this node in \(own): no elections lead that far"
+        case .leapsAhead(let term, let own):
+            "it is in term \(term), this node in \(own): elections cannot explain that gap"
         case .secondLeader(let term, let leader):
             "it leads in term \(term), in which \(leader) was elected: somebody voted twice"
         case .contradictsCommitted(let index, _):
-            "it leads with another entry \(index) than the one that is committed here"
+            "it is the leader, but its entry \(index) differs from the one committed here"
         case .takesBack(let index, let term):
             "it replaces entry \(index), which it sent itself in term \(term)"
         case .acknowledgesUnknown(let index, let last):
@@ -92,7 +93,7 @@ extension PeerViolation: CustomStringConvertible {
                 + "\(WireLimits.maxSnapshotWindow) may be in flight"
         case .wantsUnknownChunk(let sequence, let next):
             "it wants chunk \(sequence) of a snapshot, but \(next) comes next"
-        case .answersOtherwise(let id): "its answer to request \(id) belongs to another kind of request"
+        case .answersOtherwise(let id): "its response to request \(id) does not match the request type"
         }
     }
 }

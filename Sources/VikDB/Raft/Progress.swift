@@ -5,8 +5,8 @@ import VikWire
 /// What a leader knows about another member's log, and what it sends next.
 ///
 /// *Probing*, one append at a time, finds where the two logs agree. *Replicating* streams appends ahead of their
-/// acknowledgements, inside a window that is bounded in messages and bytes (dissertation §10.2.2), and lets entries
-/// gather for a member that the majority does without. *Installing* sends no appends, because the member needs entries
+/// acknowledgements, inside a window that is bounded in messages and bytes (dissertation §10.2.2), and batches entries
+/// for a member that is not needed for the majority. *Installing* sends no appends, because the member needs entries
 /// that this log no longer has and is sent a snapshot.
 struct Progress {
     enum Mode: Equatable {
@@ -27,7 +27,7 @@ struct Progress {
     /// Replicating: entries for the next append are being read from disk.
     private var isFetching = false
 
-    /// Somebody waits for it to have the log up to here.
+    /// An operation is waiting for the member's log to reach this index.
     var awaited: LogIndex = 0
 
     /// Whether anything arrived since the leader last counted its quorum.
@@ -47,20 +47,21 @@ struct Progress {
     private var snapshotRetryAt: UInt64 = 0
     private var snapshotFailures = 0
 
-    /// Set for a removed member, which gets the log until it has learned of that; nil for a current member.
+    /// Set for a removed member, which receives the log until it learns of its removal; nil for a current member.
     var departure: Departure?
 
-    /// For a learner: the end of the log when its current round of catching up began, and the tick of that.
+    /// For a learner: the last log index and the tick at the start of its current catch-up round.
     private var round: (last: LogIndex, since: UInt64)?
-    /// The ticks that the last round took.
+    /// The duration of the last round, in ticks.
     private var lastRoundTicks: UInt64?
 
     struct Departure {
-        /// As the configuration before had it.
+        /// The member as recorded in the previous configuration.
         let member: Member
         /// The entry that removed it.
         let index: LogIndex
-        /// The tick at which the leader stops waiting for it to learn of that; nil while the entry is not committed.
+        /// The tick at which the leader stops waiting for the member to learn of its removal; nil until the entry is
+        /// committed.
         var until: UInt64?
     }
 
@@ -92,7 +93,7 @@ struct Progress {
         {
             return append(entries, previousTerm: previousTerm, term: term, commit: commit)
         }
-        // A probe needs no entries. Reading them from disk pays only once it is known where the logs agree.
+        // A probe needs no entries. Reading them from disk is only worthwhile once the match point is known.
         if mode == .probing { return append([], previousTerm: previousTerm, term: term, commit: commit) }
         isFetching = true
         return .fetch(
@@ -111,14 +112,14 @@ struct Progress {
         }
     }
 
-    /// Whether entries wait until the next acknowledgement, to travel together: a majority does without this member,
-    /// since what it has yet to acknowledge is committed. Each append costs it a round of its loop, and this leader
-    /// another one for the answer.
+    /// Whether to hold entries until the next acknowledgement and send them as one batch. This applies to a member that
+    /// is not needed for the majority: its oldest unacknowledged append is already committed. Each append costs the
+    /// member one loop iteration, and the reply costs this leader another.
     private func gathers(_ log: RaftLog, commit: LogIndex, _ options: RaftOptions) -> Bool {
         guard mode == .replicating, next > awaited, window.count >= 2, window[0].lastIndex <= commit else {
             return false
         }
-        // One that is far behind gets whole appends as fast as it takes them, unless it is silent.
+        // A member that is far behind gets full appends as fast as it accepts them, unless it is silent.
         return !isActive || next >= log.cacheStart && log.cachedBytes(after: next - 1) < options.appendBytes
     }
 
@@ -130,7 +131,7 @@ struct Progress {
 
     /// Takes entries that were read from disk.
     ///
-    /// - Returns: nil if they are no longer what comes next, or could not be read.
+    /// - Returns: nil if they are no longer the next entries to send, or could not be read.
     mutating func fetched(_ entries: [Entry], log: RaftLog, term: Term, commit: LogIndex) -> Transmission? {
         guard isFetching else { return nil }
         isFetching = false
@@ -157,7 +158,7 @@ struct Progress {
         return .append(request)
     }
 
-    // MARK: Answers
+    // MARK: Replies
 
     /// What the leader must do after a reply to an append.
     enum Consequence {
@@ -259,7 +260,7 @@ struct Progress {
         }
     }
 
-    /// Forgets what is in flight and looks again for the place where the logs agree, from `next` on.
+    /// Forgets the appends in flight and probes again for the point where the logs agree, starting at `next`.
     mutating func probe(from next: LogIndex) {
         mode = .probing
         isPaused = false
@@ -273,7 +274,7 @@ struct Progress {
 
     /// The member needs a snapshot.
     ///
-    /// - Returns: whether a transfer begins now: not while there is one, nor in the pause after one that failed.
+    /// - Returns: whether to start a transfer now; false during a transfer and during the backoff after a failed one.
     mutating func beginInstalling(at now: UInt64) -> Bool {
         guard mode != .installing else { return false }
         guard now >= snapshotRetryAt else {
@@ -303,8 +304,8 @@ struct Progress {
 
     // MARK: Learners
 
-    /// A learner catches up in rounds: each begins with the end of the log and is over once the learner has it
-    /// (dissertation §4.2.1).
+    /// A learner catches up in rounds. A round ends once the learner has every entry that the log held when the round
+    /// began (dissertation §4.2.1).
     mutating func followRound(last: LogIndex, now: UInt64) {
         if let round {
             guard match >= round.last else { return }
@@ -322,7 +323,7 @@ struct Progress {
 
     // MARK: Invariants
 
-    /// The first formula that does not hold; nil if all do.
+    /// The first violated invariant, as a formula; nil if all hold.
     func violatedInvariant(lastIndex: LogIndex) -> String? {
         firstViolated([
             ("match < next", match < next),

@@ -6,7 +6,7 @@ struct Candidacy {
     let isPreVote: Bool
     /// The group that must be durable before the candidate counts its own vote; nil once it is counted.
     var ownVoteSequence: UInt64?
-    /// The first answer of each voter.
+    /// Each voter's first reply.
     private var votes: [MemberID: Bool] = [:]
 
     init(isPreVote: Bool, ownVoteSequence: UInt64? = nil) {
@@ -50,17 +50,17 @@ extension RaftCore {
 
     mutating func campaignIfAllowed() {
         resetElectionTimer()
-        // Even a node that may not stand has lost its leader, and so may vote for whoever does stand.
+        // Even a node that may not stand for election has lost its leader, so it may vote for another candidate.
         leader = nil
         guard mayCampaign else { return }
-        // Ask first, without touching the term. Otherwise a node that was cut off would come back with a high term and
-        // depose a leader that a majority hears.
+        // Hold a pre-vote first, without changing the term. Otherwise a partitioned node would come back with a high
+        // term and depose a leader that is still in contact with a majority.
         candidacy = Candidacy(isPreVote: true)
         requestVotes(isPreVote: true, term: term + 1)
         recordVote(from: id, isGranted: true)
     }
 
-    /// - Parameter isTransfer: the leader asked for it.
+    /// - Parameter isTransfer: whether the leader requested this election.
     mutating func campaign(isTransfer: Bool = false) {
         leader = nil
         start(term + 1, votingFor: id)
@@ -89,7 +89,7 @@ extension RaftCore {
 
     mutating func stepVoteReply(_ reply: VoteReply, from: MemberID) {
         guard let candidacy, candidacy.isPreVote == reply.isPreVote, recognizes(from) else { return }
-        // A granted pre-vote carries the term that was asked for; any other is of an earlier attempt.
+        // A granted pre-vote carries the requested term. Any other term belongs to an earlier attempt.
         if reply.isPreVote, reply.isGranted, reply.term != term + 1 { return }
         recordVote(from: from, isGranted: reply.isGranted)
     }
@@ -109,7 +109,7 @@ extension RaftCore {
     // MARK: Voter
 
     mutating func stepVoteRequest(_ request: VoteRequest, from: MemberID) {
-        // A node that leads, or hears a leader, has no reason for an election (§4.2.3).
+        // A node that is the leader, or has recently heard from one, has no need for an election (§4.2.3).
         let hearsLeader = isLeader || (leader != nil && electionElapsed < options.electionTicks.lowerBound)
         // Unless the leader itself has asked for it (§3.10).
         guard !hearsLeader || request.isLeadershipTransfer, mayBeCandidate(from) else { return }
@@ -142,8 +142,8 @@ extension RaftCore {
         electionElapsed = 0
         let next = log.lastIndex + 1
         leadership = Leadership(of: otherMembers, next: next, at: now)
-        // An entry of its own term lets a leader commit what earlier terms left (Raft §5.4.2, §8). In a new cluster
-        // this is the configuration, which gives the cluster its identity.
+        // An entry of its own term lets a leader commit entries left from earlier terms (Raft §5.4.2, §8). In a new
+        // cluster this entry is the configuration, which gives the cluster its identity.
         if log.lastIndex == 0, let bootstrap = membership.bootstrap {
             appendConfiguration(bootstrap)
         } else {
@@ -178,19 +178,19 @@ extension RaftCore {
         leadership?.beginActivityPeriod()
     }
 
-    /// Whether this node leads, knows what was committed before, and has heard a majority a moment ago.
+    /// Whether this node is the leader, has committed an entry in its term, and has recently heard from a majority.
     package var leadsMajority: Bool {
         guard isLeader, log.term(at: commit) == term else { return false }
         let pause = UInt64(3 * options.heartbeatTicks)
         return isQuorum { now - $0.heardAt <= pause && canSend(to: $0.member) }
     }
 
-    /// Whether another member that counts fulfils `condition`.
+    /// Whether any peer that counts towards the quorum satisfies `condition`.
     private func hasPeer(where condition: (Progress) -> Bool) -> Bool {
         leadership?.peers.contains { condition($0) && counts($0.member) } ?? false
     }
 
-    /// Whether this leader and the members that fulfil `condition` are a majority.
+    /// Whether this leader and the members that satisfy `condition` form a majority.
     func isQuorum(where condition: (Progress) -> Bool) -> Bool {
         let others = leadership?.peers.count { condition($0) && counts($0.member) } ?? 0
         return others + (isVoter(id) ? 1 : 0) >= quorum
@@ -205,8 +205,8 @@ extension RaftCore {
     /// shortest election timeout is over.
     ///
     /// - Parameter target: nil for the voter with the most complete log.
-    /// - Returns: false if this node does not lead or is transferring leadership already, or if the target does not
-    ///   respond or is no voter.
+    /// - Returns: false if this node is not the leader or is already transferring leadership, or if the target is
+    ///   unresponsive or is not a voter.
     package mutating func transferLeadership(to target: MemberID? = nil) -> Bool {
         guard !isTransferringLeadership, let successor = successor(target) else { return false }
         leadership?.transfer = LeadershipTransfer(target: successor, isTargetNamed: target != nil, since: now)
@@ -233,7 +233,7 @@ extension RaftCore {
         // A leader steps down once the entry that removes it, or makes it a learner, is committed (§4.2.2).
         if !isVoter(id), membership.latestIndex <= commit, log.lastIndex > 0 { return resign() }
         passOnTransfer()
-        // Everything that was proposed here is committed first, so that clients get their answers.
+        // All pending proposals are committed first, so that clients get their responses.
         guard let transfer = leadership?.transfer, transfer.toldAt == nil, commit == log.lastIndex,
             leadership?[transfer.target]?.match == log.lastIndex
         else { return }
@@ -241,8 +241,8 @@ extension RaftCore {
         send(.timeoutNow(TimeoutNow(term: term)), to: transfer.target)
     }
 
-    /// Turns to another voter if the one that was told does not stand in half of the time that there is: it may have
-    /// much to apply.
+    /// Tries another voter if the target has not stood for election within half of the transfer timeout. The target may
+    /// have a large backlog to apply.
     private mutating func passOnTransfer() {
         guard let transfer = leadership?.transfer, !transfer.isTargetNamed, let toldAt = transfer.toldAt,
             now - toldAt >= UInt64(options.electionTicks.lowerBound / 2),
@@ -252,7 +252,7 @@ extension RaftCore {
         leadership?.awaitLog(through: log.lastIndex, at: other)
     }
 
-    /// Gives up a transfer that has taken the shortest election timeout. This node goes on leading.
+    /// Abandons a transfer after the shortest election timeout. This node remains the leader.
     mutating func abandonLateTransfer() {
         guard let transfer = leadership?.transfer, now - transfer.since >= UInt64(options.electionTicks.lowerBound)
         else { return }

@@ -9,8 +9,8 @@ extension RaftCore {
     package var clusterID: ClusterID {
         membership.committed(commit: commit)?.configuration.clusterID ?? .zero
     }
-    /// The cluster id that this log names, committed or not: enough to accept a new member of that cluster, not enough
-    /// to refuse one of another.
+    /// The cluster id in this log, committed or not. It is enough to accept a new member of that cluster, but not to
+    /// reject a member of another.
     package var presumedClusterID: ClusterID { membership.configurations.first?.configuration.clusterID ?? .zero }
     /// The store that the cluster's first entry records for `member`; zero if this log does not have that entry.
     package func bootstrapStore(of member: MemberID) -> StoreID {
@@ -33,8 +33,8 @@ extension RaftCore {
     /// Whether the newest configuration of this log, committed or not, has `member` as a voter.
     func isVoter(_ member: MemberID) -> Bool { membership.latest?.member(member)?.role == .voter }
 
-    /// Whether `member` shows the store that the counting configuration and every later one record for it. The later
-    /// ones matter at a node that does not know yet that they are committed: a store that they replace must not count
+    /// Whether `member` presents the store that the counting configuration and every later one record for it. The later
+    /// ones matter on a node that does not yet know that they are committed: a store that they replace must not count
     /// again.
     func recognizes(_ member: MemberID) -> Bool {
         guard let shown = stores.shown(by: member),
@@ -60,19 +60,19 @@ extension RaftCore {
     /// Whether this node may stand for election (invariant 30): it may vote, the counting configuration names its
     /// store, its disk has space for a leader's first entry, and it can send entries to a quorum.
     ///
-    /// A store whose record is not known to be committed may vote but not stand. The store before it may have voted for
-    /// somebody else in the very term that this one would lead. Voters judge a candidate by its log alone, so only the
-    /// candidate itself can check this.
+    /// A store whose record is not known to be committed may vote but not stand for election. Its predecessor may have
+    /// voted for another candidate in the same term. Voters judge a candidate by its log alone, so only the candidate
+    /// itself can check this.
     var mayCampaign: Bool {
         guard let own = membership.counting(commit: commit)?.member(id), own.store == store else { return false }
         return mayVote && (isVoter(id) || own.role == .voter) && !isInstalling && !isLogFull && !isDiskStalled
             && canSendToQuorum
     }
 
-    /// Whether `member` may have this node's vote at all. A voter judges by term, vote, log and lease alone
+    /// Whether `member` is eligible for this node's vote. A voter decides by term, vote, log and lease alone
     /// (dissertation §4.1), even if its own log does not name the candidate or its store: the candidate's log may hold
-    /// the entry that does. Excluded are members that a committed configuration has removed and, while the cluster is
-    /// being bootstrapped, everybody but founders whose store has answered as empty.
+    /// the entry that does. Members that a committed configuration has removed are not eligible. During bootstrap, only
+    /// founders that have reported an empty store are.
     func mayBeCandidate(_ member: MemberID) -> Bool {
         guard !membership.configurations.isEmpty else { return recognizes(member) }
         guard let committed = membership.committed(commit: commit) else { return true }
@@ -94,30 +94,30 @@ extension RaftCore {
     /// The newest configuration that is known to be committed.
     package var committedConfiguration: IndexedConfiguration? { membership.committed(commit: commit) }
 
-    /// Whether this node was a member and a committed entry has removed it. One that a later entry adds, which has not
-    /// come yet, is no former member.
+    /// Whether this node was a member and a committed entry has removed it. False for a node that has not yet received
+    /// the entry that adds it.
     package var isRemoved: Bool {
         guard let newest = membership.newest(through: applicable) else { return false }
         return newest.configuration.member(id) == nil && !isAdded(id, after: newest.index)
     }
 
-    /// Every founder has answered as empty: this node may vote from now on, and bootstraps the cluster if it is
-    /// elected.
+    /// Called once every founder has reported an empty store. This node may now vote, and bootstraps the cluster if it
+    /// is elected.
     ///
-    /// - Parameter configuration: with the founders' stores as they are known now; nil: it may not vote after all. A
-    ///   founder that nobody waited for has no store yet, so it does not count before it has shown one.
+    /// - Parameter configuration: holds the founders' stores as currently known; nil withdraws the right to vote. A
+    ///   founder that was skipped has no store yet, so it does not count until it presents one.
     package mutating func bootstrap(_ configuration: Configuration?) {
         precondition(
             configuration.map { $0.member(id)?.store == store } ?? true, "a founder is a member of what it founds")
         guard membership.configurations.isEmpty, membership.bootstrap != configuration else { return }
         membership.bootstrap = configuration
-        // The votes so far were counted among others, as before a restart.
+        // The votes so far were counted under a different configuration, so discard them as a restart would.
         if candidacy != nil { becomeFollower(term: term, leader: nil) }
     }
 
-    /// Counts again whatever waits for a majority (invariant 22). Called after a configuration was appended or
-    /// committed, or a member showed another store, because that changes who counts or how many it takes. Check-quorum
-    /// and promotion count at each of their ticks anyway.
+    /// Re-evaluates everything that is waiting for a majority (invariant 22). Called after a configuration is appended
+    /// or committed, or a member presents a different store, because that changes who counts or the quorum size.
+    /// Check-quorum and promotion recount periodically anyway.
     mutating func recount() {
         guard isLeader else { return }
         advanceCommit()
@@ -151,7 +151,7 @@ extension RaftCore {
 
     mutating func recordConfigurations(in entries: some Collection<Entry>) {
         for entry in entries where entry.kind == .configuration {
-            // The message's decoder has already checked that it does.
+            // The message decoder has already validated the payload.
             guard let configuration = try? Configuration(from: entry.payload) else {
                 preconditionFailure("configuration entry \(entry.index) does not decode")
             }

@@ -2,20 +2,20 @@ import VikWire
 
 /// A membership change.
 package enum MembershipChange: Equatable, Sendable {
-    /// A new member, at first a learner.
+    /// Adds a member, initially as a learner.
     case add(nodeName: String, address: String, becomesVoter: Bool)
     case promote(MemberID)
     case remove(MemberID)
-    /// The same member at another replication address.
+    /// Changes a member's replication address.
     case move(MemberID, address: String)
-    /// Members that are already elsewhere than the log says.
+    /// Records the new addresses of members that have already moved.
     case relocate([Relocation])
     /// All members speak this version of the protocol.
     case raiseLevel(to: Level)
 }
 
 extension MembershipChange: CustomStringConvertible {
-    /// For the log.
+    /// The description used in log messages.
     package var description: String {
         switch self {
         case .add(let nodeName, let address, let becomesVoter):
@@ -25,12 +25,12 @@ extension MembershipChange: CustomStringConvertible {
         case .move(let member, let address): "member \(member) is at \(address) now"
         case .relocate(let relocations):
             relocations.map { "\($0.nodeName) is at \($0.address) now" }.joined(separator: ", ")
-        case .raiseLevel(let level): "rise to level \(level)"
+        case .raiseLevel(let level): "raise the level to \(level)"
         }
     }
 }
 
-/// Where a member is now, and what it is called.
+/// A member's current name and address.
 package struct Relocation: Equatable, Sendable {
     package var member: MemberID
     package var nodeName: String
@@ -48,7 +48,7 @@ package enum MembershipRefusal: Error, Equatable, Sendable {
     case notLeader
     /// An earlier change, or an entry of this leader's term, is not committed yet: retry.
     case busy(String)
-    /// The change makes no sense, or would leave the cluster without a majority; the text says why.
+    /// The change is invalid, or would leave the cluster without a majority. The string gives the reason.
     case impossible(String)
 }
 
@@ -76,9 +76,9 @@ extension RaftCore {
         }
         let index = log.lastIndex + 1
         let changed = try configuration(current, after: change, at: index)
-        // Once it is in a log, nobody starts who cannot read it.
+        // A node cannot start if its log holds a configuration that it cannot decode.
         guard (try? Configuration(from: changed.encoded())) != nil else {
-            throw .impossible("its name or its address is none that a member can have")
+            throw .impossible("the name or address is not valid for a member")
         }
         let moved: MemberID? = if case .move(let id, _) = change { id } else { nil }
         if changed.level > current.level { try requireAll(of: changed) }
@@ -93,22 +93,22 @@ extension RaftCore {
         switch change {
         case .add(let nodeName, let address, let becomesVoter):
             if let member = current.members.first(where: { $0.nodeName == nodeName }) {
-                throw .impossible("\(nodeName) is a member already, at \(member.address)")
+                throw .impossible("\(nodeName) is already a member, at \(member.address)")
             }
             try requireFree(address, in: current)
             guard current.members.count < WireLimits.maxMembers else {
-                throw .impossible("the cluster has \(WireLimits.maxMembers) members, the most that it may have")
+                throw .impossible("the cluster has \(WireLimits.maxMembers) members, which is the maximum")
             }
-            // Its store is recorded when it shows one. Its id is the index of this entry, so it is unique.
+            // Its store is recorded when it presents one. Its id is the index of this entry, so it is unique.
             return current.adding(
                 Member(
                     id: MemberID(rawValue: index), store: .zero, role: becomesVoter ? .voterToBe : .learner,
                     address: address, nodeName: nodeName))
         case .promote(let id):
             let member = try member(id, of: current)
-            guard member.role != .voter else { throw .impossible("\(member.nodeName) is a voter already") }
+            guard member.role != .voter else { throw .impossible("\(member.nodeName) is already a voter") }
             guard let learner = fitLearner(id) else {
-                throw .busy("\(member.nodeName) does not answer, or has no copy of the log yet")
+                throw .busy("\(member.nodeName) is not responding, or has no copy of the log yet")
             }
             guard isCaughtUp(learner) else {
                 throw .busy(
@@ -125,7 +125,7 @@ extension RaftCore {
         case .move(let id, let address):
             let member = try member(id, of: current)
             guard !HostPort.areSame(member.address, address) else {
-                throw .impossible("\(member.nodeName) is at \(address) already")
+                throw .impossible("\(member.nodeName) is already at \(address)")
             }
             try requireFree(address, in: current)
             return current.changing(id) { $0.address = address }
@@ -137,18 +137,19 @@ extension RaftCore {
                 }
             }
         case .raiseLevel(let level):
-            guard level > current.level else { throw .impossible("the cluster is at level \(current.level) already") }
+            guard level > current.level else { throw .impossible("the cluster is already at level \(current.level)") }
             return current.raising(to: level)
         }
     }
 
-    /// A level rises only while every member answers: one that is away may come back with an earlier build.
+    /// The level is raised only while every member responds, because an offline member may come back with an older
+    /// build.
     private func requireAll(of changed: Configuration) throws(MembershipRefusal) {
         let silent = changed.members.first { member in
-            // At its election a leader assumes that everybody responds.
+            // A newly elected leader assumes that every member is responsive.
             member.id != id && !(leadership?[member.id].map { $0.wasHeard && isResponsive($0) } ?? false)
         }
-        if let silent { throw .busy("\(silent.nodeName) does not answer") }
+        if let silent { throw .busy("\(silent.nodeName) is not responding") }
     }
 
     private func member(_ id: MemberID, of current: Configuration) throws(MembershipRefusal) -> Member {
@@ -179,12 +180,13 @@ extension RaftCore {
         }
         guard answering >= quorum else {
             throw .impossible(
-                "only \(answering) of the \(voters.count) voters after the change answer, \(quorum) are needed: the "
+                "only \(answering) of the \(voters.count) resulting voters are responding, but \(quorum) are needed: the "
                     + "cluster would stop")
         }
     }
 
-    /// Whether a member responds and could vote, which takes the durable entry that records its store.
+    /// Whether a member is responsive and able to vote, which requires a durable copy of the entry that records its
+    /// store.
     private func isFit(_ peer: Progress) -> Bool {
         recognizes(peer.member) && isResponsive(peer) && peer.match >= membership.latestIndex
     }
@@ -225,7 +227,7 @@ extension RaftCore {
         var peers: [Member] = []
         let counting = membership.counting(commit: commit).map { [$0] } ?? []
         for configuration in counting + membership.pending(commit: commit).map(\.configuration) {
-            // This node itself may be there under an id that it had before its removal.
+            // This node itself may be listed under the id that it had before its removal.
             for member in configuration.members
             where member.id != id && member.store != store && !peers.contains(where: { $0.id == member.id }) {
                 peers.append(member)
@@ -247,7 +249,7 @@ extension RaftCore {
         package let silence: UInt64
         /// Whether anything has arrived since then.
         package let wasHeard: Bool
-        /// As it last reported; nil if it has not yet.
+        /// The member's last report; nil if it has not sent one yet.
         package let isDiskFull: Bool?
     }
 

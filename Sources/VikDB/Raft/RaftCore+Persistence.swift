@@ -2,19 +2,19 @@ import VikWire
 
 /// Persists the log and the hard state, and copes with a disk that is slow or full.
 extension RaftCore {
-    /// The hard state to save. The shell also saves it regularly and at a clean stop, for the sake of the commit index.
+    /// The hard state to save. The shell also saves it periodically and on a clean stop, to persist the commit index.
     ///
     /// That index never exceeds what is durable. Otherwise, after a crash, it would commit whatever older entries the
     /// disk still has in the place of lost ones.
     package var hardState: HardState { HardState(term: term, vote: vote, commit: applicable) }
 
-    /// Nothing is being written and nothing waits to be.
+    /// Whether no write is in progress or waiting to start.
     package var isLogQuiet: Bool { !durability.isWriting && (!log.hasUnemitted || isLogFull) }
 
     /// The next group to write; nil if one is being written, or there is nothing to write.
     mutating func takePersistGroup() -> PersistGroup? {
         guard !durability.isWriting else { return nil }
-        // After a restart, whose votes count depends on the newest configuration that is then known to be committed.
+        // After a restart, the newest configuration known to be committed determines whose votes count.
         if let newest = membership.newest(through: applicable), newest.index > durability.savedCommit {
             durability.saveHardState()
         }

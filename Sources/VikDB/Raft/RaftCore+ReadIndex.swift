@@ -35,7 +35,7 @@ extension RaftCore {
         send(.readIndexRequest(ReadIndexRequest(term: term, context: context)), to: leader)
     }
 
-    /// Repeats the request, because it or its answer may be lost, and leaders change.
+    /// Retries the request, because the request or its reply may be lost and the leader may change.
     mutating func tickOwnRead() {
         guard ownRead != nil, !isLeader else { return }
         ownRead?.elapsed += 1
@@ -43,9 +43,9 @@ extension RaftCore {
         if ownRead.askedLeader != leader || ownRead.elapsed >= options.electionTicks.lowerBound / 2 { askLeader() }
     }
 
-    /// Called when a heartbeat arrives, so the leader reaches this node. If a request has been unanswered for longer
-    /// than the time between two heartbeats, the answer may have been lost while the leader did not reach this node,
-    /// for example during a restart.
+    /// Called when a heartbeat arrives, which proves that the leader can reach this node. If a request has been pending
+    /// for a whole heartbeat interval, the reply may have been lost while this node was unreachable, for example during
+    /// a restart.
     mutating func askAgainIfUnanswered() {
         guard let ownRead, ownRead.askedLeader == leader, ownRead.elapsed >= options.heartbeatTicks else { return }
         askLeader()

@@ -5,7 +5,8 @@ import VikWire
 extension RaftCore {
     // MARK: Leader
 
-    /// Sends each follower what is due for it. Called once a batch, so that all proposals of a batch share an append.
+    /// Sends each follower its pending entries. Called once per batch, so that all proposals in a batch share an
+    /// append.
     mutating func replicateToAll() {
         for position in leadership?.peers.indices ?? 0..<0 {
             while let transmission = leadership?.nextTransmission(
@@ -145,7 +146,7 @@ extension RaftCore {
 
     mutating func stepHeartbeat(_ heartbeat: Heartbeat, from: MemberID) {
         follow(from)
-        // A snapshot that is being installed must still be ahead of the commit index when that is done.
+        // A snapshot must still be ahead of the commit index when its installation completes.
         if !isInstalling { commit = max(commit, min(heartbeat.commit, verified)) }
         let reply = HeartbeatReply(
             term: term, round: heartbeat.round, verified: min(verified, log.lastIndex), isDiskFull: isDiskFull)
@@ -155,7 +156,7 @@ extension RaftCore {
 
     mutating func stepAppend(_ request: AppendRequest, from: MemberID) {
         follow(from)
-        // There is no place for entries now. The leader sends them again.
+        // Entries cannot be stored right now. The leader will resend them.
         if isInstalling || isLogFull { return }
         var previousIndex = request.previousIndex
         var previousTerm = request.previousTerm

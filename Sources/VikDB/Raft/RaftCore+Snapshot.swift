@@ -39,7 +39,7 @@ extension RaftCore {
 
     // MARK: Follower
 
-    /// - Returns: whether the shell is to answer the offer, because this node needs the snapshot or is installing one.
+    /// - Returns: whether the shell must answer the offer, because this node needs the snapshot or is installing one.
     mutating func stepSnapshotOffer(_ offer: SnapshotOffer, from: MemberID) -> Bool {
         follow(from)
         // The leader has everything that is committed here, and what it offers is committed.
@@ -60,7 +60,7 @@ extension RaftCore {
         return !isInstalling
     }
 
-    /// Tells the leader how a transfer stands, once the term is durable. Does nothing if there is no leader.
+    /// Reports a transfer's status to the leader, once the term is durable. Does nothing if there is no leader.
     package mutating func replyToSnapshot(_ transfer: UInt64, _ outcome: SnapshotReply.Outcome) {
         guard role == .follower, let leader else { return }
         sendOnceTermIsDurable(
@@ -79,7 +79,7 @@ extension RaftCore {
         if role != .follower { becomeFollower(term: term, leader: nil) }
     }
 
-    /// The snapshot could not be installed: everything is as it was.
+    /// The snapshot could not be installed, and nothing has changed.
     package mutating func installFailed() {
         isInstalling = false
     }
@@ -100,7 +100,7 @@ extension RaftCore {
         resetElectionTimer()
     }
 
-    // MARK: Discarding the log's front
+    // MARK: Log compaction
 
     /// The log store holds nothing at or before `index` any more.
     package mutating func discard(through index: LogIndex) {

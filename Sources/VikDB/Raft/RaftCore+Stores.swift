@@ -1,15 +1,15 @@
 import VikWire
 
-/// Judges the stores that members show: one in the place of the store on record (invariant 31), and one that has lost
-/// what it acknowledged (invariant 32).
+/// Checks the stores that members present, to detect a store that differs from the one on record (invariant 31) or has
+/// lost acknowledged entries (invariant 32).
 ///
-/// A member is one store at a time, the one on record. But a machine that was replaced may come back with its old
-/// store, and so may a volume that was not mounted for a while. As long as the store on record is heard, this node
-/// refuses any other, so that the two do not replace each other in turns.
+/// A member has one store at a time, the one on record. But a replaced machine may come back with its old store, and so
+/// may a volume that was unmounted for a while. As long as this node hears from the store on record, it rejects any
+/// other, so that the two do not keep replacing each other.
 extension RaftCore {
     /// Why a store other than the one on record is refused for now.
     package enum StoreRefusal: Equatable, Sendable {
-        /// The one on record was heard within the longest election timeout.
+        /// The store on record was heard from within the longest election timeout.
         case recordedIsHeard
         /// It has been used, and the one on record has not been silent for ``RaftOptions/usedStorePatienceTicks``.
         case isUsed
@@ -32,7 +32,7 @@ extension RaftCore {
         storeOnRecord(of: member) == store
     }
 
-    /// Something arrived from `store`, which had shown itself as `member`'s in the handshake.
+    /// Records that a message arrived from `store`, which `member` presented in the handshake.
     package mutating func heard(_ member: MemberID, store: StoreID) {
         // The usual case, because the store on record rarely changes.
         if stores.heardAgain(member, store: store, at: now) { return }
@@ -43,26 +43,26 @@ extension RaftCore {
         }
     }
 
-    /// The last tick at which the store on record was heard; nil if never.
+    /// The tick of the last message from the store on record; nil if there was none.
     private func recordedHeardAt(_ member: MemberID) -> UInt64? {
         storeOnRecord(of: member).flatMap { stores.lastHeard(member, store: $0) }
     }
 
-    /// For how many ticks the store on record has been silent. Counts from this leader's election at the earliest,
-    /// because before that nobody owed it an answer.
+    /// The number of ticks for which the store on record has been silent. Counts from this leader's election at the
+    /// earliest, because the store had no reason to contact this node before then.
     private func silenceOfRecorded(_ member: MemberID, since election: UInt64) -> UInt64 {
         now - max(recordedHeardAt(member) ?? 0, election)
     }
 
-    // MARK: Another store than the one on record
+    // MARK: Stores that are not on record
 
     /// Why this node refuses `store` as `member` for now; nil if it accepts it.
     ///
-    /// Only a leader knows for certain which store is on record, and a follower that hears one nearly so. Any other
-    /// node may have been away while the store that it has on record was replaced, perhaps by that of the current
-    /// leader.
+    /// Only a leader knows for certain which store is on record; a follower in contact with a leader is nearly certain.
+    /// Any other node may have been offline while the store that it has on record was replaced, perhaps by the current
+    /// leader's store.
     ///
-    /// - Parameter state: what the store says about itself.
+    /// - Parameter state: the state that the store reports.
     package func refusal(of store: StoreID, state: StoreState, as member: MemberID) -> StoreRefusal? {
         guard storeOnRecord(of: member) != nil, !mayBeStore(store, of: member) else { return nil }
         let timeout = UInt64(options.electionTicks.upperBound)
@@ -94,14 +94,14 @@ extension RaftCore {
         return silence >= UInt64(options.electionTicks.upperBound)
     }
 
-    // MARK: What members show
+    // MARK: Handshakes
 
-    /// `member` showed `store` in a handshake that this node had dialled. From now on, only messages of that store are
-    /// accepted from it.
+    /// Records that `member` presented `store` on a connection that this node dialled. From now on, the member's
+    /// messages are accepted only from that store.
     ///
     /// - Parameters:
-    ///   - state: what the store says about itself.
-    ///   - end: where its log ends; nil if it does not say.
+    ///   - state: the state that the store reports.
+    ///   - end: the end of its log; nil if not reported.
     ///   - acknowledged: what the store had acknowledged when this node sent its Hello.
     package mutating func identified(
         _ member: MemberID, store: StoreID, state: StoreState = .empty, end: LogEnd? = nil,
@@ -120,7 +120,7 @@ extension RaftCore {
         judge(reported, acknowledged: acknowledged)
     }
 
-    // MARK: A store that has lost what it promised
+    // MARK: Stores that have lost acknowledged entries
 
     /// Whether this leader ignores `member`, because it has found its store to have lost data, or to hold data that a
     /// majority has lost.
@@ -128,7 +128,7 @@ extension RaftCore {
         leadership?.findings.isEmpty == false && leadership?.findings[member] != nil
     }
 
-    /// Where this node's log ends, for an answer to a Hello.
+    /// The end of this node's log, for the reply to a Hello.
     package var logEnd: LogEnd {
         let durable = log.stable
         return LogEnd(
@@ -145,7 +145,7 @@ extension RaftCore {
         return AcknowledgedLog(term: term, store: store, index: peer.match)
     }
 
-    /// Judges what the stores reported before this node was elected.
+    /// Checks the reports that stores made before this node was elected.
     mutating func judgeStores() {
         for reported in stores.logEnds { judge(reported) }
     }
@@ -163,7 +163,7 @@ extension RaftCore {
         guard finding != before else { return }
         leadership?.findings[member] = finding
         guard let finding else { return }
-        // Nothing from this store counts, neither its acknowledgements, nor its vote, nor anything that it still says.
+        // Nothing from this store counts: not its acknowledgements, its vote or any later message.
         _ = leadership?.startOver(with: member, next: log.lastIndex + 1, at: now)
         output.verdicts.append((member, finding))
         sendVerdict(finding, to: member)
@@ -177,7 +177,7 @@ extension RaftCore {
         return .contradicted(end.commitIndex, leaderTerm: own)
     }
 
-    /// What a store has acknowledged in this term is not replaced in this term. So a store that has less has lost it.
+    /// Entries that a store acknowledged in this term are not replaced in this term, so a shorter log has lost them.
     private func loss(
         in reported: StoreRecords.ReportedLogEnd, acknowledged: AcknowledgedLog?, before: StoreVerdict.Finding?
     ) -> StoreVerdict.Finding? {
@@ -209,7 +209,7 @@ extension RaftCore {
         }
     }
 
-    /// The leader has another entry than the one that is known here to be committed, or none: a majority has lost
+    /// The leader's log lacks or contradicts an entry that this node knows to be committed. A majority has lost
     /// acknowledged writes, and this store holds them.
     package mutating func noteContradiction(at index: LogIndex, leaderTerm: Term, leader: MemberID) {
         guard let own = log.term(at: index), own != leaderTerm else { return }
@@ -221,10 +221,11 @@ extension RaftCore {
     }
 }
 
-/// Why a node must not go on with its store: acknowledged writes were lost, here or by a majority.
+/// Why a node must stop using its store: this node or a majority has lost acknowledged writes.
 package enum StoreLoss: Equatable, Sendable {
     /// This store acknowledged everything up to an index, to the leader of `term`, and its log ends before that.
     case acknowledged(LogIndex, durable: LogIndex, leader: MemberID, term: Term)
-    /// The leader has another entry than the one of `term` that is committed here. `leaderTerm` is 0 if it has none.
+    /// The leader's entry differs from the entry of `term` that is committed here. `leaderTerm` is 0 if the leader has
+    /// no entry at that index.
     case committed(LogIndex, term: Term, leaderTerm: Term, leader: MemberID)
 }

@@ -2,9 +2,10 @@ import VikWire
 
 /// Checks messages against this node's own state.
 extension RaftCore {
-    /// Why no correct member sends `message`; nil if one may. The message must be of this node's term or a later one.
+    /// The protocol violation in `message`; nil if a correct member could have sent it. The message's term must be at
+    /// least this node's.
     ///
-    /// This checks everything that the handlers of messages rely on, before one of them changes anything.
+    /// This checks everything that the message handlers rely on, before any of them changes state.
     func violation(of message: Message, from: MemberID) -> PeerViolation? {
         switch message {
         case .voteRequest, .voteReply, .readIndexRequest, .forwardedWrite, .forwardedReply, .memberQuestion,
@@ -28,9 +29,9 @@ extension RaftCore {
         }
     }
 
-    /// Members adopt each other's terms, so a few messages with terms near the end of all would leave none for further
-    /// elections. Up to ``WireLimits/maxElectedTerm`` any leap is accepted, because this node may have been away while
-    /// others were elected. One without a term is new, and follows its cluster wherever that is.
+    /// Members adopt each other's terms, so a few messages with terms near the maximum would leave none for further
+    /// elections. Any jump up to ``WireLimits/maxElectedTerm`` is accepted, because this node may have missed elections
+    /// while offline. A node in term 0 is new, and accepts any term from its cluster.
     func leap(to messageTerm: Term) -> PeerViolation? {
         guard term > 0, messageTerm > max(term, WireLimits.maxElectedTerm) + WireLimits.maxTermLeap else { return nil }
         return .leapsAhead(to: messageTerm, from: term)
@@ -63,7 +64,7 @@ extension RaftCore {
             ? .contradictsCommitted(index, leaderTerm: entryTerm) : .takesBack(index, term: messageTerm)
     }
 
-    /// Up to here this node's log agrees with that of any leader of `messageTerm`.
+    /// The index up to which this node's log matches the log of any leader of `messageTerm`.
     private func settled(in messageTerm: Term) -> LogIndex {
         messageTerm == term ? max(commit, verified) : commit
     }

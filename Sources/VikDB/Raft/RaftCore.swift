@@ -7,9 +7,8 @@ import VikWire
 /// The shell feeds it messages, ticks and completions, then takes a ``Ready`` that says what to write, send and fetch.
 /// RaftCore itself holds back what must not leave before it is durable, so a shell cannot send too early.
 ///
-/// This file has the state and the inputs; each topic has an extension of its own: `RaftCore+Election`, `+Replication`,
-/// `+Persistence`, `+ReadIndex`, `+LeadershipTransfer`, `+Membership`, `+MembershipChange`, `+Stores`, `+Snapshot`,
-/// `+Violations`.
+/// This file has the state and the inputs. Each topic has its own extension: `RaftCore+Election`, `+Replication`,
+/// `+Persistence`, `+ReadIndex`, `+Membership`, `+MembershipChange`, `+Stores`, `+Snapshot`, `+Violations`.
 /// `Invariants` checks the formulas that the fields document.
 package struct RaftCore {
     package let id: MemberID
@@ -30,11 +29,11 @@ package struct RaftCore {
 
     /// The leader of `term`, if known. Invariant: `leader == id` exactly while this node leads.
     package internal(set) var leader: MemberID?
-    /// Nil unless this node is a candidate, or asks whether it should be. Invariant: nil while this node leads.
+    /// Nil unless this node is a candidate or pre-candidate. Invariant: nil while this node leads.
     var candidacy: Candidacy?
     /// Nil unless this node leads.
     var leadership: Leadership?
-    /// Up to here, this log is known to match that of the current term's leader. Invariant: `verified <= lastIndex`.
+    /// The index up to which this log is known to match the current leader's. Invariant: `verified <= lastIndex`.
     var verified: LogIndex = 0
     /// The leader has not been told yet how much of `verified` is durable.
     var owesAcknowledgement = false
@@ -45,7 +44,7 @@ package struct RaftCore {
     var stores = StoreRecords()
     /// The connections that carry entries, as the transport last reported them.
     var appendConnections: [MemberID: AppendConnection] = [:]
-    /// Why this node must not go on with its store; it accepts no more messages.
+    /// Why this node must stop using its store. Once this is set, the node accepts no more messages.
     package internal(set) var storeLoss: StoreLoss?
 
     // MARK: Time, in ticks
@@ -55,18 +54,18 @@ package struct RaftCore {
     var electionTimeout = 0
     var random: SplitMix64
 
-    // MARK: The disk under this node
+    // MARK: Local disk
 
     var durability: Durability
-    /// A snapshot is replacing log and state: no append is accepted until it has.
+    /// Whether a snapshot is replacing the log and state. No appends are accepted in the meantime.
     package internal(set) var isInstalling = false
     /// The tick since which the log store has had no room: entries stay in memory, votes are still saved.
     var logIsFullSince: UInt64?
     /// Reported to the leader. It does not affect votes, because similar nodes fill up together.
     package var isDiskFull = false
 
-    /// The shell has much to apply that is committed, and could serve nobody before. So this node stands for election
-    /// after the others, and no leader hands over to it.
+    /// Whether the shell has a large backlog of committed entries to apply before it could serve clients. If so, this
+    /// node stands for election later than the others and declines leadership transfers.
     package var isBehind = false
 
     // MARK: Output
@@ -77,7 +76,7 @@ package struct RaftCore {
     var output = Ready()
 
     /// - Parameters:
-    ///   - state: what was on disk.
+    ///   - state: the state recovered from disk.
     ///   - seed: for the election timeouts. Must differ on every node.
     package init(id: MemberID, store: StoreID, options: RaftOptions, restoring state: RestoredState, seed: UInt64) {
         self.id = id
@@ -157,7 +156,7 @@ package struct RaftCore {
     ///
     /// - Returns: whether the shell must handle the message too, because it is part of a snapshot from the leader, or a
     ///   reply to one that this leader sends. The core has then checked its sender and term.
-    /// - Throws: ``PeerViolation`` if no correct member sends this message. Nothing has changed then.
+    /// - Throws: ``PeerViolation``, without changing any state, if no correct member sends this message.
     @discardableResult
     package mutating func step(
         _ message: Message, from: MemberID, store sender: StoreID
@@ -199,13 +198,13 @@ package struct RaftCore {
         case .timeoutNow: stepTimeoutNow(from: from)
         case .storeVerdict(let verdict): stepStoreVerdict(verdict, from: from)
         case .forwardedWrite, .forwardedReply, .memberQuestion, .memberAnswer:
-            preconditionFailure("the shell keeps what is not for the core")
+            preconditionFailure("the shell handles messages that are not for the core")
         }
         return false
     }
 
-    /// Answers a message of an earlier term with this node's own. Otherwise a node that was cut off, and has a higher
-    /// term, could neither follow nor be elected (etcd#8243).
+    /// Replies to a message from an earlier term with this node's term. Otherwise a node that was partitioned and has a
+    /// higher term could neither follow nor be elected (etcd#8243).
     private mutating func stepStale(_ message: Message, from: MemberID) {
         switch message {
         case .append, .heartbeat:
@@ -219,7 +218,7 @@ package struct RaftCore {
 
     // MARK: Output
 
-    /// Returns everything that is to be done since the last call.
+    /// Returns the work that has accumulated since the last call.
     package mutating func takeReady() -> Ready {
         if isLeader { continueTransfer() }
         if isLeader {
@@ -251,14 +250,14 @@ package enum RaftRole: Sendable {
     case leader
 }
 
-/// What RaftCore starts from: the hard state, and a summary of the recovered log.
+/// RaftCore's initial state: the hard state and a summary of the recovered log.
 package struct RestoredState: Sendable {
     package var hardState = HardState()
     package var baseIndex: LogIndex = 0
     package var baseTerm: Term = 0
     package var lastIndex: LogIndex = 0
     package var termRuns: [TermRun] = []
-    /// In log order, the engine's stored one first.
+    /// In log order, starting with the configuration stored in the engine.
     package var configurations: [IndexedConfiguration] = []
 
     package init() {}

@@ -46,7 +46,7 @@ struct RaftLog {
     var firstIndex: LogIndex { baseIndex + 1 }
     var hasUnemitted: Bool { emitted < lastIndex }
 
-    /// The term of the entry at `index`; nil if this log has none there, or no longer.
+    /// The term of the entry at `index`; nil if it is beyond the end of the log or has been discarded.
     func term(at index: LogIndex) -> Term? {
         if index == baseIndex { return baseTerm }
         guard index > baseIndex, index <= lastIndex else { return nil }
@@ -69,8 +69,8 @@ struct RaftLog {
         term > lastTerm || (term == lastTerm && index >= lastIndex)
     }
 
-    /// The last place at or before `index` whose term is at most `term`: where two logs may agree at the latest.
-    /// Finds the place to retry from in one step a term instead of one an entry (Raft §5.3, end).
+    /// The last position at or before `index` whose term is at most `term`, which is the latest point where two logs
+    /// can agree. This finds the retry position in one step per term instead of one per entry (Raft §5.3, end).
     func lastPossibleMatch(index: LogIndex, term: Term) -> (index: LogIndex, term: Term) {
         let start = min(index, lastIndex)
         guard start > baseIndex else { return start == baseIndex ? (baseIndex, baseTerm) : (0, 0) }
@@ -145,8 +145,8 @@ struct RaftLog {
         stable = max(stable, min(index, lastIndex))
     }
 
-    /// Entries from `first` on, at most through `last` and about `maxBytes` but at least one; nil if `first` is no
-    /// longer cached.
+    /// Entries from `first` through at most `last`, limited to about `maxBytes` but including at least one entry; nil
+    /// if `first` is no longer cached.
     func entries(from first: LogIndex, through last: LogIndex, maxBytes: Int, maxCount: Int) -> [Entry]? {
         guard first >= cacheStart else { return nil }
         var end = first
@@ -187,7 +187,7 @@ struct RaftLog {
         cacheStart += UInt64(dropped)
     }
 
-    /// The first formula that does not hold; nil if all do.
+    /// The first violated invariant, as a formula; nil if all hold.
     func violatedInvariant() -> String? {
         firstViolated([
             (

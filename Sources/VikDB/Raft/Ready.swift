@@ -1,11 +1,11 @@
 import VikWire
 
-/// What RaftCore wants done, taken by the shell after a batch of inputs. Every part may be empty.
+/// The work that RaftCore hands to the shell after a batch of inputs. Any part may be empty.
 package struct Ready: Sendable {
     /// To be written and synced; the shell answers with ``RaftCore/persisted(_:)``. At most one is in progress at a
     /// time, so everything that arrives in the meantime shares the next sync.
     package var persist: PersistGroup?
-    /// To be sent now. What must wait for a sync was held back until its `persisted`.
+    /// Messages to send now. Those that depend on a sync have already been held back until its `persisted` call.
     package var messages: [Outgoing] = []
     /// Entries that a slow follower needs and the cache no longer has; answered with ``RaftCore/fetched(_:for:)``.
     package var fetches: [FetchRequest] = []
@@ -16,7 +16,7 @@ package struct Ready: Sendable {
     package var snapshotsNeeded: [MemberID] = []
     /// Members whose store has lost data, or holds data that a majority has lost, as this leader has just found out.
     package var verdicts: [(member: MemberID, finding: StoreVerdict.Finding)] = []
-    /// This node led until now: whatever it proposed and had not committed has an unknown outcome.
+    /// This node has just lost leadership, so the outcome of its uncommitted proposals is unknown.
     package var lostLeadership = false
 }
 
@@ -25,7 +25,7 @@ package struct PersistGroup: Sendable {
     package let sequence: UInt64
     /// Nil if it need not be saved.
     package let hardState: HardState?
-    /// Consecutive. If the first one's index is not above the log's last, it supersedes all from there on.
+    /// Consecutive entries. If they overlap the log, they replace everything from their first index on.
     package let entries: [Entry]
 }
 
@@ -43,6 +43,6 @@ package struct FetchRequest: Sendable {
 
 package struct ConfirmedRead: Sendable {
     package let context: UInt64
-    /// The reads of this context see everything acknowledged before they began once this index is applied.
+    /// Once this index is applied, the reads of this context see every write acknowledged before they began.
     package let index: LogIndex
 }

@@ -1,6 +1,6 @@
 import VikWire
 
-/// What this node has seen of the other members' stores. Invariant: one record of each kind for a member at most.
+/// This node's records of the other members' stores. Invariant: at most one record of each kind per member.
 struct StoreRecords {
     /// What a store last reported about its log.
     struct ReportedLogEnd {
@@ -22,19 +22,19 @@ struct StoreRecords {
         let shownAt: UInt64
     }
 
-    /// The stores that members showed in their last handshakes.
+    /// The stores that members presented in their last handshakes.
     private var shown: [MemberID: StoreID] = [:]
-    /// Stores on record, and the tick at which each was last heard.
+    /// Stores on record, and the tick at which each was last heard from.
     private var heard: [HeardStore] = []
-    /// Stores that were shown and are not on record.
+    /// Stores that were presented but are not on record.
     private var newcomers: [Newcomer] = []
     private(set) var logEnds: [ReportedLogEnd] = []
 
-    // MARK: The store that a member shows
+    // MARK: The store that a member presents
 
     func shown(by member: MemberID) -> StoreID? { shown[member] }
 
-    /// - Returns: whether the member showed another store before, or none.
+    /// - Returns: whether the member previously presented a different store, or none.
     mutating func show(_ store: StoreID, by member: MemberID) -> Bool {
         guard shown[member] != store else { return false }
         shown[member] = store
@@ -50,7 +50,7 @@ struct StoreRecords {
 
     // MARK: The store on record
 
-    /// Notes that `store` was heard, if it is the one that was heard last.
+    /// Records contact with `store`, if it is the store last heard from for this member.
     mutating func heardAgain(_ member: MemberID, store: StoreID, at now: UInt64) -> Bool {
         guard let position = heard.firstIndex(where: { $0.member == member }), heard[position].store == store else {
             return false
@@ -59,8 +59,7 @@ struct StoreRecords {
         return true
     }
 
-    /// Notes that `store`, which is on record, was heard for the first time. Records of former members make room for
-    /// it.
+    /// Records the first contact with `store`, which is on record. Evicts former members' records to make room.
     mutating func heardFirst(
         _ member: MemberID, store: StoreID, at now: UInt64, isOnRecord: (StoreID, MemberID) -> Bool
     ) {
@@ -73,20 +72,20 @@ struct StoreRecords {
         heard.append(HeardStore(member: member, store: store, at: now))
     }
 
-    /// The tick at which `store` was last heard as the one on record for `member`; nil if never.
+    /// The tick of the last contact with `store` while it was on record for `member`; nil if there was none.
     func lastHeard(_ member: MemberID, store: StoreID?) -> UInt64? {
         heard.first { $0.member == member && $0.store == store }?.at
     }
 
     // MARK: Other stores
 
-    /// Whether a store may have been on record before. One that this node has seen empty was not, whatever it has been
-    /// sent since, and as whichever member it showed itself.
+    /// Whether a store may have been on record before. False for a store that this node has seen empty, regardless of
+    /// the entries it has received since or the member that presented it.
     func isUsed(_ store: StoreID, state: StoreState) -> Bool {
         newcomers.first { $0.store == store }?.isUsed ?? (state != .empty)
     }
 
-    /// The tick at which a newcomer last showed itself.
+    /// The tick of a newcomer's last handshake.
     func newcomerShownAt(_ store: StoreID, as member: MemberID) -> UInt64? {
         newcomer(store, as: member)?.shownAt
     }

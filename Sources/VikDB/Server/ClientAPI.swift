@@ -6,7 +6,7 @@ import VikWire
 
 /// The listeners of the HTTP API, at `-addr` and `-admin-addr`, and their threads.
 ///
-/// They listen before the node exists, because it announces the port that was bound, and may wait long to join its
+/// They listen before the node exists, because the node announces the bound port and may wait a long time to join its
 /// cluster. Usable from any thread; ``bind(_:logger:)`` blocks.
 package struct ClientAPI: Sendable {
     /// The port of `-addr`; nil without such a listener.
@@ -16,7 +16,7 @@ package struct ClientAPI: Sendable {
     let group: MultiThreadedEventLoopGroup
     private let servers: [GatewayServer]
 
-    /// - Throws: `.listen` if an address cannot be listened at, `.flags` if the audit log cannot be opened.
+    /// - Throws: `.listen` if an address cannot be bound, `.flags` if the audit log cannot be opened.
     package static func bind(_ settings: NodeSettings, logger: Logger) throws(StartError) -> ClientAPI {
         let auditLog = try openAuditLog(settings, logger)
         let group = MultiThreadedEventLoopGroup(numberOfThreads: settings.httpThreads)
@@ -69,12 +69,11 @@ package struct ClientAPI: Sendable {
         }
     }
 
-    /// Serves further clients from `service`. Connections to an earlier service close after the answer that they wait
-    /// for.
+    /// Serves new clients from `service`. Connections to the previous service close after their pending response.
     ///
     /// - Parameters:
     ///   - address: the API address that the node announces, to which it never redirects.
-    ///   - other: another address of the node, by whose host operators may call it.
+    ///   - other: another address of the node, whose host name operators may use to reach it.
     package func serve(_ service: any KeyValueService, announcedAs address: String?, alsoAt other: String? = nil) {
         for server in servers { server.serve(service, announcedAs: address, alsoAt: other) }
     }

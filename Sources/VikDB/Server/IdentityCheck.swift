@@ -2,12 +2,11 @@ import Logging
 import NIOCore
 import VikWire
 
-/// Asks members of a cluster who this node is there, if one of them does not know it, or knows it although its store is
-/// empty. The cluster may have removed the node and added it again under another member id, or the store may have been
-/// lost. Or the member that does not know it only lags behind.
+/// Asks cluster members for this node's identity when one of them does not know the node, or knows it even though its
+/// store is empty. The cluster may have removed the node and re-added it under a new member id, or the store may have
+/// been lost. The member may also just be lagging.
 ///
-/// Who a node is does not change while it runs, so it starts anew to become the member that it is. Bound to the node's
-/// loop.
+/// A node's identity is fixed while it runs, so it restarts to adopt the correct one. Bound to the node's loop.
 final class IdentityCheck {
     private static let rest = TimeAmount.seconds(30)
 
@@ -19,16 +18,17 @@ final class IdentityCheck {
     private let logger: Logger
     private let whenReplaced: ([HostPort]) -> Void
     private let firstAsked: [HostPort]
-    /// Nil unless it is asking.
+    /// Nil unless a check is in progress.
     private var rounds: JoinRounds?
     private var asked: [HostPort] = []
     private var isElsewhere = false
-    /// While another machine has this one's place, members go on refusing it, and the answer stays the same.
+    /// Delays the next check. While another machine has this node's place, members keep rejecting the node and the
+    /// result stays the same.
     private var restsUntil = NIODeadline.distantPast
     private var isOver = false
 
-    /// - Parameter whenReplaced: called once, with members that know, if the node must start anew.
-    /// - Returns: nil for a node alone.
+    /// - Parameter whenReplaced: called once if the node must restart, with members that know its identity.
+    /// - Returns: nil for a standalone node.
     init?(
         of identity: NodeIdentity, _ settings: NodeSettings, eventLoop: any EventLoop, options: TransportOptions,
         logger: Logger, whenReplaced: @escaping ([HostPort]) -> Void
@@ -49,9 +49,9 @@ final class IdentityCheck {
     }
 
     /// - Parameters:
-    ///   - members: those that may know, besides those that are being asked already.
-    ///   - cluster: the one that the node takes for its own when the answer comes. If that is none, it starts anew even
-    ///     as the member that it takes itself for.
+    ///   - members: members to ask, in addition to those already being asked.
+    ///   - cluster: returns the node's presumed cluster when the response arrives. If there is none, the node restarts
+    ///     even if its member id is unchanged.
     func start(asking members: [HostPort], cluster: @escaping () -> ClusterID) {
         guard !isOver, NIODeadline.now() >= restsUntil else { return }
         var all = rounds == nil ? firstAsked : asked

@@ -30,7 +30,7 @@ package final class Joining: Sendable {
     }
 }
 
-/// Asks each address independently, with growing pauses, until one member knows this node. Bound to its loop.
+/// Asks each address independently, with backoff, until one member knows this node. Bound to its loop.
 final class JoinRounds {
     private let join: NodeSettings.Join
     private let request: JoinRequest
@@ -106,8 +106,8 @@ final class JoinRounds {
         eventLoop.assumeIsolated().scheduleTask(in: member.retryDelay.next()) { self.ask(member) }
     }
 
-    /// Whether this machine has the address at which the cluster has the member. A machine that was replaced and comes
-    /// back has not: another one has its place, and it could not even listen there.
+    /// Checks whether the member's recorded address belongs to this machine. It does not if this machine was replaced
+    /// and has come back, in which case the node could not even listen on that address.
     private func findOutWhetherItIsHere(_ joined: JoinedMember, _ found: @escaping (Bool) -> Void) {
         guard join.keepsAddress, join.advertised == nil, let member = joined.configuration.member(joined.id),
             let address = try? HostPort.parse(member.address)
@@ -145,7 +145,7 @@ final class JoinRounds {
         return nil
     }
 
-    /// A text as one word of a shell.
+    /// Quotes `text` as a single shell word.
     private static func word(_ text: String) -> String {
         let isPlain = text.utf8.allSatisfy { byte in
             (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(byte | 0x20) || "0123456789.:-_".utf8.contains(byte)
@@ -170,11 +170,11 @@ final class JoinRounds {
 /// Stands in for a node that waits to join its cluster. It is live but not ready, and refuses every request with the
 /// reason.
 package final class WaitingNode: KeyValueService {
-    private static let reason = "it is no member of its cluster yet; its log says what it waits for"
+    private static let reason = "it is not a member of its cluster yet; its log says what it is waiting for"
 
     private let nodeName: String
 
-    /// - Parameter name: `-node-id`.
+    /// - Parameter nodeName: `-node-id`.
     package init(nodeName: String) {
         self.nodeName = nodeName
     }

@@ -5,11 +5,11 @@ import Synchronization
 /// Passes inputs from any thread to the node's loop. It collects them under a short lock, and wakes the loop once for
 /// each batch.
 ///
-/// A sender that is an event loop itself wakes the node's at the end of its own turn, because more requests are often
-/// on their way: the first one alone would take a whole round of syncs and messages, for which all others then wait.
+/// A sender that is itself an event loop wakes the node's loop at the end of its own turn, because more requests often
+/// follow. Otherwise the first request would use a whole round of syncs and messages while the others wait.
 ///
-/// The number of jobs limits what jobs post. Requests need their own limits: a gateway has one in progress for each
-/// connection, but it stops waiting for a loop that hangs, and its clients retry.
+/// Inputs from jobs are bounded by the number of jobs. Requests need their own limits: a gateway has one in progress
+/// per connection, but it stops waiting for a hung loop, and its clients retry.
 package final class LoopInbox: NodeInbox {
     private struct State {
         var inputs: [NodeInput] = []
@@ -36,7 +36,7 @@ package final class LoopInbox: NodeInbox {
         }
     }
 
-    /// So many requests wake the node's loop at once: it has enough to do until the others come.
+    /// This many requests wake the node's loop immediately, because they keep it busy until the rest arrive.
     private static let maxGathered = 256
 
     private enum Notice {
@@ -52,7 +52,7 @@ package final class LoopInbox: NodeInbox {
         package init() {}
     }
 
-    /// What became of a request.
+    /// The result of offering a request.
     package enum Offer: Sendable {
         case taken
         /// Dropped, because the node is closed.
@@ -109,7 +109,7 @@ package final class LoopInbox: NodeInbox {
         return offer
     }
 
-    /// The event loop that this is called on, if it is another one.
+    /// The caller's event loop, unless it is the node's.
     private var callingLoop: (any EventLoop)? {
         MultiThreadedEventLoopGroup.currentEventLoop.flatMap { $0 === eventLoop ? nil : $0 }
     }
@@ -122,7 +122,7 @@ package final class LoopInbox: NodeInbox {
         }
     }
 
-    /// Wakes the node's loop, unless that is done or there is nothing for it.
+    /// Wakes the node's loop, unless it has already been woken or there are no inputs.
     func handOver() {
         let isDue = state.withLock { state in
             guard !state.isAnnounced, !state.inputs.isEmpty else { return false }

@@ -17,10 +17,11 @@ extension Node {
     }
 
     /// - Parameters:
-    ///   - api: already listens. It serves the node once that is complete.
-    ///   - joined: the cluster's answer to ``OpenedStores/joinRequest(_:)``, if there was such a request.
-    ///   - whenReplaced: called once, on the node's loop, if the cluster has this node as another member than it is, or
-    ///     its empty store would bootstrap a cluster. It must restart, and ask the members named who it is.
+    ///   - api: already listening. It serves the node once the node has started.
+    ///   - joined: the cluster's response to ``OpenedStores/joinRequest(_:)``, if there was such a request.
+    ///   - whenReplaced: called once, on the node's loop, if the cluster knows this node under a different member id,
+    ///     or knows it while its empty store would bootstrap a cluster. The node must restart and ask the given members
+    ///     for its identity.
     package static func start(
         _ settings: NodeSettings, stores: OpenedStores, api: ClientAPI, joined: JoinedMember?, logger: Logger,
         whenReplaced: @escaping @Sendable ([HostPort]) -> Void = { _ in }
@@ -75,7 +76,7 @@ extension Node {
     /// Transfers leadership if this node leads, stops accepting, finishes what is in flight within seconds, closes the
     /// log with its end mark, and ends all threads. Call it once.
     ///
-    /// - Returns: what still hangs after its time limit. Only the end of the process stops it.
+    /// - Returns: the components that did not stop within their time limits. They end only when the process exits.
     @discardableResult
     package func stop() -> [String] {
         var stop = NodeStop(limit: Self.endLimit)
@@ -83,19 +84,19 @@ extension Node {
         let loop = self.loop
         let eventLoop = nodeGroup.next()
         let lastAnswers = eventLoop.scheduleTask(in: Self.waitLimit) { loop.value.stopWaiting() }
-        // Clients' requests still need the node, so it goes on until all are answered.
+        // Client requests still need the node, so it keeps running until they have all completed.
         for drain in api.drain(within: Self.stopLimit) {
-            stop.wait(for: drain, "the connections of clients", atMost: Self.stopLimit + NodeStop.minimumWait)
+            stop.wait(for: drain, "client connections", atMost: Self.stopLimit + NodeStop.minimumWait)
         }
         inbox.post(.stop)
         let giveUp = eventLoop.scheduleTask(in: Self.stopLimit) { loop.value.giveUp() }
         let isLoopAlive = stop.wait(for: ended, "the node's loop", atMost: Self.stopLimit + NodeStop.minimumWait)
         lastAnswers.cancel()
         giveUp.cancel()
-        if isLoopAlive { stop.wait(for: eventLoop.flatSubmit { loop.value.close() }, "the connections of peers") }
+        if isLoopAlive { stop.wait(for: eventLoop.flatSubmit { loop.value.close() }, "peer connections") }
         inbox.close()
         stop.wait(for: executor)
-        stop.wait(for: api.group, "the threads of the API")
+        stop.wait(for: api.group, "the API threads")
         if let auditLog = api.auditLog { stop.wait(for: auditLog) }
         if isLoopAlive { stop.wait(for: nodeGroup, "the thread of the node's loop") }
         return stop.unfinished
@@ -116,7 +117,7 @@ extension Node {
         }
     }
 
-    // MARK: Parts of the start
+    // MARK: Startup helpers
 
     private static func identity(
         _ settings: NodeSettings, _ own: OwnMember, store: StoreID, apiPort: Int?
@@ -146,7 +147,7 @@ extension Node {
 
 }
 
-/// What the node's loop is made of.
+/// The components of the node's loop.
 private struct LoopParts: Sendable {
     let settings: NodeSettings
     let own: OwnMember
@@ -158,7 +159,7 @@ private struct LoopParts: Sendable {
     let logger: Logger
     let whenReplaced: @Sendable ([HostPort]) -> Void
 
-    /// On that loop.
+    /// Call this on `eventLoop`.
     func startLoop(
         on eventLoop: any EventLoop, _ ended: EventLoopPromise<StorageError?>
     ) -> EventLoopFuture<NIOLoopBound<NodeLoop>> {
@@ -193,7 +194,7 @@ private struct LoopParts: Sendable {
     }
 }
 
-/// What the node shows clients and peers.
+/// The certificates that the node presents to clients and peers.
 struct CertificatesInUse {
     let api: Rotating<APICredentials>?
     let peers: Rotating<PeerCredentials>?
@@ -211,8 +212,8 @@ extension PeerSecurity {
 }
 
 extension NodeSettings {
-    /// The address to which other nodes redirect clients (invariant 13): `-advertise-addr`, or else `-addr`. If that
-    /// stands for all interfaces, the host is that of the replication address.
+    /// The address to which other nodes redirect clients (invariant 13): `-advertise-addr`, or else `-addr`. If that is
+    /// a wildcard address, the host comes from the replication address.
     func announcedAPIAddress(own: HostPort?, boundPort: Int?) -> HostPort {
         if let apiAdvertised { return apiAdvertised }
         var host = own?.host ?? "localhost"

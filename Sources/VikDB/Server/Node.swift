@@ -20,11 +20,11 @@ package final class Node: KeyValueService {
 
     /// How long a stop waits for requests in flight before it closes their connections.
     static let stopLimit = TimeAmount.seconds(3)
-    /// When a stop answers the requests that still wait, so that the answers leave before connections are closed.
+    /// How long a stop waits before it fails pending requests, so that the responses go out before connections close.
     static let waitLimit = TimeAmount.milliseconds(2_500)
-    /// Maximum duration of a stop, whatever hangs.
+    /// The maximum duration of a stop, even if something hangs.
     static let endLimit = TimeAmount.seconds(9)
-    /// How long a stop waits for another node to lead, and how often it looks.
+    /// How long a stop waits for a new leader, and the polling interval.
     static let transferLimit = TimeAmount.seconds(1)
     static let transferPollMicroseconds: UInt32 = 2_000
     /// A stop waits only for voters that were heard from within this time.
@@ -79,7 +79,7 @@ package final class Node: KeyValueService {
         switch inbox.offer(request, bytes: 0) {
         case .taken: return
         case .closed: reason = Self.stopping
-        case .full: reason = "it has as many requests waiting as it may"
+        case .full: reason = "it has too many pending requests"
         }
         caller.deliver(.notAdministered(.notReady(reason)))
     }
@@ -124,7 +124,7 @@ extension LoopInbox.Offer {
 }
 
 extension Node {
-    /// What probes would be told, and the state of the node in a few words.
+    /// The probe results, and a short description of the node's state.
     package var health: (isLive: Bool, isReady: Bool, status: String) {
         let status = status.told
         let words =
@@ -132,8 +132,8 @@ extension Node {
         return (ProbeText.live(self.status).isPassed, ProbeText.ready(status).isPassed, words)
     }
 
-    /// What this node says of itself to clients of other members: the same as to its own. Nil for a question about
-    /// anything else.
+    /// This node's status or metrics for clients of other members, exactly as its own clients see them. Nil for any
+    /// other subject.
     func text(about subject: MemberQuestion.Subject) -> ByteBuffer? {
         switch subject {
         case .status: Response.clusterStatus(status.told).body

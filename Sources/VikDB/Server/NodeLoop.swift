@@ -18,9 +18,9 @@ final class NodeLoop: TransportDelegate {
     private let ended: EventLoopPromise<StorageError?>
     private var hasEnded = false
     private let identityCheck: IdentityCheck?
-    /// Answers what other members ask about this node; nil for a question about anything else.
+    /// Answers other members' questions about this node; returns nil for any other subject.
     var describe: (MemberQuestion.Subject) -> ByteBuffer? = { _ in nil }
-    /// What it has answered since the last tick, so that no number of questions keeps this loop busy.
+    /// Responses cached since the last tick, so that a flood of questions cannot overload this loop.
     private var descriptions: [(subject: MemberQuestion.Subject, text: ByteBuffer)] = []
 
     init(
@@ -80,7 +80,7 @@ final class NodeLoop: TransportDelegate {
         }
     }
 
-    /// Counts a write's appends before the write is answered, because a measurement may end with the answer.
+    /// Counts a write's appends before the response is sent, because a measurement may end with that response.
     private func publishWireBytes() {
         let wireBytes = sender.transport?.bytesSent ?? 0
         guard wireBytes != publishedWireBytes else { return }
@@ -95,7 +95,7 @@ final class NodeLoop: TransportDelegate {
         board.update { $0.plainPeers = plainPeers }
     }
 
-    /// Answers whatever still waits, and accepts nothing more.
+    /// Responds to all pending requests, and accepts no new ones.
     func stopWaiting() {
         guard !hasEnded else { return }
         shell.handle(.stop)

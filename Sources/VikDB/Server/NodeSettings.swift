@@ -10,11 +10,12 @@ package struct NodeSettings: Sendable {
     package var replication: Replication?
     /// `-addr`; nil without the HTTP API, as in benchmarks.
     package var apiListen: HostPort?
-    /// `-admin-addr`: the only listener for changes of members and leader; nil: `-addr`, from this machine alone.
+    /// `-admin-addr`: the only listener for membership and leader changes. If nil, `-addr` accepts them, but only from
+    /// this machine.
     package var adminListen: HostPort?
     /// `-advertise-addr`
     package var apiAdvertised: HostPort?
-    /// For both listeners, which then speak HTTPS alone.
+    /// Applies to both listeners, which then serve only HTTPS.
     package var apiCredentials: Rotating<APICredentials>?
     /// `-audit-log` and `-audit-writes`
     package var auditLog: String?
@@ -34,7 +35,7 @@ package struct NodeSettings: Sendable {
         /// `-node-id`
         package var nodeName: String
         package var start: Start
-        /// From `-cluster-secret-file`; nil: whoever reaches the replication port is trusted.
+        /// From `-cluster-secret-file`. If nil, anyone who can reach the replication port is trusted.
         package var credentials: Rotating<PeerCredentials>?
         /// `-accept-plain-peers`
         package var plainPeers: PlainPeers?
@@ -53,7 +54,7 @@ package struct NodeSettings: Sendable {
         }
     }
 
-    /// How an empty store gets into a cluster. After that, the stored configuration counts (invariant 8).
+    /// How an empty store enters a cluster. After that, the stored configuration takes precedence (invariant 8).
     package enum Start: Sendable {
         case bootstrap(Founders)
         case joining(Join)
@@ -93,8 +94,8 @@ package struct NodeSettings: Sendable {
         }
     }
 
-    /// The node has run before, and has learned that it is, or was, a member of a cluster: it asks these members who it
-    /// is there before it relies on anything else.
+    /// Makes the node ask these members for its identity before it relies on anything else. Used when an earlier run
+    /// learned that the node is, or was, a member of a cluster.
     package mutating func askWhoThisIs(_ members: [HostPort]) {
         guard !members.isEmpty, let replication else { return }
         var join =

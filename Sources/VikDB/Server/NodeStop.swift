@@ -3,7 +3,7 @@ import NIOPosix
 
 /// Waits for the parts of a node to end. Each has a limit, so that a part that hangs does not hold up the stop.
 struct NodeStop {
-    /// What did not end in time, in words for an operator.
+    /// The components that did not stop in time, described for an operator.
     private(set) var unfinished: [String] = []
     private let deadline: NIODeadline
 

@@ -15,18 +15,18 @@ package struct OpenedStores {
                     "a file cannot be opened: the node waits for a file descriptor",
                     metadata: ["file": "\(path)", "error": "\(errorText(code))"])
             })
-        // With two names for one directory, the node would take its own lock for another node's.
+        // With two names for one directory, the node would mistake its own lock for another node's.
         guard
             fileSystem.canonicalPath(settings.logDirectory) != fileSystem.canonicalPath(settings.tableDirectory)
         else {
             throw .flags(
                 "-wal-path \(settings.logDirectory) and -sstable-dir \(settings.tableDirectory) are the same directory: "
-                    + "they must be two")
+                    + "they must be different")
         }
         for (flag, directory) in [("-wal-path", settings.logDirectory), ("-sstable-dir", settings.tableDirectory)]
         where isOpenToAll(directory) {
             throw .flags(
-                "\(flag) \(directory): everybody can write there; name a directory inside it, or chmod o-w it")
+                "\(flag) \(directory): the directory is world-writable; use a subdirectory, or chmod o-w it")
         }
         do throws(StorageError) {
             // Not from the seed, because nodes with the same seed still have different stores.
@@ -49,8 +49,8 @@ package struct OpenedStores {
         }
     }
 
-    /// Whether others may add files, which the node would take for its own. The sticky bit protects only those that are
-    /// there.
+    /// Whether other users can add files, which the node would mistake for its own. The sticky bit protects only
+    /// existing files.
     private static func isOpenToAll(_ directory: String) -> Bool {
         var status = stat()
         return stat(directory, &status) == 0 && status.st_mode & S_IWOTH != 0
@@ -59,15 +59,15 @@ package struct OpenedStores {
     /// The newest configuration in the stores, committed or not.
     var configuration: Configuration? { recovered.state.configurations.last?.configuration }
 
-    /// `settings`, with the `-node-id` that the cluster knows. If the log has removed the node, it asks the members
-    /// there who it is: it may have been added again since, as another member.
+    /// `settings`, with the `-node-id` that the cluster knows. If the log shows that the node was removed, the node
+    /// asks the remaining members for its identity, because it may have been re-added under a new member id.
     package func settingsToStart(_ settings: NodeSettings) -> NodeSettings {
         guard let configuration, let nodeName = settings.replication?.nodeName else { return settings }
         var settings = settings
         settings.replication!.nodeName = recordedName(insteadOf: nodeName, in: configuration)
         guard let replication = settings.replication, case .bootstrap = replication.start else { return settings }
         let mayBeListed = configuration.members.contains { member in
-            // The name of a founder that nobody waited for is not known yet.
+            // The name of a founder that the bootstrap skipped is not known yet.
             member.store == identity.id || ["", replication.nodeName].contains(member.nodeName)
                 || member.address == Member.loneAddress
         }
@@ -75,8 +75,8 @@ package struct OpenedStores {
         return settings
     }
 
-    /// The name that `configuration` has for this store, if it is `nodeName` with quotes or a comment: earlier versions
-    /// took those in a file with flags for a part of it.
+    /// The name that `configuration` records for this store, if that is `nodeName` plus quotes or a comment. Earlier
+    /// versions parsed those as part of the name in a flags file.
     private func recordedName(insteadOf nodeName: String, in configuration: Configuration) -> String {
         guard let known = configuration.members.first(where: { $0.store == identity.id })?.nodeName else {
             return nodeName
@@ -86,7 +86,7 @@ package struct OpenedStores {
         return isMeant ? known : nodeName
     }
 
-    /// What to ask the cluster before the node can start; nil if its stores or flags say who it is.
+    /// The request to send to the cluster before the node can start; nil if its stores or flags identify it.
     ///
     /// A node must ask again if it stopped before its log reached the entry that added it.
     package func joinRequest(_ settings: NodeSettings) throws(StartError) -> JoinRequest? {

@@ -10,12 +10,13 @@ package struct OwnAddress {
     /// Whether a host belongs to this machine; nil if its name does not resolve. May block.
     package typealias HostCheck = @Sendable (_ host: String) -> Bool?
 
-    /// How long to wait for names, because those of other nodes must not hold up this start. A name that takes longer
-    /// counts as one that does not resolve.
+    /// Timeouts for name resolution, so that other nodes' names cannot delay startup. A name that times out is treated
+    /// as unresolvable.
     package struct Patience: Sendable {
-        /// While no entry has matched.
+        /// The timeout while no entry has matched.
         package var withoutMatch = DispatchTimeInterval.seconds(10)
-        /// Once one has. A second match would be a mistake in the flags, which shows as soon as look-ups work.
+        /// The timeout once an entry has matched. A second match would be a mistake in the flags, which shows up as
+        /// soon as lookups work.
         package var withMatch = DispatchTimeInterval.milliseconds(500)
 
         package init() {}
@@ -23,7 +24,7 @@ package struct OwnAddress {
 
     /// - Parameters:
     ///   - cluster: the entries of `-cluster`.
-    ///   - advertised: `-advertise-replication`, which settles the question.
+    ///   - advertised: `-advertise-replication`, which overrides the search.
     package static func find(
         in cluster: [HostPort], port: Int, advertised: HostPort?, isLocal: @escaping HostCheck = isBindable,
         patience: Patience = Patience()
@@ -77,7 +78,7 @@ package struct OwnAddress {
     }
 }
 
-/// Checks several hosts at once, each name on its own thread, and stops waiting after a limit. Any thread.
+/// Checks several hosts concurrently, with one thread per name and a timeout. Thread-safe.
 private final class HostChecks: Sendable {
     /// Nil: not known yet.
     private let verdicts: Mutex<[Bool??]>

@@ -2,7 +2,8 @@ import Logging
 import NIOCore
 import VikWire
 
-/// Who a node is in its cluster, and whom it dials until its log names the members. Determined once, at the start.
+/// A node's identity in its cluster, and the peers it dials until its log names the members. Determined once, at
+/// startup.
 package struct OwnMember: Sendable {
     package let id: MemberID
     /// Where it listens; nil for a single node.
@@ -10,7 +11,7 @@ package struct OwnMember: Sendable {
     package let peers: [(member: MemberID, address: HostPort)]
     /// The addresses of the founders, including this node, if neither its store nor a member knows a cluster.
     package let founders: [String]
-    /// The configuration from the cluster's answer, if the node had to ask.
+    /// The configuration from the cluster's response, if the node had to ask.
     package private(set) var joined: Configuration?
     /// Where the address comes from, for errors about it.
     let source: String
@@ -20,7 +21,7 @@ package struct OwnMember: Sendable {
     ///
     /// - Parameters:
     ///   - stored: the configuration in the stores.
-    ///   - joined: the cluster's answer, if the node had to ask.
+    ///   - joined: the cluster's response, if the node had to ask.
     package static func find(
         _ settings: NodeSettings, store: StoreID, stored: Configuration?, joined: JoinedMember?, logger: Logger,
         isLocal: @escaping OwnAddress.HostCheck = OwnAddress.isBindable
@@ -28,7 +29,7 @@ package struct OwnMember: Sendable {
         guard let replication = settings.replication else { return try alone(store: store, stored: stored) }
         if let joined {
             guard stored == nil || stored!.clusterID == joined.configuration.clusterID else {
-                throw .flags("these directories belong to another cluster than the one at -join")
+                throw .flags("these directories belong to a different cluster from the one at -join")
             }
             var own = try OwnMember(joined.configuration.member(joined.id)!, of: joined.configuration)
             own.joined = joined.configuration
@@ -62,12 +63,12 @@ package struct OwnMember: Sendable {
                     peers: founders.cluster.filter { $0 != own }.map { (.founder(address: $0.description), $0) },
                     founders: founders.cluster.map(\.description), source: "-cluster")
             }
-            // Neither its store nor its name may be on record yet, if the bootstrap did not wait for it.
+            // If the bootstrap skipped this node, its store and name may not be on record yet.
             guard let member = stored.members.first(where: { $0.address == own.description }) else {
                 throw .flags(
-                    "\(replication.nodeName) is no member of the stored cluster "
+                    "\(replication.nodeName) is not a member of the stored cluster "
                         + "(\(stored.members.map { "\($0.nodeName) at \($0.address)" }.joined(separator: ", "))): it was "
-                        + "removed, or is to be added. To have it added, start it with -join instead of -cluster")
+                        + "removed, or has not been added yet. To add it, start it with -join instead of -cluster")
             }
             try StoredIdentity.check(member, replication.nodeName, isReplicated: true, in: stored)
             return try OwnMember(member, of: stored)
@@ -93,20 +94,20 @@ package struct OwnMember: Sendable {
         return OwnMember(id: own.id, address: nil, peers: [], founders: [], source: "-cluster")
     }
 
-    /// A node that ran alone becomes a cluster of one, to which others can be added.
+    /// A standalone node becomes a single-member cluster, to which others can be added.
     private static func noLongerAlone(
         _ member: Member, _ replication: NodeSettings.Replication, _ isLocal: @escaping OwnAddress.HostCheck
     ) throws(StartError) -> OwnMember {
         guard case .bootstrap(let founders) = replication.start else {
             throw .flags(
-                "these directories have the data of a node alone, which cannot join a cluster with it: start it with "
-                    + "-cluster and its own address alone, then add the other nodes to it; or join with other directories"
+                "these directories hold a standalone node's data, so it cannot join a cluster: start it with "
+                    + "only its own address in -cluster, then add the other nodes to it; or join with other directories"
             )
         }
         guard founders.cluster.count == 1 else {
             throw .flags(
-                "these directories have the data of a node alone, which the others of -cluster do not have: start it "
-                    + "with its own address alone, then add the others to it")
+                "these directories hold a standalone node's data, which the other nodes in -cluster lack: start it "
+                    + "with only its own address, then add the others to it")
         }
         let own = try OwnAddress.find(
             in: founders.cluster, port: founders.port, advertised: founders.advertised, isLocal: isLocal)
@@ -142,12 +143,12 @@ package struct OwnMember: Sendable {
         self.init(
             id: member.id, address: address,
             peers: Self.peers(configuration.members.filter { $0.id != member.id }), founders: [],
-            source: "where the cluster has \(member.nodeName); if that is another node, start this one with its own "
+            source: "the recorded address of \(member.nodeName); if that is another node, start this one with its own "
                 + "-node-id; if the machines have other addresses now, start all nodes with -new-addresses")
     }
 }
 
-/// A member's answer to a joining node.
+/// A member's response to a joining node.
 package struct JoinedMember: Equatable, Sendable {
     package let id: MemberID
     /// Contains that member.
@@ -175,15 +176,15 @@ enum StoredIdentity {
         _ member: Member, _ nodeName: String, isReplicated: Bool, in stored: Configuration
     ) throws(StartError) {
         guard isReplicated else {
-            // A node that is its whole cluster may run alone.
+            // The only member of a cluster may run standalone.
             guard member.address == Member.loneAddress || stored.members.count == 1 else {
                 throw .flags(
-                    "these directories belong to the member \(member.nodeName) at \(member.address), not to a node alone: "
+                    "these directories belong to the member \(member.nodeName) at \(member.address), not a standalone node: "
                         + "start it with its -node-id and -cluster, or with other directories")
             }
             return
         }
-        // A node that ran alone may become a member.
+        // A standalone node may become a member.
         guard member.address != Member.loneAddress else { return }
         guard member.nodeName.isEmpty || member.nodeName == nodeName else {
             throw .flags(

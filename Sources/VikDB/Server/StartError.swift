@@ -25,19 +25,20 @@ package enum StartError: Error, CustomStringConvertible {
             "cannot listen on \(address) (\(flag)): \(reason)"
         case .descriptors(let limit, let needed):
             "the limit of \(limit) file descriptors is too low, at least \(needed) are needed: raise it (ulimit -n, or "
-                + "LimitNOFILE= of systemd)"
+                + "systemd's LimitNOFILE=)"
         }
     }
 }
 
-/// When a service manager may take a node for started. Until then it holds up others, such as the whole boot.
+/// Decides when a service manager may consider the node started. Until then the node delays other services, possibly
+/// the whole boot.
 ///
-/// A node is ready once a majority answers. That may take other machines, or an operator, so a node that has served for
-/// a while counts as started all the same.
+/// A node is ready once a majority responds. That may depend on other machines or an operator, so a node that has been
+/// serving for a while counts as started anyway.
 package struct StartPatience: Sendable {
     private static let limitNanoseconds: UInt64 = 60_000_000_000
 
-    /// Since when the node has served clients, if only by telling them what it waits for. On ``MonotonicClock``.
+    /// When the node began serving clients, even if only to tell them what it is waiting for. On ``MonotonicClock``.
     private var servingSince: UInt64?
 
     package init() {}

@@ -3,7 +3,7 @@ import VikWire
 /// Starts the jobs of the background lane, one at a time: flushes, merges and the removal of files.
 struct BackgroundWork {
     private(set) var isBusy = false
-    /// The tick at which the engine may retry what the disk had no space for.
+    /// The tick at which the engine may retry a job that lacked disk space.
     private var retryAt: UInt64 = 0
     /// The tick at which tombstones may again cause the early flush of a memtable.
     private var reclaimAt: UInt64 = 0

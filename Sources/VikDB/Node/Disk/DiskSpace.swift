@@ -12,8 +12,8 @@ struct DiskSpace {
     /// figures do not reveal every limit, such as a quota.
     private(set) var refusedSegment: String?
     private(set) var refusedTable: String?
-    /// What this node reports to the other members. It is cleared only once there is a quarter more than the minimum,
-    /// or the node would attract leadership and fill up again at once.
+    /// The state reported to the other members. It is cleared only once free space is 25% above the minimum. Otherwise
+    /// the node would attract leadership and immediately fill up again.
     private(set) var isReportedFull = false
 
     private let minFreeBytes: UInt64
@@ -36,7 +36,7 @@ struct DiskSpace {
     /// A file that the disk refused, if any.
     var refusedFile: String? { refusedSegment ?? refusedTable }
 
-    /// Deletes free space in the end, so part of the minimum is reserved for them.
+    /// Deletes eventually free space, so part of the minimum is reserved for them.
     func hasRoomForDeletes(isEngineStalled: Bool) -> Bool {
         refusedSegment == nil && freeBytes >= minFreeBytes / NodeOptions.reservePart
             && !(refusedTable != nil && isEngineStalled)

@@ -1,6 +1,6 @@
 import VikWire
 
-/// Regular maintenance of the log: discards its front, saves the commit index and measures free space.
+/// Periodic log maintenance: compacts the log, saves the commit index and measures free space.
 struct LogUpkeep {
     private(set) var savedCommit: LogIndex
     /// The last entry that the log has been allowed to discard.
@@ -8,7 +8,7 @@ struct LogUpkeep {
     /// The tick at which the running job was submitted. Only one runs at a time, because jobs would pile up behind a
     /// disk that hangs.
     private(set) var outSince: UInt64?
-    /// How far the log was, at ticks that go back for as long as watchers may resume.
+    /// Samples of the last log index, covering the period within which watchers may resume.
     private var history: [(tick: UInt64, last: LogIndex)] = []
     private let fileSystem: any FileSystem
     private let directories: [String]
@@ -22,10 +22,10 @@ struct LogUpkeep {
     var logDirectory: String { directories[0] }
 
     /// - Parameter length: in ticks.
-    /// - Returns: how far the log was so long ago; 0 if the node does not run as long.
+    /// - Returns: the last log index `length` ticks ago; 0 if the node has not been running that long.
     mutating func noteHistory(_ last: LogIndex, at now: UInt64, length: UInt64) -> LogIndex {
         if now >= (history.last?.tick ?? 0) + length / 64 { history.append((now, last)) }
-        // The newest of those that are old enough stays.
+        // Keep the newest sample that is at least `length` ticks old.
         while history.count > 1, history[1].tick + length <= now { history.removeFirst() }
         guard let oldest = history.first, oldest.tick + length <= now else { return 0 }
         return oldest.last
@@ -88,7 +88,7 @@ package struct LogRetention {
     ///   - neededByPeers: the last entry that no responsive follower needs; nil if none needs any.
     ///   - neededAgain: the same for followers whose last snapshot the log outran. It applies whatever the size of the
     ///     log.
-    ///   - resumable: the last entry that no watcher can need who was away for a while.
+    ///   - resumable: the last entry that no resuming watcher can need.
     ///   - logBytes: the size of the log. From `maxLogBytes` on, `neededByPeers` is ignored.
     package init(
         flushed: LogIndex, last: LogIndex, tailEntries: UInt64, tailStart: LogIndex, neededByPeers: LogIndex?,

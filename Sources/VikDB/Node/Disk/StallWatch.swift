@@ -10,8 +10,8 @@ struct StallWatch {
 
     /// An operation that has been pending for this many ticks counts as stalled.
     let limit: UInt64
-    /// How long there must be no stall before the episode is over. A disk that is slow again and again then gets two
-    /// log lines, not two for each write.
+    /// The stall-free time that ends an episode. An intermittently slow disk thus produces two log lines in total, not
+    /// two per write.
     let calm: UInt64
     private(set) var ticksOut: UInt64 = 0
     private var longest: UInt64 = 0
@@ -58,8 +58,8 @@ struct ApplyLag {
     }
 }
 
-/// Decides when to repeat a message about a lasting condition: first at once, then at intervals that double up to a
-/// limit, and at once again if the text changes. Counts in ticks.
+/// Decides when to repeat a message about a persistent condition. It is logged immediately, then at intervals that
+/// double up to a limit, and immediately again if the text changes. Counts in ticks.
 struct Reminder {
     private let first: UInt64
     private let longest: UInt64
@@ -72,7 +72,7 @@ struct Reminder {
         self.longest = longest
     }
 
-    /// Whether to log `text` now; nil if the condition is over.
+    /// Whether to log `text` now. Pass nil once the condition has cleared.
     mutating func isDue(_ text: String?, at now: UInt64) -> Bool {
         guard let text else {
             self.text = nil
@@ -103,9 +103,9 @@ struct StallMonitor {
             limit: max(UInt64(options.requestWaitTicks), options.writeStallTicks), calm: options.stallCalmTicks)
     }
 
-    /// Call once a tick.
+    /// Call once per tick.
     ///
-    /// - Parameter logTicksOut: for how many ticks the log's disk has kept a job waiting.
+    /// - Parameter logTicksOut: how many ticks the current job has been waiting for the log's disk.
     mutating func observe(
         logTicksOut: UInt64, committed: LogIndex, applied: LogIndex, now: UInt64
     ) -> (log: StallWatch.Turn?, apply: StallWatch.Turn?) {

@@ -6,9 +6,9 @@ import VikWire
 final class MemberDirectory {
     private let own: MemberIdentity
     private var hellos: [MemberID: Hello] = [:]
-    /// The highest level that the present process of each member knows, or lets the cluster rise to.
+    /// The highest level that each member's current process supports and allows.
     private var levels: [MemberID: Level] = [:]
-    /// The highest level at which a member has its cluster.
+    /// The highest cluster level that any member has reported.
     private(set) var clusterLevel = Level.first
 
     init(_ own: MemberIdentity) {
@@ -27,7 +27,7 @@ final class MemberDirectory {
         return hellos.values.first { $0.member != hello.member && $0.apiAddress == hello.apiAddress }?.nodeName
     }
 
-    /// Takes note of a handshake, whoever has dialled: a member may have come back with an earlier build.
+    /// Records the versions from an inbound or outbound handshake. A member may have restarted with an older build.
     func noteVersion(_ hello: Hello) {
         levels[hello.member] = Level(ofVersion: hello.maxVersion)
         clusterLevel = max(clusterLevel, Level(ofVersion: hello.minVersion))
@@ -51,7 +51,7 @@ final class MemberDirectory {
         hellos[member].map { $0.understands(feature) } ?? false
     }
 
-    /// The highest level to which all `members` let the cluster rise; nil if one of them has not said so yet.
+    /// The highest level that all `members` allow; nil if any of them has not reported its level yet.
     func commonLevel(of members: [Member]) -> Level? {
         var common = Level.newest
         for member in members where member.id != own.id {
@@ -78,7 +78,7 @@ final class MemberDirectory {
 struct Acquaintances {
     private(set) var members: [Member] = []
 
-    /// - Parameter room: how many there may be besides the known members.
+    /// - Parameter room: the maximum number of such nodes, in addition to the known members.
     mutating func meet(_ hello: Hello, room: Int) {
         guard room > 0, !members.contains(where: { $0.id == hello.member }) else { return }
         if members.count >= room { members.removeFirst() }
@@ -95,13 +95,13 @@ struct Acquaintances {
 /// Replication addresses that an operator says have changed (`-new-addresses`), for a cluster whose machines have all
 /// moved while it was down.
 ///
-/// A change is over while a member has the new address, so a flag that stays does no harm. But it would move whoever
-/// gets the old address later, once nobody has the new one.
+/// A change is ignored while a member has the new address, so leaving the flag set is harmless. But once no member has
+/// the new address, it would move any member that later gets the old one.
 package struct AddressChanges: Equatable, Sendable {
-    /// By the canonical form of the old address.
+    /// Keyed by the canonical form of the old address.
     private let new: [HostPort: HostPort]
 
-    /// - Parameter changes: no new address is another one's old address. So nothing is changed twice.
+    /// - Parameter changes: no new address may also be an old address, so that no address is changed twice.
     package init(_ changes: [(old: HostPort, new: HostPort)] = []) {
         new = Dictionary(changes.map { ($0.old.canonical, $0.new) }) { $1 }
         precondition(new.values.allSatisfy { new[$0.canonical] == nil }, "a change is made once")
@@ -109,18 +109,18 @@ package struct AddressChanges: Equatable, Sendable {
 
     package var isEmpty: Bool { new.isEmpty }
 
-    /// Whether `members` are all where they are now, so that the changes are of no more use.
+    /// Whether `members` already reflects all the changes, so that they are no longer needed.
     package func areMade(in members: [Member]) -> Bool {
         unknown(among: members).isEmpty && applied(to: members) == members
     }
 
-    /// Old addresses that no member has, whose new ones no member has either: they are mistyped.
+    /// The old addresses of changes that match no member by either address, and so must be mistyped.
     package func unknown(among members: [Member]) -> [HostPort] {
         let known = Set(members.map { try? HostPort.parse($0.address).canonical })
         return new.filter { !known.contains($0.key) && !known.contains($0.value.canonical) }.map(\.key)
     }
 
-    /// `members` where they are now.
+    /// `members` with the changes applied.
     ///
     /// - Parameter taken: an address that another member has.
     package func applied(to members: [Member], besides taken: HostPort? = nil) -> [Member] {

@@ -26,7 +26,7 @@ struct MemberObjections {
 /// Messages about stores that are not on record, or that have lost data.
 enum StoreTexts {
     /// The page that tells operators what to do.
-    static let guide = "docs/replaced-and-restored.md"
+    static let guide = "docs/backup-and-recovery.md"
 
     static func refusal(_ refusal: RaftCore.StoreRefusal, patienceSeconds: UInt64) -> String {
         switch refusal {
@@ -40,7 +40,7 @@ enum StoreTexts {
 
     static func refused(by nodeName: String, patienceSeconds: UInt64) -> String {
         "\(nodeName) refuses this node: other directories are on record for this member. If this machine was replaced, stop "
-            + "it; if these are the right directories, they are taken once the others have been silent for "
+            + "it; if these are the right directories, they are accepted once the others have been silent for "
             + "\(patienceSeconds) s (\(guide))"
     }
 
@@ -50,13 +50,13 @@ enum StoreTexts {
             return
                 "this node acknowledged entries up to \(index) to \(members.nodeName(of: leader)), which leads in term "
                 + "\(term), and its log ends at \(durable): its directories are an older copy, or its disk has lost what "
-                + "was synced. It must not go on with them; \(guide) says how it comes back"
+                + "was synced. It must not keep using them; see \(guide) to recover it"
         case .committed(let index, let term, let leaderTerm, let leader):
             let other = leaderTerm == 0 ? "no such entry" : "one of term \(leaderTerm)"
             return
                 "entry \(index) of term \(term) is committed here, and \(members.nodeName(of: leader)), which leads, has "
                 + "\(other): a majority has lost acknowledged writes, perhaps because older copies of directories were "
-                + "put back. Keep these directories, they may hold the only copy; \(guide) says how to go on"
+                + "restored. Keep these directories, they may hold the only copy; see \(guide) for the next steps"
         }
     }
 }

@@ -3,7 +3,7 @@ import VikWire
 /// Operators' requests in progress. Each waits until a membership change is committed, or until another node leads.
 struct MembershipRequests {
     enum Goal: Equatable {
-        /// The entry at this index is committed, and is still that of this term.
+        /// The entry at this index is committed and still has this term.
         case entry(LogIndex, Term)
         case otherLeader
     }
@@ -25,7 +25,7 @@ struct MembershipRequests {
 
     /// Answers each request for which `outcome` returns a result.
     ///
-    /// - Returns: whether there was any.
+    /// - Returns: whether any request was answered.
     mutating func answer(_ replies: inout ReplyBatch, _ outcome: (Pending) -> Reply.Outcome?) -> Bool {
         let before = pending.count
         pending.removeAll { request in

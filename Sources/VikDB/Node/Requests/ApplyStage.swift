@@ -1,7 +1,7 @@
 import VikWire
 
 /// Feeds committed entries to the engine, one run at a time. This is separate from replication, so that a slow engine
-/// delays answers but never heartbeats or appends.
+/// delays responses but never heartbeats or appends.
 struct ApplyStage {
     struct Run {
         let first: LogIndex
@@ -13,10 +13,10 @@ struct ApplyStage {
     private(set) var applied: LogIndex
     private(set) var isRunning = false
     private var throttle: ApplyThrottle
-    /// What could be applied at some tick; once it is, the next one is timed.
+    /// The index being timed, and the tick at which it was sampled. Once it is applied, a new sample is taken.
     private var timed: (index: LogIndex, since: UInt64) = (0, 0)
     private var lastWait: UInt64 = 0
-    /// How many ticks it takes from when an entry may be applied until it is; 0 if none waits.
+    /// The ticks between an entry becoming applicable and being applied; 0 if none is waiting.
     private(set) var ticksBehind: UInt64 = 0
 
     init(applied: LogIndex, _ options: NodeOptions) {
@@ -62,7 +62,7 @@ struct ApplyStage {
 /// Limits how many bytes are applied while flushes and merges are behind. It counts ticks and reads no clock, so that a
 /// simulated node is slowed down like a real one.
 struct ApplyThrottle {
-    /// While slowed down.
+    /// The allowance per tick during a slowdown.
     let bytesPerTick: Int
     /// What is left of this tick's allowance. Below 0 after a large entry, which the next ticks pay for.
     private var credit: Int

@@ -2,8 +2,8 @@ import NIOCore
 import Synchronization
 import VikWire
 
-/// The backup that a client of this node is reading. There is one at a time, because each keeps memtables and tables,
-/// and reads everything.
+/// The backup that a client is reading from this node. Only one runs at a time, because each pins memtables and tables
+/// and reads the entire state.
 struct Backups {
     private struct UnderWay {
         let id: UInt64
@@ -21,7 +21,7 @@ struct Backups {
 
     var isUnderWay: Bool { underWay != nil }
 
-    /// A number that no other backup has, of this process or an earlier one.
+    /// An id that is unique among the backups of this and earlier processes.
     mutating func makeID() -> UInt64 { random.next() }
 
     mutating func begin(_ stream: BackupStream, id: UInt64, now: UInt64) {
@@ -36,13 +36,13 @@ struct Backups {
         return underWay?.stream
     }
 
-    /// - Returns: what to release on a lane, because that returns memory and removes files.
+    /// - Returns: the stream, which must be released on a lane because that frees memory and removes files.
     mutating func end(_ id: UInt64) -> BackupStream? {
         guard underWay?.id == id else { return nil }
         return underWay.take()?.stream
     }
 
-    /// Gives up a backup that nobody has read from since `tick`, or any if memory or disk space is short.
+    /// Aborts the backup if it has not been read since `tick`, or if memory or disk space is low.
     mutating func drop(unusedSince tick: UInt64, isShort: Bool) -> BackupStream? {
         guard let usedAt = underWay?.usedAt, isShort || usedAt <= tick else { return nil }
         return underWay.take()?.stream
@@ -52,17 +52,17 @@ struct Backups {
 /// Writes the state at one index as a backup file, part by part: ``BackupHeader``, then the frames of a snapshot. Keeps
 /// the view that it reads. Used by one job of the snapshot lane at a time.
 package final class BackupStream: Sendable {
-    /// Approximately, in bytes before compression.
+    /// The approximate size of a part, in bytes before compression.
     private static let partBytes = 1 << 20
 
     package let index: LogIndex
     private let producer: SnapshotProducer
-    /// Header and offer, until the first part has them.
+    /// The header and offer, held until they are written to the first part.
     private let beginning: Mutex<ByteBuffer?>
 
     /// - Parameters:
-    ///   - term: that of the entry at the reader's index.
-    ///   - transfer: random, so that parts of two backups never pass for one.
+    ///   - term: the term of the entry at the reader's index.
+    ///   - transfer: a random id, so that parts of two backups are never mistaken for a single backup.
     package init(_ reader: SnapshotReader, _ header: BackupHeader, term: Term, transfer: UInt64, chunkBytes: Int) {
         index = reader.index
         producer = SnapshotProducer(reader, term: term, transfer: transfer, chunkBytes: chunkBytes)
@@ -75,7 +75,7 @@ package final class BackupStream: Sendable {
         beginning = Mutex(bytes)
     }
 
-    /// - Throws: ``StorageError`` if a table cannot be read or is damaged. The backup cannot go on then.
+    /// - Throws: ``StorageError`` if a table is unreadable or damaged, in which case the backup cannot continue.
     package func next() throws(StorageError) -> (bytes: ByteBuffer, isLast: Bool) {
         var part = beginning.withLock { $0.take() } ?? ByteBuffer()
         var rawBytes = 0

@@ -1,12 +1,12 @@
 import NIOCore
 import VikWire
 
-/// Reads from the log what entries did to keys, for clients that watch them.
+/// Reads key changes from the log for watchers.
 extension NodeLanes {
-    /// What the entries after `index` did, as far as they are applied. For a thread that may block.
+    /// The changes made by the applied entries after `index`. May block.
     ///
-    /// - Parameter maxBytes: approximately, and at least one entry.
-    /// - Returns: nil if the log no longer has them, or the node has not got as far as `index`.
+    /// - Parameter maxBytes: an approximate limit; at least one entry is read.
+    /// - Returns: nil if the log no longer has the entries, or the node has not reached `index`.
     func changes(after index: LogIndex, maxBytes: Int) throws(StorageError) -> ChangeBatch? {
         let view = engine.view()
         guard index < view.index else { return index == view.index ? ChangeBatch(through: index) : nil }
@@ -17,8 +17,8 @@ extension NodeLanes {
             let changes = try engine.changes(of: entry, view)
             if !changes.isEmpty { batch.entries.append(ChangeBatch.Entry(index: entry.index, changes: changes)) }
         }
-        // What a transaction did is forgotten with its entry, which may have happened in the meantime. And a snapshot
-        // that is being installed has replaced the tables, but not yet a log whose end was never committed.
+        // A transaction's effects are discarded with its entry, which may have happened in the meantime. Also, a
+        // snapshot installation may have replaced the tables but not yet the log, whose tail was never committed.
         return max(log.base.index, engine.installedIndex) <= index ? batch : nil
     }
 }

@@ -1,8 +1,8 @@
 import NIOCore
 import VikWire
 
-/// Writes that this node has passed on to the leader for its own clients, and the sinks for those that other members
-/// have passed on to it.
+/// Writes that this node has forwarded to the leader, and the reply sinks for writes that other members have forwarded
+/// to this node.
 struct ForwardedWrites {
     private struct Waiting {
         let leader: MemberID
@@ -11,13 +11,13 @@ struct ForwardedWrites {
         let caller: Caller
     }
 
-    /// Bytes of the writes that wait for a reply. The connection carries them beside the log, whose queue for a member
-    /// is larger than this, so that they never break it.
+    /// The maximum bytes of writes awaiting a reply. They share the log's connection, whose per-member queue is larger
+    /// than this, so they never overflow it.
     static let maxBytes = 16 << 20
 
     private var waiting: [UInt64: Waiting] = [:]
     private var bytes = 0
-    /// Those whose clients read something along.
+    /// The number of pending writes that include reads.
     private var readers = 0
     /// Starts at a random number, so that no reply to an earlier process of this node matches.
     private var lastID: UInt64
@@ -29,14 +29,14 @@ struct ForwardedWrites {
 
     var count: Int { waiting.count }
 
-    /// Always for one write, however large it is.
+    /// There is always room for one write, however large.
     func hasRoom(for proposal: Proposal) -> Bool {
         waiting.isEmpty || bytes + proposal.bytes <= Self.maxBytes
     }
 
-    /// The most bytes of values that the leader may send along with its next reply. With n such replies on their way,
-    /// each got at most an equal share when it was asked for, so together they have no more than 1 + 1/2 + … + 1/n
-    /// times the limit, and the leader's queue never fills up with them.
+    /// The maximum bytes of values that the leader may include in its next reply. Each of n outstanding replies got at
+    /// most an equal share when it was requested. So their total is at most 1 + 1/2 + … + 1/n times the limit, and they
+    /// never fill the leader's queue.
     var readAlongBytes: Int { WireLimits.maxReadAlongBytes / (readers + 1) }
 
     /// - Returns: the id under which the leader replies.
@@ -50,9 +50,9 @@ struct ForwardedWrites {
         return lastID
     }
 
-    /// Passes a reply on to the client that waits for it.
+    /// Delivers a reply to the waiting client.
     ///
-    /// - Returns: the violation, if no correct leader replies so to this write.
+    /// - Returns: the violation, if no correct leader would send this reply to this write.
     mutating func finish(
         _ reply: ForwardedReply, from member: MemberID, _ outcome: Reply.Outcome, _ replies: inout ReplyBatch
     ) -> PeerViolation? {
@@ -64,7 +64,7 @@ struct ForwardedWrites {
         return violation
     }
 
-    /// The connection broke on which they went to `leader`.
+    /// Abandons the writes forwarded to `leader`, because the connection broke.
     mutating func abandon(at leader: MemberID, _ replies: inout ReplyBatch) {
         abandon(.connectionLost, &replies) { $0.leader == leader }
     }
@@ -93,8 +93,8 @@ struct ForwardedWrites {
         if write.proposal.reads != nil { readers -= 1 }
     }
 
-    /// Where replies to the writes go that `member` has passed on: one sink for all of them, so that a batch of replies
-    /// is delivered at once.
+    /// The sink for replies to writes forwarded by `member`. They share one sink, so that replies are delivered in
+    /// batches.
     mutating func sink(for member: MemberID, _ lanes: NodeLanes) -> MemberSink {
         if let sink = sinks[member] { return sink }
         let sink = MemberSink(lanes) { .repliedToForwarded(member, $0) }
@@ -104,7 +104,7 @@ struct ForwardedWrites {
 }
 
 extension Proposal {
-    /// Whether a leader can have replied so to this write.
+    /// Whether `outcome` is a possible result of this write.
     fileprivate func mayBeAnswered(by outcome: ForwardedReply.Outcome) -> Bool {
         switch outcome {
         case .notApplied, .unknown: return true

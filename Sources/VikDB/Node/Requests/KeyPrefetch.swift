@@ -1,20 +1,20 @@
 import Synchronization
 import VikWire
 
-/// Loads what transactions will look up into the block cache, while their entries are still being written to the log.
-/// Otherwise one cold key after the other would hold up the apply lane, and with it everybody's writes.
+/// Prefetches the keys that transactions will read into the block cache, while their entries are still being written to
+/// the log. Otherwise a series of cold keys would stall the apply lane, and with it all writes.
 ///
-/// Confined to the node's loop, but for the number of jobs.
+/// Confined to the node's loop, except for the job count.
 final class KeyPrefetch {
-    /// With so many under way, the disk has enough to do.
+    /// This many concurrent jobs keep the disk busy.
     private static let maxJobs = 8
 
     private let jobs = JobCount()
     private var misses: UInt64 = 0
-    /// Lookups have missed the cache of late. Without misses, warming would only cost time.
+    /// Whether lookups have missed the cache recently. Without misses, warming would only cost time.
     private var isWorthwhile = false
 
-    /// Once a tick.
+    /// Call once per tick.
     ///
     /// - Parameter misses: lookups since the start that did not find their block in the cache.
     func note(misses: UInt64) {
@@ -34,7 +34,7 @@ final class KeyPrefetch {
     }
 }
 
-/// Any thread.
+/// Thread-safe.
 private final class JobCount: Sendable {
     private let count = Atomic<Int>(0)
 

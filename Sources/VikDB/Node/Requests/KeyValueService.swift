@@ -8,19 +8,19 @@ import VikWire
 package protocol KeyValueService: AnyObject, Sendable {
     /// Proposes an encoded `Command` or `Transaction`. The node never retries it.
     func write(_ proposal: Proposal, for caller: Caller)
-    /// Asks a query.
+    /// Runs a query.
     func read(_ query: Query, _ options: ReadOptions, for caller: Caller)
-    /// Changes the members or the leader, for an operator. If `passesOn`, another node may lead.
+    /// Changes the membership or the leader for an operator. If `passesOn`, a follower forwards the request.
     func administer(_ request: AdminRequest, passesOn: Bool, for caller: Caller)
-    /// Asks another member, named by its `-node-id`, what it says of itself.
+    /// Requests the status or metrics of another member, identified by its `-node-id`.
     func ask(_ subject: MemberQuestion.Subject, of nodeName: String, for caller: Caller)
-    /// Passes on at once what was asked on this thread. An event loop's requests else wait until the end of its turn.
+    /// Submits this thread's requests immediately. Otherwise an event loop's requests wait until the end of its turn.
     func handOver()
-    /// Takes note that answers to writes reached their connections so long after the replies.
+    /// Records that `count` write responses reached their connections `nanoseconds` after the node replied.
     func observeAnswers(_ count: Int, nanoseconds: UInt64)
-    /// So many more clients watch for changes now, or fewer.
+    /// Adjusts the number of watchers by `change`.
     func observeWatchers(_ change: Int)
-    /// One was cut off, because it did not read.
+    /// Records that a watcher was disconnected because it stopped reading.
     func observeLostWatcher()
     /// What the node last published about itself; a copy, taken under a short lock.
     var status: NodeStatus { get }
@@ -34,12 +34,12 @@ extension KeyValueService {
     package func observeLostWatcher() {}
 }
 
-/// Receives replies in batches, on the node's own threads. Must return quickly, so it passes them on to its own loop.
+/// Receives replies in batches, on the node's threads. A sink must return quickly, so it hands them to its own loop.
 package protocol ReplySink: AnyObject, Sendable {
     func deliver(_ replies: [Reply])
 }
 
-/// Who waits for a reply: the sink that takes it, and the token by which that knows its request.
+/// The recipient of a reply: a sink, and the token that identifies the request to that sink.
 package struct Caller: Sendable {
     package let token: UInt64
     package let sink: any ReplySink
@@ -58,17 +58,17 @@ package struct Caller: Sendable {
 package struct Reply: Sendable {
     package var token: UInt64
     package var outcome: Outcome
-    /// Of a write that took longer than ``NodeOptions/slowNanoseconds``.
+    /// Set for a write that took longer than ``NodeOptions/slowNanoseconds``.
     package var stages: WriteStages?
 
     package enum Outcome: Sendable {
         /// Durable on a majority and applied. `version` is the entry's index.
         case written(version: LogIndex, result: CommandResult)
-        /// The write was certainly not applied. It is safe to send it again.
+        /// The write was definitely not applied, so it is safe to retry.
         case notApplied(Refusal)
         /// The write may or may not take effect, now or later.
         case unknown(UnknownReason)
-        /// The query's answer at the applied index `index`.
+        /// The query's result at the applied index `index`.
         case answered(QueryResult, index: LogIndex)
         /// The query was not answered.
         case notAnswered(Refusal)
@@ -76,7 +76,7 @@ package struct Reply: Sendable {
         case administered(index: LogIndex)
         /// Nothing was changed, or the member that was asked did not answer.
         case notAdministered(AdminRefusal)
-        /// What another member says of itself.
+        /// Another member's status or metrics.
         case told(ByteBuffer)
     }
 
@@ -91,11 +91,11 @@ package struct Reply: Sendable {
 package enum Refusal: Equatable, Sendable {
     /// This node does not lead. `leader`: the leader's API address, if one is known.
     case notLeader(leader: APIAddress?)
-    /// The cluster is not at the level that a transaction needs, because a member does not know it yet.
+    /// The cluster is not at the level that a transaction needs, because a member does not support it yet.
     case notEnabled
-    /// The node no longer keeps the state that the earlier pages of a range showed.
+    /// The node has released the view from which the earlier pages of a range were read.
     case gone
-    /// The node keeps as many such states as it may, or has no room for another one now.
+    /// The node has reached its limit of pinned views, or has no room for another one now.
     case tooManyPins
     /// The node serves one backup at a time.
     case backupUnderWay
@@ -103,7 +103,7 @@ package enum Refusal: Equatable, Sendable {
     case overloaded
     /// Flushes and merges are so far behind that the write would wait too long; try again later.
     case engineBehind
-    /// No majority answers, so neither writes nor linearizable reads are possible now.
+    /// No majority is responding, so neither writes nor linearizable reads are possible.
     case noQuorum
     /// The read timed out while the engine was behind its read index. Only reads get this.
     case behind
@@ -111,7 +111,7 @@ package enum Refusal: Equatable, Sendable {
     case notReady(String)
     /// The disk is full.
     case diskFull
-    /// A file is damaged or a disk failed; the sentence names it.
+    /// A file is damaged or a disk failed. The message says which.
     case failed(String)
 }
 
@@ -122,11 +122,11 @@ package enum UnknownReason: Equatable, Sendable {
     case timedOut
     /// The node stopped before the outcome was known.
     case stopping
-    /// The node had passed the write on to the leader, and lost the connection to it.
+    /// The node forwarded the write to the leader and then lost the connection.
     case connectionLost
 }
 
-/// How new the state must be that a read is answered from.
+/// How fresh the state must be to serve a read.
 package struct ReadOptions: Equatable, Sendable {
     package var consistency: ReadConsistency
     /// The node waits until it has applied this index.
@@ -146,7 +146,7 @@ package enum ReadConsistency: String, Sendable, CaseIterable {
     case stale
 }
 
-/// Collects the replies of one round of the loop, so that each sink is woken once for all of its own.
+/// Collects the replies of one loop iteration, so that each sink is woken only once.
 struct ReplyBatch {
     private var batches: [(sink: any ReplySink, replies: [Reply])] = []
 
@@ -154,7 +154,7 @@ struct ReplyBatch {
         _ outcome: Reply.Outcome, stages: WriteStages? = nil, to caller: Caller
     ) {
         let reply = Reply(token: caller.token, outcome: outcome, stages: stages)
-        // There is a handful of sinks: one for each event loop of the gateway, and for members that have asked.
+        // There are only a few sinks: one per gateway event loop, plus those of members that forwarded requests.
         for index in batches.indices where batches[index].sink === caller.sink {
             batches[index].replies.append(reply)
             return

@@ -1,8 +1,8 @@
 import VikWire
 
-/// What this node has asked other members for its own clients.
+/// Pending questions that this node has sent to other members on behalf of its clients.
 ///
-/// Clients that want to know the same of a member share a question, so that no number of them keeps its loop busy.
+/// Identical questions to a member are coalesced, so that clients cannot overload its loop.
 struct MemberQuestions {
     private struct Client {
         let deadline: UInt64
@@ -15,13 +15,13 @@ struct MemberQuestions {
         var clients: [Client]
 
         var isChange: Bool { if case .change = subject { true } else { false } }
-        /// What a client is told without an answer.
+        /// The outcome that a client gets if the member does not respond.
         var lost: Reply.Outcome {
-            isChange ? .unknown(.connectionLost) : .notAdministered(.notReady("the member does not answer"))
+            isChange ? .unknown(.connectionLost) : .notAdministered(.notReady("the member is not responding"))
         }
     }
 
-    /// Clients that wait for an answer: enough for many pages that show each member of the cluster every second.
+    /// The maximum number of waiting clients: enough for many web pages that poll every member each second.
     static let limit = 1_024
 
     private var waiting: [UInt64: Waiting] = [:]
@@ -35,7 +35,7 @@ struct MemberQuestions {
 
     var hasRoom: Bool { clientCount < Self.limit }
 
-    /// - Returns: the question to send; nil if the same one waits for its answer already.
+    /// - Returns: the question to send; nil if an identical one is already pending.
     mutating func add(
         _ subject: MemberQuestion.Subject, to member: MemberID, deadline: UInt64, _ caller: Caller
     ) -> MemberQuestion? {
@@ -51,9 +51,9 @@ struct MemberQuestions {
         return MemberQuestion(id: lastID, subject)
     }
 
-    /// Passes an answer on to the clients that wait for it.
+    /// Delivers a response to the waiting clients.
     ///
-    /// - Returns: the violation, if no correct member answers this question so.
+    /// - Returns: the violation, if no correct member would send this response to this question.
     mutating func finish(
         _ answer: MemberAnswer, from member: MemberID, _ replies: inout ReplyBatch
     ) -> PeerViolation? {

@@ -1,14 +1,15 @@
 import Synchronization
 import VikWire
 
-/// States that clients read page by page. Each keeps its memtables and tables, so there are few, and they do not last:
-/// with the engine's own, the memtables of all but the last one must fit into what the engine may use. Any thread.
+/// Views pinned for paginated reads. Each retains its memtables and tables, so they are few and short-lived. Except for
+/// the most recently used view, their memtables and the engine's own must fit in the engine's memory budget.
+/// Thread-safe.
 final class PinnedViews: Sendable {
     private struct Pinned {
         let view: EngineView
         /// The tick of the last page.
         var usedAt: UInt64
-        /// The last page was read. It is kept in case the client asks for it again, until somebody needs the place.
+        /// Whether the last page was read. The view is kept in case the client retries, until its slot is needed.
         var isOver = false
     }
 
@@ -20,14 +21,14 @@ final class PinnedViews: Sendable {
         var isFitting = false
     }
 
-    /// The most states that are kept at once.
+    /// The maximum number of pinned views.
     static let limit = 4
-    /// After so many ticks without a read, 10 seconds, a state makes way for a new one.
+    /// A view that has not been read for this many ticks (10 seconds) can be evicted for a new one.
     private static let idleTicks: UInt64 = 1_000
 
     private let state = Mutex(State())
 
-    /// Answers a query, and keeps its state for further pages.
+    /// Runs a query, and pins its view for further pages.
     ///
     /// - Throws: ``StorageError`` if a table cannot be read or is damaged.
     func answer(
@@ -43,21 +44,21 @@ final class PinnedViews: Sendable {
             state.pinned[id]?.isOver = page.next == nil
             return state.pinned[id] != nil
         }
-        // Without its state, the next page would show another one.
+        // Without the pinned view, the next page would show a different state.
         guard isKept || page.next == nil else { return .notAnswered(.gone) }
         page.pin = page.next == nil ? nil : id
         return .answered(.page(page), index: view.index)
     }
 
-    /// A state is kept only if there are more pages.
+    /// The view is pinned only if there are more pages.
     ///
-    /// - Parameter isKept: whether other ranges have them.
+    /// - Parameter isKept: whether to pin it anyway, for the pages of other ranges.
     private func answerFirst(
         _ range: RangeQuery, _ view: EngineView, isKept: Bool, now: UInt64
     ) throws(StorageError) -> Reply.Outcome {
         var page = try view.page(range)
         if isKept || page.next != nil {
-            // Random, so that no later process of this node takes it for one of its own.
+            // Random, so that a later process of this node does not mistake the id for one of its own.
             let id = UInt64.random(in: 1 ... .max)
             guard keep(view, as: id, now: now) else { return .notAnswered(.tooManyPins) }
             page.pin = id
@@ -65,7 +66,7 @@ final class PinnedViews: Sendable {
         return .answered(.page(page), index: view.index)
     }
 
-    /// - Returns: whether there was a place for it.
+    /// - Returns: whether a slot was available.
     private func keep(_ view: EngineView, as id: UInt64, now: UInt64) -> Bool {
         let (isKept, displaced) = state.withLock { state -> (Bool, Pinned?) in
             if state.takesNone { return (false, nil) }
@@ -78,13 +79,13 @@ final class PinnedViews: Sendable {
             state.pinned[id] = Pinned(view: view, usedAt: now)
             return (true, displaced)
         }
-        // Not under the lock: returning memory takes a while.
+        // Release it outside the lock, because freeing memory takes a while.
         withExtendedLifetime(displaced) {}
         return isKept
     }
 
-    /// Lets go of those that nobody has used since `tick`, and of all if memory or disk space is short. Returning
-    /// memory and removing files takes a while, so this needs a thread that may block.
+    /// Releases the views unused since `tick`, or all views if memory or disk space is low. Freeing memory and removing
+    /// files takes a while, so call this on a thread that may block.
     func drop(unusedSince tick: UInt64, isShort: Bool) {
         let dropped = state.withLock { state in
             state.takesNone = isShort
@@ -95,8 +96,8 @@ final class PinnedViews: Sendable {
         withExtendedLifetime(dropped) {}
     }
 
-    /// Whether a job is to call ``fit(into:)``. Only one does at a time, because jobs would pile up behind a disk that
-    /// hangs.
+    /// Whether to start a job that calls ``fit(into:)``. Only one runs at a time, because jobs would pile up behind a
+    /// stalled disk.
     func beginFitting() -> Bool {
         state.withLock { state in
             guard !state.pinned.isEmpty, !state.isFitting else { return false }
@@ -105,8 +106,8 @@ final class PinnedViews: Sendable {
         }
     }
 
-    /// Lets go of those used longest ago, until the rest fits into the memory of the engine's memtables. The last one
-    /// used stays, or no long range could be read to its end while others write. This too needs a thread that may
+    /// Releases the least recently used views until the rest fit in the engine's memtable budget. The most recently
+    /// used view is kept, or a long scan could never finish under concurrent writes. Call this on a thread that may
     /// block.
     func fit(into engine: Engine) {
         var kept = state.withLock { Array($0.pinned) }.sorted { $0.value.usedAt > $1.value.usedAt }

@@ -1,8 +1,8 @@
 import DequeModule
 import VikWire
 
-/// Everything that waits for a read index: clients' reads and join requests. One index serves all that gathered while
-/// the previous one was requested.
+/// Client reads and join requests that are waiting for a read index. One index serves all those that arrived while the
+/// previous index was pending.
 struct ReadQueue {
     private(set) var reads = PendingReads()
     private(set) var joins = PendingJoins()
@@ -11,7 +11,7 @@ struct ReadQueue {
     /// Identifies the newest request. Starts at a random number, so that no reply to an earlier process of this node
     /// matches.
     private var context: UInt64
-    /// A request is under way, whose answer tells the commit index. If it is lost, the next tick ends this.
+    /// Whether a request that will return the commit index is in flight. The next tick clears this in case it is lost.
     private var isAskingForCommit = false
     /// Whether the state is being hashed for a read.
     var isHashing = false
@@ -35,7 +35,7 @@ struct ReadQueue {
     }
 
     var count: Int { reads.count + early.count }
-    /// Whether somebody waits for the next entry that changes something.
+    /// Whether a watcher is waiting for the next change.
     var awaitsChanges: Bool { early.contains { $0.query.isForChanges } }
 
     mutating func append(_ join: PendingJoins.Pending) {
@@ -43,8 +43,9 @@ struct ReadQueue {
     }
 
     /// - Parameters:
-    ///   - isDue: whether to ask even if nobody waits. Reads that arrive in the meantime do not wait for that answer.
-    ///   - forCommit: whether somebody waits for the commit index alone.
+    ///   - isDue: whether to request an index even if no read needs one. Reads that arrive in the meantime do not wait
+    ///     for that reply.
+    ///   - forCommit: whether a watcher is waiting for just the commit index.
     mutating func askForIndex(of core: inout RaftCore, isDue: Bool, forCommit: Bool) {
         let isAwaited = reads.isGathering || joins.isGathering || isDue || forCommit && !isAskingForCommit
         guard isAwaited, !reads.isAsking, !joins.isAsking else { return }
@@ -94,7 +95,7 @@ struct ReadQueue {
         joins.takeConfirmed(through: commit)
     }
 
-    /// Answers whatever has timed out.
+    /// Responds to the requests that have timed out.
     mutating func expire(at now: UInt64, _ replies: inout ReplyBatch) {
         isAskingForCommit = false
         while let (read, isConfirmed) = reads.popFirst(expiredAt: now) {
@@ -123,9 +124,9 @@ struct ReadQueue {
 struct PendingReads {
     struct Pending: Sendable {
         let query: Query
-        /// The client wants no state before this index.
+        /// The lowest applied index that the client accepts.
         var minIndex: LogIndex = 0
-        /// When it came, on ``MonotonicClock``. Only metrics use it.
+        /// The arrival time, on ``MonotonicClock``. Used only for metrics.
         let since: UInt64
         let deadline: UInt64
         let caller: Caller
@@ -139,7 +140,7 @@ struct PendingReads {
     private var gathering: Deque<Pending> = []
     private var asking: Deque<Pending> = []
     private var confirmed: Deque<Confirmed> = []
-    /// Whether the indexes in `confirmed` never decrease. They do only if a leader breaks the protocol.
+    /// Whether the indexes in `confirmed` are non-decreasing. False only if a leader violates the protocol.
     private var isInOrder = true
     private(set) var count = 0
 
@@ -159,8 +160,8 @@ struct PendingReads {
 
     /// Takes the read index that `asking` has waited for.
     ///
-    /// - Returns: the index of earlier reads that still wait, if it is higher than this one, which no correct leader
-    ///   causes. Each read waits for its own index all the same.
+    /// - Returns: the index of earlier pending reads if it is higher than this one, which never happens with a correct
+    ///   leader. Each read still waits for its own index.
     mutating func confirm(at index: LogIndex) -> LogIndex? {
         guard !asking.isEmpty else { return nil }
         if confirmed.isEmpty { isInOrder = true }

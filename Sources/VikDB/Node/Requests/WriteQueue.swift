@@ -2,7 +2,7 @@ import DequeModule
 import NIOCore
 import VikWire
 
-/// The writes of this node's clients, from admission to the answer.
+/// The writes of this node's clients, from admission to response.
 ///
 /// A write first waits to be proposed, for a while even without a known leader. Then it waits until its entry is
 /// applied here.
@@ -17,9 +17,9 @@ struct WriteQueue {
 
     /// In order of their deadlines.
     private var admitted: [Admitted] = []
-    /// What they propose, in an array of its own, because that is what the core takes.
+    /// Their proposals, kept in a separate array because the core takes them in that form.
     private var proposals: [Proposal] = []
-    /// Bytes of what is not proposed yet.
+    /// The total size of the writes that have not been proposed yet.
     private(set) var admittedBytes = 0
     private var proposed = PendingWrites()
 
@@ -27,7 +27,7 @@ struct WriteQueue {
     /// Bytes of all writes that are not answered yet.
     var bytes: Int { admittedBytes + proposed.bytes }
     var hasAdmitted: Bool { !admitted.isEmpty }
-    /// The highest level that any of those may need which are not proposed yet.
+    /// The highest level needed by any write that has not been proposed yet.
     private(set) var neededLevel = Level.first
 
     mutating func admit(_ proposal: Proposal, _ caller: Caller, deadline: UInt64) {
@@ -71,7 +71,7 @@ struct WriteQueue {
         proposals.removeFirst(count)
     }
 
-    /// Refuses the admitted writes that the cluster does not know at this level.
+    /// Rejects the admitted writes that need a level higher than `level`.
     mutating func refuse(above level: Level, _ replies: inout ReplyBatch) {
         for write in takeAdmitted() {
             if !level.allows(write.proposal) {
@@ -89,7 +89,7 @@ struct WriteQueue {
         return all
     }
 
-    /// What clients want to read along with the entries up to `index`.
+    /// The reads that clients attached to the entries up to `index`.
     func reads(through index: LogIndex) -> [LogIndex: TransactionReads] {
         proposed.reads(through: index)
     }
@@ -137,8 +137,8 @@ struct PendingWrites {
     }
 
     private var queue: Deque<Pending> = []
-    /// What the clients of some transactions want to read along, by the index of the entry. Each goes with its write:
-    /// another entry may take that place later.
+    /// The reads attached to transactions, by entry index. They are removed together with their write, because another
+    /// entry may later take that index.
     private var reads: [LogIndex: TransactionReads] = [:]
     /// The size of all waiting commands.
     private(set) var bytes = 0
@@ -146,7 +146,7 @@ struct PendingWrites {
     var count: Int { queue.count }
     var isEmpty: Bool { queue.isEmpty }
 
-    /// - Parameter along: what its client wants to read along.
+    /// - Parameter along: the reads that the client attached to the write.
     mutating func append(_ pending: Pending, reading along: TransactionReads?) {
         precondition(queue.last.map { $0.index < pending.index } ?? true, "proposals have increasing indexes")
         queue.append(pending)
@@ -154,8 +154,8 @@ struct PendingWrites {
         if let along { reads[pending.index] = along }
     }
 
-    /// What is to be read along with the entries up to `index`. Another leader's entry may have taken a place; its
-    /// results then belong to nobody.
+    /// The reads attached to the entries up to `index`. If another leader's entry has taken an index, the results are
+    /// discarded.
     func reads(through index: LogIndex) -> [LogIndex: TransactionReads] {
         reads.isEmpty ? [:] : reads.filter { $0.key <= index }
     }

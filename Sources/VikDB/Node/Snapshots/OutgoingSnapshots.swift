@@ -72,7 +72,7 @@ struct OutgoingSnapshots {
         if isOpen { sender.connected() } else { sender.disconnected() }
     }
 
-    /// Handles a reply of the receiver.
+    /// Handles a reply from the receiver.
     ///
     /// - Throws: ``PeerViolation`` if no correct receiver sends it.
     mutating func answered(
@@ -98,7 +98,7 @@ struct OutgoingSnapshots {
         }
     }
 
-    /// Sends what the windows allow, and starts to produce what comes next.
+    /// Sends as much as the windows allow, and starts producing the next chunks.
     mutating func pump(_ core: inout RaftCore, now: UInt64) {
         guard !senders.isEmpty else { return }
         for sender in sendersInOrder {
@@ -203,7 +203,7 @@ struct SnapshotRepetitions {
 
     /// Records that `member` needs a snapshot while the log has `logBytes`.
     ///
-    /// - Returns: the number of this repetition in a row; nil if it is none.
+    /// - Returns: the number of consecutive repetitions; nil if this is not a repetition.
     mutating func needed(by member: MemberID, logBytes: UInt64) -> Int? {
         guard let before = members[member], before.isInstalled else { return nil }
         members[member]!.isInstalled = false
@@ -218,7 +218,7 @@ struct SnapshotRepetitions {
         members = members.filter { !hasCaughtUp($0.key, $0.value.goal) }
     }
 
-    /// How often to double the rate of a snapshot for `member`.
+    /// How many times to double the snapshot rate for `member`.
     func doublings(for member: MemberID) -> Int { members[member]?.doublings ?? 0 }
 
     /// The size up to which the log keeps what `member` needs; nil if the usual limit applies.

@@ -8,7 +8,7 @@ import VikWire
 ///
 /// One edit of the manifest replaces the tables, then the log is reset. After a crash between the two, recovery knows
 /// that it must reset the log. From *received* on, no other job changes the engine. From *replacingTables* on, the core
-/// accepts no entries. Until then, any failure ends the transfer and the node goes on with its old state.
+/// accepts no entries. Until then, any failure ends the transfer and the node keeps its old state.
 struct SnapshotInstallation {
     private enum State {
         case none
@@ -113,7 +113,7 @@ struct SnapshotInstallation {
             return giveUp("the received records do not match the sender's totals", &core)
         }
         guard let configuration = receiver.intake.configuration else {
-            return giveUp("it has no configuration of the cluster", &core)
+            return giveUp("it has no cluster configuration", &core)
         }
         guard core.clusterID == .zero || configuration.clusterID == core.clusterID else {
             return giveUp("it is the state of another cluster", &core)
@@ -218,8 +218,8 @@ struct SnapshotInstallation {
         }
     }
 
-    /// Tries again to reset a log that the disk had no space for. Called with each round of housekeeping. Until it
-    /// succeeds, this node accepts no entries.
+    /// Retries a log reset that failed for lack of disk space. Called in each round of housekeeping. Until it succeeds,
+    /// this node accepts no entries.
     mutating func retry() {
         if case .replacingLog(let receiver, isRefused: true) = state { replaceLog(receiver) }
     }

@@ -59,8 +59,8 @@ package final class SnapshotProducer: Sendable {
     }
 }
 
-/// Decides which chunks to try to compress. zlib is slowest on data that it cannot shrink. So after a trial that did
-/// not pay, the next chunks are stored as they are, twice as many each time. A trial that pays resets this.
+/// Decides which chunks to try to compress. zlib is slowest on incompressible data, so after an unsuccessful attempt
+/// the next chunks are stored uncompressed, twice as many each time. A successful attempt resets the backoff.
 package struct CompressionTrials {
     private static let maxSkips = 32
 

@@ -73,7 +73,7 @@ final class SnapshotReceiver {
 /// Verifies the chunks of one snapshot and writes them to new tables. Runs on the snapshot lane, one job at a time.
 final class SnapshotIntake: Sendable {
     enum Failure: Error {
-        /// The sender broke the format. The transfer ends, and the node goes on.
+        /// The sender violated the format. The transfer ends, but the node keeps running.
         case malformed(String)
         case storage(StorageError)
     }
@@ -132,7 +132,7 @@ final class SnapshotIntake: Sendable {
     /// The cluster's configuration, once its record has arrived.
     var configuration: Configuration? { state.withLock { $0.configuration } }
 
-    /// Replaces the engine's state by the snapshot. Runs on the background lane.
+    /// Replaces the engine's state with the snapshot. Runs on the background lane.
     func install(term: Term) throws(StorageError) {
         try state.withLock { state throws(StorageError) in
             try engine.install(state.writer!, at: FlushedPosition(index: index, term: term))

@@ -43,7 +43,7 @@ final class SnapshotSender {
     private(set) var rawBytes: UInt64 = 0
     private(set) var wireBytes: UInt64 = 0
 
-    /// - Parameter doublings: how often to double the configured rate.
+    /// - Parameter doublings: how many times to double the configured rate.
     init(
         to member: MemberID, _ offer: SnapshotOffer, _ producer: SnapshotProducer, options: NodeOptions,
         doublings: Int, now: UInt64
@@ -58,7 +58,7 @@ final class SnapshotSender {
         movedAt = now
     }
 
-    /// How much of the state the receiver has written, by the estimate; 0 to 100.
+    /// The estimated percentage of the state that the receiver has written, from 0 to 100.
     var percent: Int {
         min(100, Int(rawBytes * 100 / max(1, offer.estimatedBytes)))
     }
@@ -118,9 +118,9 @@ final class SnapshotSender {
         }
     }
 
-    /// Handles a reply of the receiver.
+    /// Handles a reply from the receiver.
     ///
-    /// - Throws: ``PeerViolation`` if no correct receiver sends it; nothing has changed then.
+    /// - Throws: ``PeerViolation``, without changing any state, if no correct receiver sends this reply.
     func answered(_ outcome: SnapshotReply.Outcome, _ now: UInt64) throws(PeerViolation) -> Verdict {
         switch outcome {
         case .refused: return .over

@@ -19,11 +19,11 @@ package struct Bootstrap {
     private let founders: [Founder]
     private let own: Member
     private var answers: [MemberID: Hello] = [:]
-    /// Founders that belong to a cluster which does not know this node, as their last answers say.
+    /// Founders whose last response said that they belong to a cluster that does not know this node.
     private var strangers: [MemberID: Hello] = [:]
-    /// A member of a cluster with data that is no founder, and takes this node for a member too.
+    /// A non-founder that belongs to a cluster with data and considers this node a member.
     private var lastCaller: Hello?
-    /// Whether whoever may be left out has had the time to answer, or to call.
+    /// Whether nodes that the bootstrap may skip have had time to respond or connect.
     private var hasListened = false
 
     /// - Parameter founders: none for a node that joins a cluster, which bootstraps nothing.
@@ -32,10 +32,10 @@ package struct Bootstrap {
         self.own = own
     }
 
-    /// A founder has said this of itself.
+    /// Records a founder's Hello.
     package mutating func record(_ hello: Hello) {
         var hello = hello
-        // What matters is whether it had voted before this store existed, and it had not.
+        // All that matters is whether the founder voted before this store existed, and it did not.
         if hello.state == .voted, let before = answers[hello.member], before.store == hello.store,
             before.state == .empty
         {
@@ -50,34 +50,33 @@ package struct Bootstrap {
         strangers[hello.member] = hello
     }
 
-    /// A member of a cluster with data dials this node, which is no first start then: the store has been lost, or its
-    /// volume is not mounted.
+    /// Records that a member of a cluster with data has dialled this node. So this is not a first start: the store was
+    /// lost, or its volume is not mounted.
     package mutating func noteCaller(_ hello: Hello) {
         if founders.contains(where: { $0.id == hello.member }) { record(hello) } else { lastCaller = hello }
     }
 
-    /// A member added since the bootstrap may call before this store has its first entry, which is no loss.
+    /// A member added since the bootstrap may connect before this store has its first entry. That is not data loss.
     private var caller: Hello? { isRecorded ? nil : lastCaller }
 
-    /// Founders that may be left out have had the time to answer, and members of a cluster that this store may have
-    /// lost to call.
+    /// Ends the grace period in which optional founders can respond, and members of an existing cluster can connect.
     package mutating func endListening() {
         hasListened = true
     }
 
-    /// Whether no founder but this node has to be there. Whoever could know better is then heard only by calling.
+    /// Whether this node is the only founder. It can then learn of an existing cluster only if a member dials it.
     package var isAlone: Bool { founders.count == 1 && own.address != Member.loneAddress }
 
     private var silent: [Founder] { founders.filter { $0.id != own.id && answers[$0.id] == nil } }
     /// Without a majority of the founders nobody can be elected.
     private var hasMajority: Bool { 2 * (founders.count - silent.count) > founders.count }
 
-    /// The founders that have not answered yet, and are waited for, by address.
+    /// The addresses of the founders whose response is still required.
     package var missing: [String] {
         silent.filter { !$0.isOptional || !hasListened || !hasMajority }.map(\.address)
     }
 
-    /// A `-node-id` that two founders share. The bootstrap waits until one of them has another.
+    /// A `-node-id` that two founders share. The bootstrap waits until one of them is renamed.
     package var doubledName: String? {
         var seen: Set<String> = [own.nodeName]
         let nodeNames = founders.lazy.filter { $0.id != own.id }.compactMap { answers[$0.id]?.nodeName }
@@ -96,36 +95,36 @@ package struct Bootstrap {
     package func obstacle(hasSeenTerm: Bool) -> String? {
         guard !founders.isEmpty else { return nil }
         if let doubledName {
-            return "two members of -cluster have the -node-id \(doubledName): give one of them another"
+            return "two members of -cluster have the -node-id \(doubledName): rename one of them"
         }
         if let member = memberWithEntries {
             return
-                "the store is empty but the cluster has data, as \(Self.name(member)) says: waiting to be recorded by "
-                + "the leader, which takes a majority of the others"
+                "the store is empty but the cluster has data, according to \(Self.name(member)): waiting to be recorded by "
+                + "the leader, which requires a majority of the others"
         }
         if let stranger = founders.lazy.compactMap({ strangers[$0.id] }).first {
             return "\(Self.name(stranger)) belongs to a cluster that does not know this node: add it there as "
-                + "\(own.nodeName) at \(own.address), and it joins by itself"
+                + "\(own.nodeName) at \(own.address), and it will join automatically"
         }
         if let caller {
             return
                 "the store is empty, but \(Self.name(caller)), whose cluster has data, takes this node for a member: "
-                + "if a volume is not mounted here, mount it and start again. If the store was lost, the node joins "
-                + "again by itself once that cluster knows \(own.nodeName) at \(own.address). If it is to found another "
-                + "cluster, remove it from that one, or stop what is left of that, and start again"
+                + "if a volume is not mounted here, mount it and restart. If the store was lost, the node rejoins "
+                + "automatically once that cluster knows \(own.nodeName) at \(own.address). To bootstrap a new "
+                + "cluster, remove this node from the old one or stop its remaining members, then restart"
         }
         if !missing.isEmpty {
             let advice = hasListened && hasMajority ? " (or start with -bootstrap-without host:port)" : ""
             return "first start: waiting for \(missing.joined(separator: ", "))\(advice)"
         }
-        if isAlone, !hasListened { return "first start: listening for members of a cluster that has data already" }
+        if isAlone, !hasListened { return "first start: listening for members of a cluster that already has data" }
         let voted = hasSeenTerm || isRecorded ? [] : votedMembers
         guard !voted.isEmpty else { return nil }
         return "first start: all members of -cluster have answered, but "
             + "\(voted.map(Self.name).joined(separator: ", ")) took part in an election before, of which this empty store "
             + "knows nothing: it may have lost its own vote, so it waits until the others have founded the cluster. If "
             + "they cannot, and no member has data yet, stop all members, remove the directories of -wal-path and "
-            + "-sstable-dir of those named here, and start all again"
+            + "-sstable-dir on the members named here, and restart all members"
     }
 
     private static func name(_ hello: Hello) -> String { "\(hello.nodeName) (\(hello.address))" }
@@ -135,21 +134,22 @@ package struct Bootstrap {
         founders.filter { $0.id != own.id }.compactMap { answers[$0.id] }.filter { $0.state == .voted }
     }
 
-    /// Whether some founder's first entry names this very store.
+    /// Whether any founder's first entry records this store.
     private var isRecorded: Bool { answers.values.contains { records($0) } }
 
-    /// Whether the first entry of a founder's log names this very store, which proves that it has lost nothing since.
+    /// Whether the first entry of a founder's log records this store, which proves that the store has lost nothing
+    /// since.
     private func records(_ hello: Hello) -> Bool { hello.recordedStore == own.store }
 
     /// The cluster's first configuration, once every founder has answered that it is empty or that its log records this
     /// store, and all have different names; nil until then.
     ///
-    /// A store that has seen a term but holds no entry comes from a bootstrap that a crash interrupted. It may go on
-    /// with others like it. An empty store may not join them, because it might be the one that has lost its vote.
+    /// A store that has seen a term but holds no entry comes from a bootstrap that a crash interrupted. It may resume
+    /// with other such stores. An empty store may not join them, because it might have lost its vote.
     ///
     /// - Parameters:
     ///   - hasSeenTerm: whether this node's own store has seen a term.
-    ///   - highestLevel: to which this node lets the cluster rise.
+    ///   - highestLevel: the highest cluster level that this node allows.
     package func configuration(
         clusterID: ClusterID, hasSeenTerm: Bool, highestLevel: Level = .newest
     ) -> Configuration? {
@@ -170,7 +170,7 @@ package struct Bootstrap {
             members.append(
                 Member(id: founder.id, store: answer.store, address: founder.address, nodeName: answer.nodeName))
         }
-        // A founder that does not wait to answer may run an earlier build.
+        // A founder that has not responded may run an older build.
         let levels = founders.lazy.filter { $0.id != own.id }.map {
             answers[$0.id].map { Level(ofVersion: $0.maxVersion) } ?? .first
         }

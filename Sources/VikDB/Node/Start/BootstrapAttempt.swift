@@ -35,9 +35,9 @@ struct BootstrapAttempt {
         return plan != nil
     }
 
-    /// Judges anew whenever a founder has said something, until the log has an entry. A founder may come late, and
-    /// counts only with the store that it has shown; or it may turn out that there is a cluster already. What a founder
-    /// has said counts until it says something else.
+    /// Re-evaluates the bootstrap whenever a founder responds, until the log has an entry. A founder may start late,
+    /// and counts only with the store that it has presented, or a cluster may turn out to exist already. Each founder's
+    /// latest response applies.
     ///
     /// - Parameter now: ticks since the start.
     mutating func beginIfPossible(_ core: inout RaftCore, _ options: NodeOptions, now: UInt64) {

@@ -1,8 +1,7 @@
 import NIOCore
 import VikWire
 
-/// The log and the engine of a node, opened and brought into agreement. Opening always recovers: there is no separate
-/// recovery.
+/// A node's log and engine, opened and reconciled. Opening always runs recovery; there is no separate recovery step.
 package struct RecoveredNode {
     package let log: LogStore
     package let engine: Engine
@@ -59,8 +58,8 @@ package struct RecoveredNode {
             directories: [logDirectory, tableDirectory])
     }
 
-    /// Log and engine ignore each other's files. So a store whose directories were swapped would pass for a new one,
-    /// which has forgotten its votes and all that it acknowledged.
+    /// The log and the engine ignore each other's files. A store with swapped directories would therefore look new, and
+    /// would forget its votes and everything that it acknowledged.
     private static func requireOrder(
         _ logDirectory: String, _ tableDirectory: String, _ fileSystem: any FileSystem
     ) throws(StorageError) {
@@ -73,14 +72,14 @@ package struct RecoveredNode {
         guard first == (false, true) || second == (true, false) else { return }
         throw .incompatible(
             path: logDirectory,
-            reason: "is the directory of the tables, or \(tableDirectory) that of the log: -wal-path and -sstable-dir "
+            reason: "holds the tables, or \(tableDirectory) holds the log: -wal-path and -sstable-dir "
                 + "are swapped")
     }
 
     /// The configuration in the tables after a snapshot was installed. There always is one.
     static func storedConfiguration(of engine: Engine) throws(StorageError) -> IndexedConfiguration {
         guard let stored = try storedConfiguration(of: engine, path: "the snapshot") else {
-            throw .incompatible(path: "the snapshot", reason: "it has no configuration of the cluster")
+            throw .incompatible(path: "the snapshot", reason: "it has no cluster configuration")
         }
         return stored
     }
@@ -122,14 +121,14 @@ enum StoreAgreement {
         guard log.hardState.term >= flushed.term else {
             throw .corrupt(
                 path: logDirectory, offset: 0,
-                reason: "its hard state knows term \(log.hardState.term), the tables in \(tableDirectory) are of "
+                reason: "its hard state is at term \(log.hardState.term), but the tables in \(tableDirectory) are at "
                     + "term \(flushed.term)")
         }
         if log.term(at: flushed.index) != flushed.term, flushed.index >= log.firstIndex - 1 {
             guard installed == flushed.index, flushed.index > 0 else {
                 throw .corrupt(
                     path: logDirectory, offset: 0,
-                    reason: "the log ends with entry \(log.lastIndex) or has another entry \(flushed.index) than the "
+                    reason: "the log ends with entry \(log.lastIndex) or disagrees at entry \(flushed.index) with the "
                         + "tables in \(tableDirectory), which hold everything up to there: it has lost entries")
             }
             self = .tablesReplacedTheLog

@@ -44,10 +44,10 @@ final class NodeEvents {
         logger.notice("changing the members", metadata: ["change": "\(change)", "index": "\(index)"])
     }
 
-    /// A client of another member wants a change of the cluster.
+    /// Another member forwarded a client's request to change the cluster.
     func passesOn(_ request: AdminRequest, from member: MemberID) {
         logger.notice(
-            "a member passed on a change of the cluster",
+            "a member forwarded a cluster change",
             metadata: ["change": "\(request)", "by": "\(members.nodeName(of: member))"])
     }
 
@@ -86,13 +86,13 @@ final class NodeEvents {
         switch finding {
         case .lost(let index):
             logger.error(
-                "a member has lost entries that it had acknowledged: it counts for nothing, and is told to stop",
+                "a member has lost entries that it had acknowledged: it is ignored and told to stop",
                 metadata: ["member": "\(nodeName)", "acknowledged": "\(index)", "see": "\(StoreTexts.guide)"])
         case .contradicted(let index, _):
             logger.error(
                 """
-                a member holds a committed entry that this leader lacks: acknowledged writes were lost; the member counts \
-                for nothing, and is told to stop
+                a member holds a committed entry that this leader lacks: acknowledged writes were lost; the member is \
+                ignored and told to stop
                 """, metadata: ["member": "\(nodeName)", "entry": "\(index)", "see": "\(StoreTexts.guide)"])
         }
     }
@@ -112,7 +112,7 @@ final class NodeEvents {
         let (duplicate, member) = (bootstrap?.doubledName, bootstrap?.memberWithEntries?.nodeName)
         let obstacle = bootstrap?.obstacle(hasSeenTerm: hasSeenTerm)
         if duplicate == nil, member == nil, obstacle != nil {
-            // Most founders answer within seconds, so look only now and then.
+            // Most founders respond within seconds, so check only occasionally.
             guard now % UInt64(options.housekeepingTicks * 5) == 0 else { return }
         }
         guard bootstrapReminder.isDue(obstacle, at: now), let obstacle else { return }
@@ -174,7 +174,7 @@ final class NodeEvents {
 
     func dropsBackup(at index: LogIndex, isDiskFull: Bool) {
         logger.warning(
-            "gave up a backup: \(isDiskFull ? "the disk is full" : "nobody went on reading it")",
+            "gave up a backup: \(isDiskFull ? "the disk is full" : "the client stopped reading it")",
             metadata: ["index": "\(index)"])
     }
 
@@ -278,7 +278,7 @@ final class NodeEvents {
         }
     }
 
-    /// - Parameter merge: the last one of the engine, which may have been logged already.
+    /// - Parameter merge: the engine's most recent merge, which may already have been logged.
     func merged(_ merge: FinishedMerge?) {
         guard let merge, merge.number != notedMerge else { return }
         notedMerge = merge.number
@@ -320,7 +320,7 @@ struct NotedViolations {
 
     private var noted: Set<Noted> = []
 
-    /// - Returns: whether it was not logged yet.
+    /// - Returns: true if it has not been logged before.
     mutating func note(_ cause: PeerViolation.Cause, of member: MemberID) -> Bool {
         if noted.count >= Self.maxNoted { noted.removeAll(keepingCapacity: true) }
         return noted.insert(Noted(member: member, cause: cause)).inserted

@@ -27,13 +27,13 @@ package struct Histogram: Sendable, Equatable {
     package var count: UInt64 { counts.reduce(0, +) }
 }
 
-/// A node's metrics since it started. The shell updates them on its loop, and publishes a copy once a tick.
+/// A node's metrics since it started. The shell updates them on its loop, and publishes a copy once per tick.
 package struct NodeMetrics: Sendable, Equatable {
     /// Nanoseconds from a write's proposal to its being applied here.
     package var commitLatency = Histogram(from: 125_000, buckets: 16)
     /// Nanoseconds that a group's write and fdatasync took.
     package var syncLatency = Histogram.times
-    /// Nanoseconds that writes spent in each of their ``WriteStages``, and from the reply to the answer.
+    /// Nanoseconds that writes spent in each of their ``WriteStages``, and from the node's reply to the HTTP response.
     package var queueTime = Histogram.times
     package var logTime = Histogram.times
     package var replicationTime = Histogram.times
@@ -50,17 +50,17 @@ package struct NodeMetrics: Sendable, Equatable {
     /// engine; 0 if there are none.
     package var logWriteOutMilliseconds: UInt64 = 0
     package var applyBehindMilliseconds: UInt64 = 0
-    /// What the transactions of this node's clients came to, and the writes that it passed on to the leader.
+    /// The outcomes of this node's client transactions, and the number of writes forwarded to the leader.
     package var transactions: [Decision.Outcome: UInt64] = [:]
     package var repeatedTransactions: UInt64 = 0
     package var forwardedWrites: UInt64 = 0
-    /// States that are kept for the pages of ranges.
+    /// Views pinned for paginated range reads.
     package var pinnedStates = 0
-    /// Clients that watch for changes, and how many were cut off because they did not read.
+    /// The number of watchers, and how many were disconnected because they stopped reading.
     package var watchers = 0
     package var lostWatchers: UInt64 = 0
-    /// How late this leader found the last keys and leases whose time was over, and for how long the cluster's clock
-    /// stood still while it led.
+    /// How late this leader detected the most recently expired keys and leases, and how long the cluster clock was
+    /// paused during its leadership.
     package var endsLateMilliseconds: UInt64 = 0
     package var clockStandstillNanoseconds: UInt64 = 0
     /// Idempotency keys that the cluster remembers, and the age of the oldest one.
@@ -71,7 +71,7 @@ package struct NodeMetrics: Sendable, Equatable {
     package var waitingReads = 0
     package var unappliedEntries: UInt64 = 0
     package var pressure = PressureRecord()
-    /// Figures of the tables, by level.
+    /// Table statistics, by level.
     package var tables: [Int] = []
     package var tableBytes: [UInt64] = []
     package var tableEntries: [UInt64] = []
@@ -83,12 +83,12 @@ package struct NodeMetrics: Sendable, Equatable {
     /// Bytes of records written since the log was opened.
     package var logWrittenBytes: UInt64 = 0
     package var work = EngineCounters()
-    /// On the disk that has less; the maximum until somebody has looked.
+    /// Free space on whichever disk has less; `UInt64.max` until the first measurement.
     package var freeBytes = UInt64.max
     /// When an operator's certificates expire, in seconds since 1970: the one for clients, and the one for peers.
     package var apiCertificateExpiry: Int?
     package var peerCertificateExpiry: Int?
-    /// When the first of the authorities expires that clients' certificates, and peers', rely on.
+    /// The earliest expiry among the CAs for client certificates, and among those for peer certificates.
     package var apiAuthorityExpiry: Int?
     package var peerAuthorityExpiry: Int?
 
@@ -151,9 +151,9 @@ package struct NodeCounters: Sendable, Equatable {
     package init() {}
 }
 
-/// How often and how long writes had to wait for flushes and merges, sampled once a tick.
+/// How often and how long writes had to wait for flushes and merges, sampled once per tick.
 package struct PressureRecord: Sendable, Equatable {
-    /// How often the pressure rose to this degree, and for how many milliseconds it had it.
+    /// How many times the pressure reached this severity, and the total milliseconds spent there.
     package struct Episodes: Sendable, Equatable {
         package private(set) var count: UInt64 = 0
         package private(set) var milliseconds: UInt64 = 0

@@ -10,12 +10,12 @@ package struct MemberStatus: Equatable, Sendable {
     package var apiAddress: APIAddress?
     package var role: MemberRole
     package var isLeader: Bool
-    /// Known to the leader alone, about the others: how far the member's log matches, how many entries it lacks, and
-    /// how long it has been silent, at most since this leader was elected.
+    /// Known only to the leader, for its peers: how far the member's log matches, how many entries it lacks, and how
+    /// long it has been silent, counting from this leader's election at the earliest.
     package var match: LogIndex?
     package var lag: UInt64?
     package var silentMilliseconds: UInt64?
-    /// How long ago this leader last heard it; nil if it never has.
+    /// The time since this leader last heard from the member; nil if it never has.
     package var lastContactMilliseconds: UInt64?
     /// The progress of the snapshot that is being sent to it, in percent; nil if there is none.
     package var snapshotPercent: Int?
@@ -44,7 +44,7 @@ package struct MemberStatus: Equatable, Sendable {
 extension NodeStatus {
     /// Past this age the node names no leader, redirects nobody and is not ready.
     package static let maxAgeMilliseconds: UInt64 = 2_000
-    /// Past this age `/livez` fails, because the loop will hardly recover by itself.
+    /// Past this age `/livez` fails, because the loop is unlikely to recover.
     package static let maxSilenceMilliseconds: UInt64 = 5_000
 
     /// The time since the node's loop last ticked; 0 if no loop drives the node.
@@ -86,12 +86,12 @@ package enum Role: String, Sendable {
     case unknown
 }
 
-/// What strangers lack who reach the replication port.
+/// The credentials required to connect to the replication port.
 package enum PeerSecurity: String, Sendable {
-    /// Nothing.
+    /// No credentials.
     case none
     case secret
-    /// A certificate of an authority that the nodes trust.
+    /// A certificate from a CA that the nodes trust.
     case certificate
     case both = "secret and certificate"
 }
@@ -102,10 +102,10 @@ package struct NodeStatus: Sendable, Equatable {
     package var isReplicated: Bool
     package var nodeID: String
     package var memberID = MemberID.none
-    /// Tells clients one cluster from another. It is not the id of the cluster, with which a stranger could pass for a
+    /// Lets clients tell clusters apart. It differs from the cluster id, which an outsider could use to impersonate a
     /// former member.
     package var clusterToken: UInt64 = 0
-    /// What the log of the cluster may have.
+    /// Determines which kinds of entries the cluster's log may contain.
     package var level = Level.first
     package var role = Role.follower
     package var term: Term = 0
@@ -126,7 +126,7 @@ package struct NodeStatus: Sendable, Equatable {
     /// Why the node is not ready: a write to the log hangs, or committed entries are not applied in time.
     package var diskStall: String?
     package var applyStall: String?
-    /// The node may not have applied everything yet that was committed when it began to follow its leader.
+    /// Whether the node may still have to apply entries that were committed before it began following its leader.
     package var isCatchingUp = false
     /// The file that the disk refused, if that is how the node found out that it is full.
     package var refusedFile: String?

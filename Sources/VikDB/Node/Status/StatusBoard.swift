@@ -7,7 +7,7 @@ package final class StatusBoard: Sendable {
     private struct State {
         var status: NodeStatus
         var counters = NodeCounters()
-        /// But for those that other threads observe.
+        /// Excludes the metrics below, which other threads record.
         var metrics = NodeMetrics()
         var readLatency = Histogram.times
         var answerTime = Histogram.times
@@ -48,7 +48,7 @@ package final class StatusBoard: Sendable {
         state.withLock { $0.metrics = metrics }
     }
 
-    /// Reads that came at these times are answered now.
+    /// Records the latency of reads that arrived at these times and have just completed.
     func observeReads(since times: some Sequence<UInt64>) {
         let now = MonotonicClock.nanoseconds
         state.withLock { state in

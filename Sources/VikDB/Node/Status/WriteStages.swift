@@ -22,8 +22,8 @@ package final class WriteStages: Sendable {
     }
 }
 
-/// When the entries of this node's clients became durable here, and when they were committed: one mark for all that
-/// did so together.
+/// When the entries of this node's clients became durable locally and when they were committed, with one mark per
+/// batch.
 struct StageMarks {
     private struct Mark {
         let index: LogIndex
@@ -47,8 +47,8 @@ struct StageMarks {
         marks.append(Mark(index: index, time: MonotonicClock.nanoseconds))
     }
 
-    /// When the entry at `index` was durable here and when it was committed, for one that was proposed at `start` and
-    /// has been applied at `end`. Called in the order of the entries.
+    /// When the entry at `index` became durable locally and when it was committed, given that it was proposed at
+    /// `start` and applied at `end`. Called in log order.
     mutating func times(of index: LogIndex, from start: UInt64, to end: UInt64) -> (durable: UInt64, committed: UInt64)
     {
         let committed = max(Self.time(of: index, &committed) ?? end, start)
@@ -61,13 +61,13 @@ struct StageMarks {
         return marks.first?.time
     }
 
-    /// Nobody asks for the entries up to `index` any more.
+    /// Discards the marks up to `index`, which are no longer needed.
     mutating func forget(through index: LogIndex) {
         while let first = durable.first, first.index <= index { durable.removeFirst() }
         while let first = committed.first, first.index <= index { committed.removeFirst() }
     }
 
-    /// This node no longer leads, so others may take the places of its entries.
+    /// Called when this node loses leadership, because its entries may be replaced.
     mutating func removeAll() {
         durable.removeAll()
         committed.removeAll()

@@ -5,9 +5,9 @@ import VikWire
 package enum AdminBody {
     private static let memberShape = #"{"node_id": "…", "address": "host:port", "voter": true}"#
 
-    /// The request that a route and its body make.
+    /// Builds the request from a route and its body.
     ///
-    /// - Throws: a 400 if the body is not what the route takes.
+    /// - Throws: a 400 if the body is invalid for the route.
     package static func request(_ route: AdminRoute, _ body: ByteBuffer) throws(HTTPFailure) -> AdminRequest {
         switch route {
         case .setMember: try setMember(body.readableBytesUInt8Span)
@@ -77,17 +77,17 @@ package enum AdminBody {
         let text = try reader.withText(of: token, in: bytes) { text throws(HTTPFailure) in
             text.withUnsafeBufferPointer { String(validating: $0, as: UTF8.self) }
         }
-        guard let text else { throw .malformed("a text of the body is not UTF-8") }
+        guard let text else { throw .malformed("a string in the body is not UTF-8") }
         return text
     }
 }
 
-/// A request that changes the cluster itself or maintains this node, as far as its method and path say.
+/// A request to change the cluster or maintain this node, as identified by its method and path.
 package enum AdminRoute: Equatable {
     case setMember
     case remove(nodeName: String)
     case promote(nodeName: String)
     case transferLeadership
-    /// Of this node alone.
+    /// Affects only this node.
     case mergeTables
 }

@@ -5,8 +5,8 @@ import VikWire
 
 /// The file of `-audit-log`: who changed the cluster, who was refused, and, with `-audit-writes`, who wrote.
 ///
-/// Any thread. A thread of its own writes the file and opens it anew, so nobody waits for a disk. That thread, and with
-/// it the open file, lasts until the process ends.
+/// Thread-safe. A dedicated thread writes and reopens the file, so callers never wait for the disk. The thread and the
+/// open file last until the process exits.
 package final class AuditLog: Sendable {
     /// Why the file cannot be opened.
     package struct Failure: Error, CustomStringConvertible {
@@ -21,7 +21,7 @@ package final class AuditLog: Sendable {
 
     /// - Parameters:
     ///   - includesWrites: `-audit-writes`
-    ///   - limits: of lines that wait for the disk. Further ones are dropped, and a line says how many.
+    ///   - limits: bounds the lines queued for the disk. Excess lines are dropped, and their count is logged.
     package init(
         path: String, includesWrites: Bool, limits: LineWriter.Limits = LineWriter.Limits(), logger: Logger
     ) throws(Failure) {
@@ -39,12 +39,12 @@ package final class AuditLog: Sendable {
     }
 
     private static func open(_ path: String) throws(Failure) -> Int32 {
-        // Without O_NONBLOCK, a pipe that nobody reads would be waited for.
+        // Without O_NONBLOCK, opening a pipe with no reader would block.
         let flags = O_WRONLY | O_APPEND | O_CREAT | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC
         let descriptor = Glibc.open(path, flags, 0o600)
         guard descriptor < 0 else { return descriptor }
         throw Failure(
-            description: errno == ELOOP ? "it is a symbolic link; name the file that it leads to" : errorText(errno))
+            description: errno == ELOOP ? "it is a symbolic link; specify its target instead" : errorText(errno))
     }
 
     /// Whether a full disk, or a crash, has cut the last line off.
@@ -57,7 +57,7 @@ package final class AuditLog: Sendable {
         return end > 0 && pread(descriptor, &last, 1, end - 1) == 1 && last != UInt8(ascii: "\n")
     }
 
-    /// Opens the file anew after it was renamed. If that fails, the log says so and lines go where they went.
+    /// Reopens the file after it was renamed. On failure, logs an error and keeps writing to the old file.
     package func reopen() {
         writer.move { [path, logger] in
             do throws(Failure) {
@@ -73,10 +73,10 @@ package final class AuditLog: Sendable {
 
     /// Waits until all lines so far are written, for at most this many milliseconds.
     ///
-    /// - Returns: Whether they are.
+    /// - Returns: whether they were all written in time.
     package func drain(milliseconds: UInt64) -> Bool { writer.drain(milliseconds: milliseconds) }
 
-    /// The number of lines that were ever dropped.
+    /// The total number of dropped lines.
     var droppedLines: Int { writer.dropped }
 
     func write(_ record: AuditRecord) {
@@ -84,12 +84,12 @@ package final class AuditLog: Sendable {
     }
 }
 
-/// A line of the audit log: who asked for what, and what came of it. It may have keys, never values.
+/// A line of the audit log: the client, its request and the outcome. It may contain keys, but never values.
 struct AuditRecord {
     /// Who sent a request.
     struct Client {
         var address: String
-        /// The subject and the fingerprint of its certificate, if it had to show one.
+        /// The subject and fingerprint of the client's certificate, if one was required.
         var certificate: String?
         var fingerprint: String?
     }
@@ -97,25 +97,25 @@ struct AuditRecord {
     /// What a request is about, beyond its route.
     enum Subject {
         case key([UInt8])
-        /// - operations: for a transaction the sum of both sides.
+        /// - operations: for a transaction, the total of both branches.
         case batch(operations: Int, firstKeys: [[UInt8]])
         case range(KeyRange)
         case member(String, address: String? = nil)
         case leases([LogIndex])
 
-        /// A line has no more keys of a batch, which may have many.
+        /// The maximum number of a batch's keys listed on one line.
         private static let maxKeys = 16
     }
 
     var client: Client
-    /// Nil, as the path: the connection was refused before there was a request.
+    /// Nil, like `path`, if the connection was refused before a request arrived.
     var method: RequestMethod?
-    /// As docs/http-api.md writes it.
+    /// The route as written in docs/http-api.md.
     var path: String?
     var subject: Subject?
-    /// Nil: there was no answer.
+    /// Nil if no response was sent.
     var status: HTTPStatus?
-    /// Why the request was not done.
+    /// Why the request failed.
     var reason: String?
 
     /// The record as JSON, with control characters escaped, so that it is one line.
@@ -166,7 +166,7 @@ extension AuditRecord.Subject {
         }
     }
 
-    /// Names what it writes: keys, and the first ones of ranges.
+    /// Lists the keys that the transaction writes, and the start key of each range that it deletes.
     init(_ request: TransactionRequest) {
         let operations = request.then.operations + request.otherwise.operations
         var keys: [[UInt8]] = []
@@ -181,11 +181,11 @@ extension AuditRecord.Subject {
         self = .batch(operations: operations.count, firstKeys: keys)
     }
 
-    /// - Parameter command: that of a batch.
+    /// - Parameter command: the encoded batch.
     init?(_ command: ByteBuffer) {
         var keys: [[UInt8]] = []
         let count = try? Command.forEachOperation(in: command) { _, key, _ in
-            // Repeated keys are listed once, so that they hide no other.
+            // Duplicate keys are listed once, so that they cannot crowd out other keys.
             if keys.count < Self.maxKeys, !keys.contains(where: { $0.elementsEqual(key) }) { keys.append(Array(key)) }
         }
         guard let count else { return nil }
@@ -194,7 +194,7 @@ extension AuditRecord.Subject {
 }
 
 extension ByteBuffer {
-    /// Writes nothing for a nil.
+    /// Writes nothing if `text` is nil.
     fileprivate mutating func writeField(_ name: StaticString, _ text: String?) {
         guard let text else { return }
         writeString(",\"\(name)\":")

@@ -1,6 +1,6 @@
 import NIOCore
 
-/// Strict Base64 (RFC 4648): each sequence of bytes has exactly one text.
+/// Strict Base64 (RFC 4648): each byte sequence has exactly one encoding.
 ///
 /// It works on the bytes of the request in place. Foundation's needs a String or Data for each text, and supports
 /// neither the URL-safe alphabet nor optional padding.
@@ -8,7 +8,7 @@ enum Base64 {
     enum Alphabet {
         /// `+` and `/`, padding required: keys and values in JSON.
         case standard
-        /// The URL-safe or the standard alphabet, not both in one text; padding optional: keys in a target.
+        /// The URL-safe or the standard alphabet, but not a mix; padding optional: keys in a request target.
         case either
     }
 
@@ -19,21 +19,21 @@ enum Base64 {
 
         var sentence: String {
             switch self {
-            case .length: "its length is not that of a Base64 text"
+            case .length: "its length is invalid for Base64"
             case .character(let offset): "unexpected character at offset \(offset)"
-            case .trailingBits: "its last character has bits set that decode to nothing"
+            case .trailingBits: "its last character has non-zero padding bits"
             }
         }
     }
 
-    /// Length of the padded text of `count` bytes.
+    /// The length of the padded encoding of `count` bytes.
     static func encodedCount(_ count: Int) -> Int {
         (count + 2) / 3 * 4
     }
 
     /// The number of bytes that `text` decodes to if all its characters are valid.
     ///
-    /// - Throws: ``Failure/length`` if no text has this length.
+    /// - Throws: ``Failure/length`` if the length is invalid for Base64.
     static func decodedCount(_ text: Span<UInt8>, _ alphabet: Alphabet) throws(Failure) -> Int {
         let digits = text.count - paddingCount(text)
         switch alphabet {
@@ -44,9 +44,9 @@ enum Base64 {
         return digits * 3 / 4
     }
 
-    /// Appends the bytes that `text` stands for.
+    /// Decodes `text` and appends the bytes to `output`.
     ///
-    /// - Throws: why it is not Base64; `output` then holds a part of them.
+    /// - Throws: if `text` is not valid Base64. `output` may then hold a partial result.
     static func decode(
         _ text: Span<UInt8>, _ alphabet: Alphabet, into output: inout OutputSpan<UInt8>
     ) throws(Failure) {
@@ -121,12 +121,12 @@ enum Base64 {
         return false
     }
 
-    /// Appends the standard, padded text of `bytes`.
+    /// Appends the standard, padded encoding of `bytes`.
     static func encode(_ bytes: Span<UInt8>, into buffer: inout ByteBuffer) {
         encode(bytes, standardDigits.span, isPadded: true, into: &buffer)
     }
 
-    /// Appends the URL-safe text of `bytes` without padding, which needs no percent-encoding anywhere in a target.
+    /// Appends the URL-safe, unpadded encoding of `bytes`, which needs no percent-encoding anywhere in a target.
     static func encodeForURL(_ bytes: Span<UInt8>, into buffer: inout ByteBuffer) {
         encode(bytes, urlSafeDigits.span, isPadded: false, into: &buffer)
     }
@@ -165,7 +165,7 @@ enum Base64 {
         Array(("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789" + last).utf8)
     }
 
-    /// The value of each byte as a digit, ``notADigit`` for all others.
+    /// Maps each byte to its digit value, or to ``notADigit``.
     private static func values(of digits: [UInt8]) -> [UInt8] {
         var values = [UInt8](repeating: notADigit, count: 256)
         for (value, digit) in digits.enumerated() {

@@ -1,25 +1,25 @@
 import VikWire
 
-/// Which requests of web pages and proxies this node refuses.
+/// Decides which requests from web pages and proxies this node rejects.
 ///
-/// Any page can make the browser that shows it send requests, also to nodes that only this browser reaches. The browser
-/// names the page's origin, and keeps answers from the page unless the node shares them (CORS). So pages of other
-/// origins may send what changes nothing, and never what only operators may send.
+/// Any page can make a browser send requests, even to nodes that only that browser can reach. The browser reports the
+/// page's origin, and hides responses from the page unless the node shares them (CORS). Cross-origin pages may
+/// therefore send read-only requests, but never operator requests.
 ///
-/// A page can also point its own host name at this node once it is loaded (DNS rebinding). To the browser both are then
-/// one origin, but `Host` still has that name. An IP address there cannot be such a name.
+/// Once loaded, a page can also point its own host name at this node (DNS rebinding). The browser then treats both as
+/// one origin, but `Host` still contains that name. An IP address in `Host` cannot be rebound.
 ///
 /// A proxy on this machine makes its clients look like callers on this machine.
 package struct BrowserRules: Equatable, Sendable {
     /// What a request is for.
     package enum Purpose: CaseIterable, Sendable {
-        /// GET and HEAD of what every client may read.
+        /// A GET or HEAD that any client may send.
         case read
-        /// Any other request that every client may send.
+        /// Any other request that any client may send.
         case write
-        /// A request for operators, at `-admin-addr`.
+        /// An operator request at `-admin-addr`.
         case admin
-        /// A request for operators, at `-addr`, from this machine.
+        /// An operator request at `-addr`, from this machine.
         case localAdmin
     }
 
@@ -33,7 +33,7 @@ package struct BrowserRules: Equatable, Sendable {
 
     /// Names of this node, as ``HostPort/canonical`` spells them.
     private var names: Set<String> = ["localhost"]
-    /// Whether every request must name a known host, not only those for operators.
+    /// Whether all requests must name a known host, rather than only operator requests.
     private let checksEveryHost: Bool
     private let allowedOrigins: Set<String>
 
@@ -51,7 +51,7 @@ package struct BrowserRules: Equatable, Sendable {
         if let address = HostPort(authority: address) { names.insert(address.canonical.host) }
     }
 
-    /// The objection to a request, if there is one.
+    /// Returns the reason to reject a request, if any.
     ///
     /// - Parameter host: the `Host` field; empty if there is none, as HTTP/1.0 allows.
     package func objection(to source: RequestSource, at host: String, for purpose: Purpose) -> Objection? {
@@ -63,7 +63,7 @@ package struct BrowserRules: Equatable, Sendable {
         return allowedOrigin(of: source) == nil ? .foreignPage : nil
     }
 
-    /// The origin of the page that sent the request, if its pages may read answers.
+    /// The origin of the page that sent the request, if that origin may read responses.
     package func allowedOrigin(of source: RequestSource) -> String? {
         guard let origin = source.origin, allowedOrigins.contains(origin) else { return nil }
         return origin
@@ -71,7 +71,7 @@ package struct BrowserRules: Equatable, Sendable {
 
     private func isFromOtherOrigin(_ source: RequestSource, at host: String) -> Bool {
         guard let origin = source.origin else { return source.isCrossOrigin }
-        // The scheme may differ, because a proxy may have ended TLS.
+        // The scheme may differ, because a proxy may have terminated TLS.
         let isSame = origin.lowercased().hasSuffix("://" + host.lowercased()) && isKnown(host)
         return !isSame || source.isCrossOrigin
     }
@@ -79,19 +79,19 @@ package struct BrowserRules: Equatable, Sendable {
     private func isKnown(_ host: String) -> Bool {
         if host.isEmpty { return true }
         guard let address = HostPort(authority: host) else { return false }
-        // Browsers take 0.0.0.0 for this machine, but do not mark requests to it as they do for 127.0.0.1.
+        // Browsers treat 0.0.0.0 as this machine, but do not mark requests to it as they do for 127.0.0.1.
         return address.isNumeric ? !address.isUnspecified : names.contains(address.canonical.host)
     }
 }
 
-/// What a request's header says about who sent it: a browser for some web page, a proxy for somebody else.
+/// What a request's headers reveal about its sender: a browser acting for a web page, or a proxy acting for a client.
 package struct RequestSource: Equatable, Sendable {
-    /// The page's scheme, host and port, from `Origin`. Browsers send it with every method but GET and HEAD, and with
-    /// those if the page wants to read the answer. `null` stands for pages that the browser does not name.
+    /// The page's scheme, host and port, from `Origin`. Browsers send it with every method except GET and HEAD, and
+    /// with those too if the page wants to read the response. It is `null` if the browser withholds the origin.
     package var origin: String?
-    /// `Sec-Fetch-Site` says that the page has another origin than this node.
+    /// `Sec-Fetch-Site` says that the page's origin differs from this node's.
     package var isCrossOrigin = false
-    /// It has a field that only browsers send. Node.js sends `Sec-Fetch-Mode`, so that is none.
+    /// The request has a header that only browsers send. `Sec-Fetch-Mode` does not count, because Node.js sends it.
     package var isBrowser = false
     package var isForwarded = false
     /// The browser asks whether the page may send a request (a CORS preflight).
@@ -99,7 +99,7 @@ package struct RequestSource: Equatable, Sendable {
 
     package init() {}
 
-    /// Takes note of a header field, if it is one of these.
+    /// Records a header field if it is relevant to the sender.
     mutating func note(_ name: Span<UInt8>, _ value: Span<UInt8>) {
         switch name.count {
         case 3 where name.isEqualIgnoringCase("via"), 9 where name.isEqualIgnoringCase("forwarded"),

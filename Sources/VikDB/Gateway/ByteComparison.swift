@@ -41,7 +41,7 @@ extension Span<UInt8> {
         return false
     }
 
-    /// The offsets without the spaces and tabs at both ends.
+    /// The range of offsets that excludes leading and trailing spaces and tabs.
     func trimmed() -> Range<Int> {
         var range = 0..<count
         while let first = range.first, Self.isSpace(self[first]) { range.removeFirst() }
@@ -65,7 +65,7 @@ extension Span<UInt8> {
 }
 
 extension String {
-    /// A copy of `bytes`, with replacement characters for what is not UTF-8.
+    /// A copy of `bytes`, with replacement characters for invalid UTF-8.
     init(copying bytes: Span<UInt8>) {
         self = bytes.withUnsafeBufferPointer { String(decoding: $0, as: UTF8.self) }
     }

@@ -1,17 +1,17 @@
 import NIOCore
 import VikWire
 
-/// One client's request, from its head to its answer: whether this node serves it, and what refusals of the node mean.
-/// The rest is up to its ``RequestHandler``. Bound to the loop of its connection.
+/// A client request, from its head to its response. Decides whether this node serves it and translates the node's
+/// refusals; its ``RequestHandler`` does the rest. Bound to its connection's loop.
 struct ClientRequest {
     let endpoint: Endpoint
     let method: RequestMethod
     private var handler: any RequestHandler
     private var context: RequestContext
-    /// The body came in chunks, as a client sends what it reads while it sends.
+    /// The body is chunked, as it is when a client streams its input.
     private let isStream: Bool
 
-    /// - Throws: the answer if VikDB has no such path, or not this method for it.
+    /// - Throws: an error response if the path is unknown or does not support the method.
     init(
         _ method: RequestMethod, _ target: String, _ fields: RequestFields, _ host: any RequestHost
     ) throws(HTTPFailure) {
@@ -48,8 +48,8 @@ struct ClientRequest {
     ///
     /// - Parameters:
     ///   - isReserved: whether the connection is in the reserve, which is for operators and probes.
-    ///   - isLocal: whether the client is on this machine. Asked only for what operators do.
-    /// - Throws: the answer if this node does not serve the request: a redirect, or a refusal.
+    ///   - isLocal: whether the client is on this machine. Evaluated only for operator requests.
+    /// - Throws: a redirect or an error response if this node does not serve the request.
     func terms(
         _ fields: RequestFields, isReserved: Bool, isLocal: @autoclosure () -> Bool
     ) throws(HTTPFailure) -> HTTPExchange.Terms {
@@ -67,16 +67,16 @@ struct ClientRequest {
         if let pin = handler.pin { try context.redirect(to: pin) }
         try checkPreconditions()
         let limit = endpoint.body?(options.limits)
-        // Pages may send text and forms to other origins without asking first. So operators may not, even where nobody
-        // reads the body.
+        // Pages can send text and forms cross-origin without a preflight. Operator requests must therefore be JSON,
+        // even if the body is ignored.
         let mustBeJSON = limit?.isJSON ?? (endpoint.isForOperators && fields.hasBody)
         guard limit == nil || !fields.isEncoded else {
             throw HTTPFailure(
                 .unsupportedMediaType, "the header says that the body is compressed, expected no \"Content-Encoding\"")
         }
-        // Taken for the whole value, it would replace the rest (RFC 9110, 14.4).
+        // A partial body mistaken for the whole value would overwrite the rest (RFC 9110, 14.4).
         guard limit == nil || !fields.isPartial else {
-            throw .malformed("the header says that the body is a part, expected no \"Content-Range\"")
+            throw .malformed("the header says that the body is partial, expected no \"Content-Range\"")
         }
         guard !mustBeJSON || !fields.isNotJSON else {
             throw HTTPFailure(
@@ -93,7 +93,7 @@ struct ClientRequest {
         return HTTPExchange.Terms(maxBody: limit.bytes, keepsBody: true)
     }
 
-    /// - Throws: a 400 if they are malformed, or if the request is not about a single key.
+    /// - Throws: a 400 if the preconditions are malformed, or if the request is not for a single key.
     private func checkPreconditions() throws(HTTPFailure) {
         let preconditions = context.preconditions
         guard !preconditions.isEmpty else { return }
@@ -106,7 +106,7 @@ struct ClientRequest {
         }
     }
 
-    /// - Throws: the answer if this client may not send the request.
+    /// - Throws: an error response if this client may not send the request.
     private func purpose(isLocal: @autoclosure () -> Bool) throws(HTTPFailure) -> BrowserRules.Purpose {
         guard let refusal = endpoint.refusalOfOthers else {
             return method == .get || method == .head ? .read : .write
@@ -119,31 +119,31 @@ struct ClientRequest {
         }
     }
 
-    /// Whether the request may reach the leader by way of this node. So it may arrive after what its client has sent
-    /// elsewhere since. Even a leader passes on what it finds when it goes on after another was elected.
+    /// Whether this node may forward the request to the leader, where it could arrive after later requests that its
+    /// client sent elsewhere. Even a leader forwards pending requests if it resumes after another node was elected.
     var isForLeader: Bool { context.mayBeForwarded }
 
-    /// The answer to a body that is larger than ``terms(_:isReserved:isLocal:)`` allows.
+    /// The response to a body that is larger than ``terms(_:isReserved:isLocal:)`` allows.
     var bodyFailure: HTTPFailure { endpoint.body?(context.limits).failure ?? .bodyWithoutUse }
 
-    /// Answers the request, or hands it to the node, whose reply comes to `slot`.
+    /// Responds to the request, or hands it to the node, which replies to `slot`.
     ///
-    /// - Returns: the answer; nil: the node has the request.
-    /// - Throws: the answer if the body is not what the endpoint takes.
+    /// - Returns: the response, or nil if the request was handed to the node.
+    /// - Throws: an error response if the body is invalid for the endpoint.
     mutating func serve(_ body: ByteBuffer, slot: Int) throws(HTTPFailure) -> Response? {
         if isStream, body.readableBytes == 0, endpoint.isWrite, endpoint.body?(context.limits).isJSON == true {
             throw .malformed(
-                "the body is a stream that ends before it begins: after a redirect the client may have had nothing left to "
+                "the body is an empty stream: after a redirect the client may have had nothing left to "
                     + "send; add forward=true, which avoids the redirect")
         }
         context.slot = slot
         return try handler.serve(body, &context)
     }
 
-    /// The answer that the node's reply amounts to.
+    /// Converts the node's reply into a response.
     ///
-    /// - Returns: nil if the node was asked for more.
-    /// - Throws: the answer if it is anything but a 200.
+    /// - Returns: nil if a follow-up request was sent to the node.
+    /// - Throws: the response, if it is not a 200.
     mutating func response(to outcome: Reply.Outcome) throws(HTTPFailure) -> Response? {
         switch outcome {
         case .notApplied(let refusal) where context.repeatWrite(after: refusal): return nil
@@ -169,18 +169,18 @@ struct ClientRequest {
         }
     }
 
-    /// The answer once something has changed that the request waits for, or its time is over.
+    /// The response once the awaited change has occurred or the wait has timed out.
     mutating func response(to changes: WatchAnswer) throws(HTTPFailure) -> Response? {
         try handler.answer(to: changes, &context)
     }
 
-    /// The head of an answer that comes part by part.
+    /// The head of a streamed response.
     func head(at index: LogIndex) -> Response { handler.head(at: index) }
 
     /// See ``RequestHandler/answerWithoutValues``.
     var answerWithoutValues: Response? { handler.answerWithoutValues }
 
-    /// Tells the audit log what became of the request, if that is for it.
+    /// Records the request's outcome in the audit log, if it is subject to auditing.
     func audit(by client: AuditRecord.Client, _ status: HTTPStatus?, because reason: String?) {
         guard let log = context.host.auditLog else { return }
         let isIncluded =

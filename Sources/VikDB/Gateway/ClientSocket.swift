@@ -2,27 +2,26 @@ import Glibc
 import NIOCore
 import NIOPosix
 
-/// Finds clients whose machines no longer acknowledge answers.
+/// Detects clients whose machines no longer acknowledge responses.
 ///
-/// The kernel would give up on such a connection by itself, after a quarter of an hour or as the operator configured
-/// it, and report the error of its last attempt to send. If the route to the client has become a null route, that is
-/// EINVAL, which NIO considers impossible for read(2): it ends the process. Most connections reach another limit long
-/// before that, but not one whose client keeps sending. So the kernel is told to wait, and the gateway checks for
-/// itself.
+/// The kernel would time out such a connection (after 15 minutes, unless configured otherwise) and report the error
+/// from its last send attempt. If the route to the client has become a null route, that error is EINVAL, which NIO
+/// considers impossible for read(2), so it terminates the process. Most connections hit another limit long before then,
+/// but not if the client keeps sending. The gateway therefore postpones the kernel's timeout and does its own check.
 enum ClientSocket {
-    /// Longer than the gateway needs to find out, and short enough for the kernel, which may count microseconds in 31
-    /// bits.
+    /// Longer than the gateway's own detection takes, and short enough for the kernel, which may count microseconds in
+    /// 31 bits.
     private static let kernelPatience = TimeAmount.minutes(30)
-    /// For a connection that is closed, whose errors reach nobody.
+    /// The timeout for a closed connection, whose errors are no longer reported.
     private static let closedPatience = TimeAmount.seconds(30)
-    /// Linux's TCP_USER_TIMEOUT, which NIO does not name.
+    /// Linux's TCP_USER_TIMEOUT, for which NIO has no constant.
     private static let userTimeout = NIOBSDSocket.Option(rawValue: 18)
 
     static func configure(_ bootstrap: ServerBootstrap) -> ServerBootstrap {
         bootstrap.childChannelOption(.tcpOption(userTimeout), value: milliseconds(kernelPatience))
     }
 
-    /// Calls `body` on the channel's loop if the kernel has repeated an answer `limit` times without an
+    /// Calls `body` on the channel's loop if the kernel has retransmitted a response `limit` times without an
     /// acknowledgement.
     static func ifUnacknowledged(
         _ channel: any Channel, repeated limit: Int, _ body: @escaping () -> Void
@@ -33,16 +32,17 @@ enum ClientSocket {
         }
     }
 
-    /// How long a request may lie unread behind which the client has closed its side.
+    /// How long a request on a half-closed connection may remain unread, in milliseconds.
     private static let halfClosedPatience: UInt32 = 200
-    /// States of a connection, as the kernel numbers them: both sides are open; there is none any more.
+    /// The kernel's numbers for the TCP states ESTABLISHED and CLOSE.
     private static let (established, closed): (UInt8, UInt8) = (1, 7)
 
-    /// Whether the client has given up the request that was just read. To be called on the channel's loop.
+    /// Whether the client has abandoned the request that was just read. Call this on the channel's loop.
     ///
-    /// A node that was frozen finds requests whose clients have long sent them elsewhere, and written again since. The
-    /// kernel knows that the client has closed its side before anybody reads it. Some clients do that right behind a
-    /// request and wait for the answer, so it counts only if the request has lain there for a while.
+    /// After a freeze, a node finds requests that their clients have long since retried elsewhere and followed with
+    /// newer writes. The kernel knows that the client has closed its side before the node reads the EOF. Some clients
+    /// half-close right after a request and still wait for the response, so a half-close counts only if the request has
+    /// been unread for a while.
     static func hasGivenUp(_ channel: any Channel) -> Bool {
         guard let socket = channel as? any SocketOptionProvider else { return false }
         var hasGivenUp = false
@@ -54,7 +54,7 @@ enum ClientSocket {
         return hasGivenUp
     }
 
-    /// To be called before closing, so that the kernel soon drops what is never acknowledged.
+    /// Call this before closing, so that the kernel soon discards unacknowledged data.
     static func letKernelGiveUp(_ channel: any Channel) {
         try? channel.syncOptions?.setOption(.tcpOption(userTimeout), value: milliseconds(closedPatience))
     }

@@ -1,7 +1,7 @@
 import NIOCore
 import VikWire
 
-/// Answers about the cluster itself, and those that are lines of text.
+/// Responses about the cluster itself, and plain-text responses.
 extension Response {
     static func members(_ status: NodeStatus) -> Response {
         var response = Response(.ok, bodyCapacity: 1_024)
@@ -39,7 +39,7 @@ extension Response {
         return response
     }
 
-    /// What another member has answered to the same question.
+    /// Relays another member's response to the same request.
     static func text(of answer: ByteBuffer, isJSON: Bool) -> Response {
         var response = Response(.ok, bodyCapacity: answer.readableBytes)
         response.content = isJSON ? .json : .text

@@ -1,22 +1,21 @@
 import Synchronization
 
-/// The places of a node's client connections, on all its listeners and event loops together. May be used from any
-/// thread.
+/// Allocates places to client connections across all of a node's listeners and event loops. Thread-safe.
 ///
-/// If all are taken, a newcomer gets that of another one: of the address with most connections, the one that has been
-/// idle for longest (``Quota``).
+/// When all places are taken, a new connection evicts the longest-idle connection of the address that has the most
+/// connections (``Quota``).
 ///
-/// Beyond the general part there is a reserve. Half of it is for connections that have lost their places and are not
-/// closed yet. If they fill it, as they do when the node hangs, probes and operators still get through. A request can
-/// be told from a probe only once it has been read. So any client may connect to the reserve, and gets a 503 if its
-/// request is not a probe. A part of the reserve is for the admin listener alone.
+/// Besides the general pool there is a reserve. Half of it is for evicted connections that have not closed yet. If they
+/// fill that half, as they do when the node hangs, probes and operators still get through. A probe cannot be recognized
+/// until its request has been read, so any client may connect to the reserve, and gets a 503 if its request is not a
+/// probe. Part of the reserve is set aside for the admin listener.
 package final class ConnectionBudget: Sendable {
-    /// A connection, as the budget knows it.
+    /// Represents a connection in the budget.
     package final class Seat: Hashable, Sendable {
         let source: SourceAddress
         fileprivate let makeWay: @Sendable (Seat) -> Void
 
-        /// - Parameter makeWay: called once if another connection gets the place, on that one's thread.
+        /// - Parameter makeWay: called once if this connection is evicted, on the evicting connection's thread.
         package init(of source: SourceAddress, makeWay: @escaping @Sendable (Seat) -> Void) {
             self.source = source
             self.makeWay = makeWay
@@ -34,11 +33,11 @@ package final class ConnectionBudget: Sendable {
     private struct State {
         var general: Quota<Seat>
         var reserved: Set<Seat> = []
-        /// Connections that have lost their places, and are not closed yet.
+        /// Evicted connections that have not closed yet.
         var leaving = 0
     }
 
-    /// The general part (`-max-connections`).
+    /// The size of the general pool (`-max-connections`).
     let maxConnections: Int
     private let reserve: Int
     private let state: Mutex<State>
@@ -50,7 +49,7 @@ package final class ConnectionBudget: Sendable {
     }
 
     private static let minReserve = 64
-    /// A sixteenth of the general part.
+    /// The reserve is a sixteenth of the general pool.
     private static let reserveDivisor = 16
 
     /// The number of connections accepted beyond `maxConnections`.
@@ -58,12 +57,12 @@ package final class ConnectionBudget: Sendable {
         max(minReserve, maxConnections / reserveDivisor)
     }
 
-    /// Takes a place for a connection until ``release(_:)``. Nil: there is none.
+    /// Takes a place for a connection until ``release(_:)``. Returns nil if none is available.
     package func take(_ seat: Seat, isAdmin: Bool) -> Place? {
         let (place, displaced) = state.withLock { state -> (Place?, Seat?) in
             let displaced = state.general.displaced(by: seat.source)
             if let displaced {
-                // An address that replaces its own connections leaves others the room to do it too.
+                // An address that evicts its own connections must leave room for evictions by other addresses.
                 let room = displaced.source == seat.source ? reserve / 4 : reserve / 2
                 guard state.leaving < room else {
                     guard state.reserved.count < (isAdmin ? reserve / 2 : reserve / 4) else { return (nil, nil) }
@@ -80,7 +79,7 @@ package final class ConnectionBudget: Sendable {
         return place
     }
 
-    /// Moves a connection from the reserve to the general part. False: that is still full.
+    /// Moves a connection from the reserve to the general pool. Returns false if the pool is still full.
     package func settle(_ seat: Seat) -> Bool {
         state.withLock { state in
             guard state.general.total < maxConnections else { return false }
@@ -89,7 +88,7 @@ package final class ConnectionBudget: Sendable {
         }
     }
 
-    /// Of their addresses, these connections are the last to lose their places.
+    /// Moves these connections to the back of their addresses' eviction order.
     func renew(_ seats: [Seat]) {
         state.withLock { state in
             for seat in seats { state.general.renew(seat) }

@@ -1,8 +1,8 @@
 import CDocuments
 
-/// A file that is part of the program: the description of the API, or one of those that make up the web page.
+/// A file embedded in the program: the API description or one of the web page's assets.
 package struct Document: Equatable, Sendable {
-    /// Where it stands in ``vik_documents()``.
+    /// The index into ``vik_documents()``.
     private let position: Int
 
     private var file: vik_document { vik_documents()[position] }

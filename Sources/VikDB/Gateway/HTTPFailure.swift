@@ -1,6 +1,6 @@
 import VikWire
 
-/// What became of a write that was not answered 200.
+/// The outcome of a write that did not get a 200.
 package enum WriteOutcome: String, Sendable {
     /// Certainly not applied; safe to retry.
     case notApplied = "not_applied"
@@ -8,27 +8,27 @@ package enum WriteOutcome: String, Sendable {
     case unknown
 }
 
-/// Every answer that is no success, before it is rendered.
+/// An error response or redirect, before it is rendered.
 package struct HTTPFailure: Error, Equatable, Sendable {
     package var code: FailureCode
-    /// One sentence that names what is wrong and what would be accepted.
+    /// One sentence that says what is wrong and what would be accepted.
     package var message: String
-    /// Of a write. The connection sets ``WriteOutcome/notApplied`` where a write never reached the node.
+    /// Set for writes. The connection sets ``WriteOutcome/notApplied`` if a write never reached the node.
     package var outcome: WriteOutcome?
     /// Whether the same request may succeed in a moment.
     var retriesSoon: Bool
-    /// Whether the bytes that follow can no longer be told apart from a next request.
+    /// Whether the connection must close, because the start of the next request can no longer be found.
     package var closes: Bool
-    /// The methods that the path has.
+    /// The methods that the path supports.
     var allow: String?
     var location: String?
-    /// What may be the matter, where the message cannot know.
+    /// A likely cause that the message cannot state for certain.
     var hint: String?
-    /// Of a failed precondition: the version of the key, 0 if there is none.
+    /// For a failed precondition: the key's version, or 0 if the key does not exist.
     var version: LogIndex?
-    /// The lease with which that key ends, if it does.
+    /// The lease attached to that key, if any.
     var lease: LogIndex?
-    /// It is what an earlier request with the same idempotency key came to.
+    /// Whether this replays the result of an earlier request with the same idempotency key.
     var isRepetition = false
 
     package var status: HTTPStatus { code.status }
@@ -44,7 +44,7 @@ package struct HTTPFailure: Error, Equatable, Sendable {
         self.closes = closes
     }
 
-    /// The same, as the answer to a write that never reached the node.
+    /// This error as the response to a write that never reached the node.
     func ofWrite(unless isRead: Bool) -> HTTPFailure {
         var failure = self
         if !isRead { failure.outcome = .notApplied }
@@ -85,12 +85,12 @@ package struct HTTPFailure: Error, Equatable, Sendable {
     }
 
     static let tooManyAnswers = tryAgain(
-        .overloaded, "too many answers are waiting to be read by their clients")
+        .overloaded, "too many responses are waiting to be read by their clients")
 
     static var bodyTooSlow: HTTPFailure {
         HTTPFailure(
             .bodyTooSlow,
-            "the body did not arrive in time, expected at least \(GatewayOptions.minTransferRate) bytes a second",
+            "the body did not arrive in time, expected at least \(GatewayOptions.minTransferRate) bytes per second",
             closes: true)
     }
 
@@ -106,27 +106,26 @@ package struct HTTPFailure: Error, Equatable, Sendable {
     static var gone: HTTPFailure {
         HTTPFailure(
             .gone,
-            "the node no longer keeps the state of the first page: it keeps few, for a minute after the last page, and none "
-                + "while memory or disk space is short; begin again")
+            "the node no longer holds the snapshot for this range: it keeps only a few, for a minute after the last "
+                + "page, and none when memory or disk space is low; restart from the first page")
     }
 
-    /// The answer to a request that this node was too late to read.
+    /// The response to a request that this node read too late.
     static var givenUp: HTTPFailure {
         .tryAgain(
             .timedOut,
             "the client closed its side of the connection before this node read the request, so it came too late")
     }
 
-    /// For a client in the reserve whose request is no probe.
+    /// For a client in the reserve whose request is not a probe.
     static func tooManyConnections(_ limit: Int) -> HTTPFailure {
         HTTPFailure(
-            .tooManyConnections, "the node has as many connections as it may (\(limit), -max-connections)",
+            .tooManyConnections, "the node has reached its connection limit (\(limit), -max-connections)",
             retriesSoon: true, closes: true)
     }
 }
 
-/// What went wrong, for programs: the `code` of an answer. Codes never change their meaning. docs/http-api.md has them
-/// all.
+/// The machine-readable `code` of an error response. Codes never change their meaning. docs/http-api.md lists them all.
 package enum FailureCode: String, CaseIterable, Sendable {
     case notLeader = "not_leader"
     case otherNode = "other_node"
@@ -187,7 +186,7 @@ package enum FailureCode: String, CaseIterable, Sendable {
     }
 }
 
-/// The status codes of VikDB's answers.
+/// The status codes of VikDB's responses.
 package enum HTTPStatus: Int, Sendable, CaseIterable {
     case ok = 200
     case noContent = 204
@@ -213,7 +212,7 @@ package enum HTTPStatus: Int, Sendable, CaseIterable {
 
     var hasBody: Bool { self != .noContent && self != .notModified }
 
-    /// The first line of an answer.
+    /// The status line.
     var line: StaticString {
         switch self {
         case .ok: "HTTP/1.1 200 OK\r\n"
@@ -241,13 +240,13 @@ package enum HTTPStatus: Int, Sendable, CaseIterable {
     }
 }
 
-/// The methods that VikDB serves, in the order in which answers list them.
+/// The methods that VikDB serves, in the order in which responses list them.
 package enum RequestMethod: String, CaseIterable, Sendable {
     case get = "GET"
     case head = "HEAD"
     case put = "PUT"
     case post = "POST"
     case delete = "DELETE"
-    /// Served only if it is a browser's question about another request (CORS).
+    /// Served only as a CORS preflight.
     case other = "OPTIONS"
 }

@@ -1,17 +1,18 @@
 import NIOCore
 import VikWire
 
-/// What `Idempotency-Key` and `Idempotency-Since` say of a write.
+/// The `Idempotency-Key` and `Idempotency-Since` headers of a write.
 struct IdempotencyFields: Equatable {
     private var key: [UInt8]?
     private var since: LogIndex = 0
-    /// What is wrong with one of the fields. No more than a sentence, because every request has room for it.
+    /// Why one of the headers is invalid. Only the message is stored, because this property takes space in every
+    /// request.
     private var malformation: String?
 
-    /// Whether the request has no such field, as most have none.
+    /// Whether the request has no such header, which is the common case.
     var isEmpty: Bool { key == nil && malformation == nil }
 
-    /// The quotes that the draft of the standard asks for are not part of the key: many clients leave them out.
+    /// The quotes required by the draft standard are not part of the key, because many clients omit them.
     mutating func noteKey(_ field: Span<UInt8>) {
         let quote = UInt8(ascii: "\"")
         let isQuoted = field.count >= 2 && field[0] == quote && field[field.count - 1] == quote
@@ -23,7 +24,7 @@ struct IdempotencyFields: Equatable {
         }
         let new = bytes.indices.map { bytes[$0] }
         guard new.allSatisfy({ 0x20...0x7E ~= $0 }) else {
-            malformation = "header \"Idempotency-Key\" has other characters than ASCII"
+            malformation = "header \"Idempotency-Key\" has characters other than printable ASCII"
             return
         }
         if let key, key != new { malformation = "header \"Idempotency-Key\" is given twice, expected once" }
@@ -34,7 +35,7 @@ struct IdempotencyFields: Equatable {
         // An entity tag is a version in quotes.
         let digits = String(copying: field).filter { $0 != "\"" }
         guard let version = LogIndex(digits), version <= WireLimits.maxIndex else {
-            malformation = "header \"Idempotency-Since\" is no version, expected a number such as 123"
+            malformation = "header \"Idempotency-Since\" is not a version, expected a number such as 123"
             return
         }
         since = version
@@ -42,7 +43,7 @@ struct IdempotencyFields: Equatable {
 
     /// The same write, marked with the key, if there is one.
     ///
-    /// - Parameter request: what the client asks for, if the transaction says less.
+    /// - Parameter request: the client's original request, if the transaction covers only part of it.
     /// - Throws: a 400 if a field is malformed, a 413 if the write has no room for the key.
     func marking(
         _ proposal: Proposal, for request: Transaction?, _ limits: GatewayLimits
@@ -57,7 +58,7 @@ struct IdempotencyFields: Equatable {
             key, for: request?.encoded() ?? transaction, since: since, limits.idempotencyMemory
         ).marking(transaction)
         guard marked.payload.readableBytes <= WireLimits.maxEntryPayloadBytes else {
-            throw .tooLarge("with \"Idempotency-Key\" the request has more bytes than it may", limits.batch)
+            throw .tooLarge("with \"Idempotency-Key\" the request is too large", limits.batch)
         }
         return marked
     }

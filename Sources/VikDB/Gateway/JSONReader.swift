@@ -2,17 +2,17 @@ import NIOCore
 import VikWire
 
 /// A strict pull parser for VikDB's request bodies: known fields whose values are strings, whole numbers, booleans, and
-/// arrays. It holds only its position; the bytes are passed to each call. Answers of later builds may have more fields,
-/// which it can skip.
+/// arrays. It holds only its position; the bytes are passed to each call. It can skip unknown fields, which responses
+/// from newer builds may contain.
 ///
-/// The caller knows how deep a body goes, so there is no depth to limit. Most strings are known names or Base64, where
-/// invalid UTF-8 and control characters fail as unexpected characters; whoever reads other texts checks them. All
+/// The caller determines the nesting, so no depth limit is needed. Most strings are known names or Base64, where
+/// invalid UTF-8 and control characters fail as unexpected characters; callers must validate any other strings. All
 /// methods throw a 400 that says what was expected where.
 ///
-/// For the PUT of a 256-byte value, JSONDecoder and Data's Base64 take 2.4 us, this reader with ``Base64`` and the
-/// encoding of the command 0.8 to 1.1 us.
+/// For a PUT of a 256-byte value, JSONDecoder and Data's Base64 take 2.4 us. This reader and ``Base64`` take 0.8 to 1.1
+/// us, including encoding the command.
 struct JSONReader {
-    /// A string as it stands between its quotes.
+    /// The raw contents of a string, between its quotes.
     struct Token: Equatable {
         var range: Range<Int>
         var hasEscapes: Bool
@@ -98,7 +98,7 @@ struct JSONReader {
         throw unexpected("the end of a string", in: bytes)
     }
 
-    /// A whole number of any length; a larger one reads as `largestNumber`.
+    /// Reads a whole number of any length, clamped to `largestNumber`.
     mutating func readNumber(_ bytes: Span<UInt8>) throws(HTTPFailure) -> Int {
         var number = 0
         var digits = 0
@@ -113,7 +113,7 @@ struct JSONReader {
         return number
     }
 
-    /// Where a number stands that may have a fraction or an exponent: everything that such numbers are written with.
+    /// Consumes all characters that can occur in a number, including a fraction or exponent, and returns their range.
     mutating func readDigits(_ bytes: Span<UInt8>) -> Range<Int> {
         _ = peek(bytes)
         let start = offset
@@ -161,7 +161,7 @@ struct JSONReader {
         if end > offset + 1, !goesOn { offset = end }
     }
 
-    /// A string as text.
+    /// Reads a string and resolves its escapes.
     mutating func readText(_ bytes: Span<UInt8>) throws(HTTPFailure) -> String {
         try withText(of: try readString(bytes), in: bytes) { String(copying: $0) }
     }
@@ -176,7 +176,7 @@ struct JSONReader {
         throw unexpected("true or false", in: bytes)
     }
 
-    /// Moves behind any value, without a judgement of what is in it.
+    /// Skips a value of any type without validating its contents.
     private mutating func skipValue(_ bytes: Span<UInt8>) throws(HTTPFailure) {
         var depth = 0
         repeat {
@@ -202,14 +202,14 @@ struct JSONReader {
         }
     }
 
-    /// Nothing but spaces may follow the object.
+    /// Only whitespace may follow the object.
     mutating func end(_ bytes: Span<UInt8>) throws(HTTPFailure) {
         guard peek(bytes) == nil else { throw unexpected("nothing after the object", in: bytes) }
     }
 
     /// Calls `body` with the text of a string, copied only if it has escapes.
     ///
-    /// - Throws: a 400 for an escape that JSON does not have, or what `body` throws.
+    /// - Throws: a 400 for an invalid JSON escape, or any error from `body`.
     func withText<Result>(
         of token: Token, in bytes: Span<UInt8>, _ body: (Span<UInt8>) throws(HTTPFailure) -> Result
     ) throws(HTTPFailure) -> Result {
@@ -218,7 +218,7 @@ struct JSONReader {
         return try body(text.span)
     }
 
-    /// The bytes of a string with its escapes resolved, those beyond ASCII to UTF-8.
+    /// The bytes of a string with its escapes resolved. Non-ASCII escapes become UTF-8.
     private func unescaped(_ token: Token, _ bytes: Span<UInt8>) throws(HTTPFailure) -> [UInt8] {
         var text: [UInt8] = []
         text.reserveCapacity(token.range.count)
@@ -248,7 +248,7 @@ struct JSONReader {
         return text
     }
 
-    /// The character of an escape whose `\u` has been read: one code unit of UTF-16, or a pair of surrogates.
+    /// Decodes an escape whose `\u` has been read: one UTF-16 code unit, or a surrogate pair.
     private func unicodeEscape(
         at offset: inout Int, before end: Int, _ bytes: Span<UInt8>
     ) throws(HTTPFailure) -> Unicode.Scalar {
@@ -312,10 +312,10 @@ struct JSONReader {
 
     private func unexpected(_ expected: String, in bytes: Span<UInt8>) -> HTTPFailure {
         let place = offset < bytes.count ? "at offset \(offset)" : "where the body ends"
-        return .malformed("the body is not the JSON that belongs here: expected \(expected) \(place)")
+        return .malformed("the JSON body is invalid: expected \(expected) \(place)")
     }
 
-    /// Where the field that `token` names stands in `names`; nil if it is to be skipped.
+    /// The index in `names` of the field that `token` names, or nil if the field should be skipped.
     private func position(of token: Token, in names: [StaticString], _ bytes: Span<UInt8>) throws(HTTPFailure) -> Int? {
         try withText(of: token, in: bytes) { text throws(HTTPFailure) in
             for position in names.indices where text.isEqual(to: names[position]) { return position }
@@ -328,7 +328,7 @@ struct JSONReader {
 }
 
 extension ByteBuffer {
-    /// Writes a text as JSON. Deceptive characters are escaped, because people read answers and logs in terminals.
+    /// Writes a JSON string. Deceptive characters are escaped, because people read responses and logs in terminals.
     package mutating func writeQuoted(_ text: String) {
         writeInteger(UInt8(ascii: "\""))
         for scalar in text.unicodeScalars {
@@ -342,7 +342,7 @@ extension ByteBuffer {
     }
 }
 
-/// Decoded keys or values of one request, end to end in one array: one allocation for a batch, not one for each.
+/// The decoded keys or values of one request, concatenated in one array to avoid an allocation per item.
 struct ByteStrings {
     private(set) var bytes: [UInt8] = []
     private var ends: [Int] = []
@@ -372,7 +372,7 @@ struct ByteStrings {
 }
 
 extension JSONReader {
-    /// Has `decode` decode a string of standard Base64, to `count` bytes.
+    /// Calls `decode` with a standard Base64 string and its decoded length, `count`.
     ///
     /// - Throws: a 400 if it is not Base64, a 413 if it has more bytes than `limit`. Strings that are far too long are
     ///   refused before anything is allocated for them.
@@ -381,9 +381,9 @@ extension JSONReader {
         decode: (_ text: Span<UInt8>, _ count: Int) throws(Base64.Failure) -> Void
     ) throws(HTTPFailure) {
         try withText(of: token, in: bytes) { text throws(HTTPFailure) in
-            // Four characters are three bytes, and padding at most two fewer.
+            // Four characters encode three bytes, and padding subtracts at most two.
             let estimate = text.count / 4 * 3
-            guard estimate <= limit.value + 2 else { throw .tooLarge("\(name()) is some \(estimate) bytes", limit) }
+            guard estimate <= limit.value + 2 else { throw .tooLarge("\(name()) is about \(estimate) bytes", limit) }
             let count: Int
             do throws(Base64.Failure) {
                 count = try Base64.decodedCount(text, .standard)

@@ -1,18 +1,18 @@
 import VikWire
 
-/// Redirects writes from a node that does not lead to the one that does.
+/// Redirects writes from other nodes to the leader.
 ///
-/// `Location` is built from the address that the leader itself announces and nothing else (invariant 13). That address
-/// is checked here again, because it came over the network and ends up in a header, and it never points back at this
-/// node. Nodes whose announced addresses are mixed up could send a client round in circles. The second node of a circle
-/// notices: the client asks for the host that it was sent to, and would be sent there again.
+/// `Location` is built only from the address that the leader itself announces (invariant 13). That address is validated
+/// again here, because it came over the network and ends up in a header, and it must never point back at this node.
+/// Mixed-up announced addresses could cause a redirect loop. The second node in the loop detects this, because it would
+/// redirect the client to the host that the client just requested.
 package struct LeaderRedirect: Sendable {
-    /// Where this node serves clients, if it announces that.
+    /// This node's API address, if it announces one.
     let ownAddress: APIAddress?
 
     package init(ownAddress: APIAddress?) { self.ownAddress = ownAddress }
 
-    /// What a redirect needs of a request.
+    /// The parts of a request needed to redirect it.
     struct Request {
         /// In origin form.
         var target: String
@@ -20,13 +20,13 @@ package struct LeaderRedirect: Sendable {
         var host: String
     }
 
-    /// The answer to a write that this node will not take, decided from its status before the body is read. Nil: the
-    /// node may take it.
+    /// The response to a write that this node will not accept, decided from its status before the body is read. Returns
+    /// nil if the node may accept the write.
     ///
-    /// - Parameter isForwarded: whether this node would pass the write on to the leader.
+    /// - Parameter isForwarded: whether this node would forward the write to the leader.
     func failure(status: NodeStatus, isForwarded: Bool, _ request: Request) -> HTTPFailure? {
         if let silence = status.silence() { return .tryAgain(.notReady, silence) }
-        // Without a known leader the node lets the write wait a moment for one.
+        // If no leader is known, the node holds the write briefly to wait for one.
         guard !isForwarded, status.isReplicated, status.role != .leader, status.leaderAPIAddress != nil else {
             return nil
         }
@@ -36,7 +36,7 @@ package struct LeaderRedirect: Sendable {
     func failure(leader: APIAddress?, named name: String?, _ request: Request) -> HTTPFailure {
         var failure: HTTPFailure
         if let leader, let why = misdirection(to: leader.authority, request.host) {
-            // A retry would not help: somebody has to start a node with another flag.
+            // A retry would not help: a node has to be restarted with a different flag.
             failure = HTTPFailure(
                 .leaderUnreachable,
                 "not the leader: the leader\(name.map { ", \($0)," } ?? "") announces the API address "
@@ -52,14 +52,14 @@ package struct LeaderRedirect: Sendable {
         return failure
     }
 
-    /// Where `node` serves the same request. Nil: clients cannot be sent there.
+    /// The URL of the same request at `node`, or nil if clients cannot be redirected there.
     func location(at node: APIAddress, _ request: Request) -> String? {
         misdirection(to: node.authority, request.host) == nil ? node.url + request.target : nil
     }
 
-    /// Why a client cannot be sent to `leader`. Nil: it can.
+    /// Why a client cannot be redirected to `leader`, or nil if it can.
     private func misdirection(to leader: String, _ host: String) -> String? {
-        if !Self.isHostAndPort(leader) { return "which is no host:port" }
+        if !Self.isHostAndPort(leader) { return "which is not a host:port" }
         if leader == ownAddress?.authority { return "which is this node's own" }
         if isSame(host, leader) { return "at which this node was reached" }
         return nil

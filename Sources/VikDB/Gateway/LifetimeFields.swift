@@ -1,16 +1,16 @@
 import VikWire
 
-/// What a request says of how long a key is to exist: at most one of `ttl`, `lease` and `keep_ttl`.
+/// The lifetime that a request gives a key: at most one of `ttl`, `lease` and `keep_ttl`.
 struct LifetimeFields {
     static let names = ["ttl", "lease", "keep_ttl"]
 
     private var lifetimes: [Lifetime] = []
 
-    /// - Returns: `.unlimited` if the request says nothing.
-    /// - Throws: a 400 if it says too much.
+    /// - Returns: `.unlimited` if none of the fields is given.
+    /// - Throws: a 400 if more than one is given.
     func lifetime() throws(HTTPFailure) -> Lifetime {
         guard lifetimes.count <= 1 else {
-            throw .malformed("\"ttl\", \"lease\" and \"keep_ttl\" exclude each other, expected one of them")
+            throw .malformed("\"ttl\", \"lease\" and \"keep_ttl\" are mutually exclusive, expected one of them")
         }
         return lifetimes.first ?? .unlimited
     }

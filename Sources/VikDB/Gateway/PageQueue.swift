@@ -1,19 +1,19 @@
 import NIOCore
 
-/// Which pages of ranges the node may read now: only so many at a time, because each holds megabytes until it is
-/// answered. Further ones wait, in turn by client address. Pages go by the tokens of their requests.
+/// Limits how many range pages the node reads concurrently, because each holds megabytes until its response is sent.
+/// Further pages are queued and served round-robin by client address. A page is identified by its request's token.
 package struct PageQueue {
     private let limit: Int
     private var underWay: Set<UInt64> = []
     private var waiting: [SourceAddress: CircularBuffer<UInt64>] = [:]
-    /// Those that wait, each once.
+    /// The addresses with queued pages, each listed once.
     private var addresses = CircularBuffer<SourceAddress>()
 
     package init(limit: Int) {
         self.limit = limit
     }
 
-    /// - Returns: whether the page may be read at once; if not, ``next()`` returns it some time.
+    /// - Returns: whether the page may be read immediately. If not, ``next()`` returns it later.
     package mutating func admit(_ token: UInt64, of source: SourceAddress) -> Bool {
         if underWay.count < limit, addresses.isEmpty {
             underWay.insert(token)
@@ -24,7 +24,7 @@ package struct PageQueue {
         return false
     }
 
-    /// A page that has waited and may be read now.
+    /// Returns a queued page that may now be read.
     package mutating func next() -> UInt64? {
         guard underWay.count < limit, let source = addresses.popFirst() else { return nil }
         let token = waiting[source]!.removeFirst()
@@ -33,7 +33,7 @@ package struct PageQueue {
         return token
     }
 
-    /// The page is answered, or nobody wants it any more. Without effect for all other requests.
+    /// Call this when the page has been served or abandoned. Does nothing for other kinds of request.
     package mutating func end(_ token: UInt64) {
         if !underWay.isEmpty { underWay.remove(token) }
     }

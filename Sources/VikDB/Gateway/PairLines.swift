@@ -1,8 +1,8 @@
 import NIOCore
 import VikWire
 
-/// Keys with their values as lines of JSON, `{"key":"<base64>","value":"<base64>"}`: what `vikdb export` prints and
-/// `vikdb import` reads, which also takes the lines of `vikdb scan -output json`.
+/// Key-value pairs as JSON lines, `{"key":"<base64>","value":"<base64>"}`. `vikdb export` writes this format.
+/// `vikdb import` reads it, and also accepts the output of `vikdb scan -output json`.
 package enum PairLines {
     package static func write(
         key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, _ ending: Ending? = nil,
@@ -21,7 +21,7 @@ package enum PairLines {
     }
 }
 
-/// Pairs that are written together: by one `POST /kv/batch`, and those with a time to live by transactions.
+/// Pairs that are written together. Pairs with a TTL go in transactions, and the rest in one `POST /kv/batch`.
 package struct PairBatch {
     private struct Pairs {
         var keys = ByteStrings()
@@ -32,30 +32,30 @@ package struct PairBatch {
 
     private var lasting = Pairs()
     private var ending = Pairs()
-    /// For each of those that end, in seconds; 0: a later line has the key too.
+    /// The TTL of each expiring pair, in seconds; 0 if a later line overrides the key.
     private var lifetimes: [UInt64] = []
-    /// Where those that end have a key.
+    /// Maps each expiring key to its position in `ending`.
     private var positions: [[UInt8]: Int] = [:]
-    /// Keys that end with a lease of another cluster: they would never end here.
+    /// The number of keys skipped because they are attached to another cluster's lease and would never expire here.
     package private(set) var leftOut = 0
     private let limits = GatewayLimits()
-    /// A node takes so many operations in a transaction, unless it was started with another limit.
+    /// A node accepts this many operations per transaction, unless it was started with a lower limit.
     private static let maxOperations = 100
 
     package init() {}
 
     package var count: Int { lasting.keys.count + ending.keys.count }
     package var bytes: Int { lasting.bytes + ending.bytes }
-    /// Whether the largest pair still fits.
+    /// Whether a pair of the maximum size still fits.
     package var hasRoom: Bool {
         count < limits.maxBatchPairs
             && bytes + limits.maxKeyBytes + limits.maxValueBytes <= limits.maxBatchBytes
     }
 
-    /// Adds the pair of a line, as editors and other programs save it: the line may end with a carriage return, begin
-    /// with a byte order mark, and have nothing but spaces.
+    /// Adds the pair on a line. Tolerates a trailing carriage return, a byte order mark and blank lines, which editors
+    /// and other programs may produce.
     ///
-    /// - Returns: nil, or what is wrong with the line; the batch is useless then.
+    /// - Returns: nil on success, or an error message, after which the batch must be discarded.
     package mutating func append(line: Span<UInt8>) -> String? {
         let line = line.extracting((line.hasPrefix("\u{FEFF}") ? 3 : 0)..<line.count)
         guard let start = Self.offsetOfText(in: line) else { return nil }
@@ -73,7 +73,7 @@ package struct PairBatch {
                 case 1: value = try reader.readString(line)
                 case 3: lifetime = UInt64(max(1, try reader.readNumber(line)))
                 case 4: (isLeased, _) = (true, try reader.readNumber(line))
-                // A key gets a new version wherever it is written.
+                // The version is ignored, because writing a key gives it a new one.
                 default: _ = try reader.readScalar(line)
                 }
             }
@@ -92,12 +92,12 @@ package struct PairBatch {
             }
             return nil
         } catch {
-            return error.message.replacing("the body is not the JSON that belongs here: ", with: "")
+            return error.message.replacing("the JSON body is invalid: ", with: "")
                 .replacing("where the body ends", with: "where the line ends")
         }
     }
 
-    /// The last line of a key counts. Those that end are written after the others.
+    /// The last line for a key must win, even though expiring pairs are written after the others.
     private mutating func replace(_ key: [UInt8], by position: Int?) {
         if let earlier = positions[key] { lifetimes[earlier] = 0 }
         positions[key] = position
@@ -124,19 +124,20 @@ package struct PairBatch {
         return nil
     }
 
-    /// What people take for such lines, and how to make lines of it; nil: `line` may be one.
+    /// Recognizes formats commonly mistaken for JSON lines and says how to convert them. Returns nil if `line` may be
+    /// valid.
     private static func otherForm(of line: Span<UInt8>) -> String? {
-        // A mark, or half of an ASCII character.
+        // A UTF-16 byte order mark, or the zero byte of an ASCII character in UTF-16.
         if line[0] >= 0xFE || line[0] == 0 || line.count > 1 && line[1] == 0 {
             return "this is UTF-16, expected UTF-8: iconv -f UTF-16 -t UTF-8 converts it"
         }
-        if line[0] == UInt8(ascii: "[") { return "a JSON array begins here, \(form): jq -c '.[]' makes them of it" }
+        if line[0] == UInt8(ascii: "[") { return "a JSON array begins here, \(form): jq -c '.[]' converts it" }
         if line[0] != UInt8(ascii: "{") { return form }
         return offsetOfText(in: line, from: 1) == nil
-            ? "a JSON object goes on in the next line, \(form): jq -c . makes them of it" : nil
+            ? "a JSON object continues on the next line, \(form): jq -c . converts it" : nil
     }
 
-    /// Each with its path.
+    /// The requests that write the batch.
     package var requests: [(path: String, body: ByteBuffer)] {
         let last = lifetimes.indices.filter { lifetimes[$0] > 0 }
         let parts = stride(from: 0, to: last.count, by: Self.maxOperations).map {

@@ -1,10 +1,11 @@
 import NIOCore
 import VikWire
 
-/// What `If-Match` and `If-None-Match` ask of a key (RFC 9110, 13.1). The entity tag of a key is its version in quotes.
+/// The conditions that `If-Match` and `If-None-Match` place on a key (RFC 9110, 13.1). A key's entity tag is its
+/// version in quotes.
 struct Preconditions: Equatable {
     enum Tags: Equatable {
-        /// `*`: there is such a key.
+        /// `*`: the key exists.
         case any
         case versions([LogIndex])
 
@@ -20,7 +21,7 @@ struct Preconditions: Equatable {
     private(set) var noneMatch: Tags?
     /// What is wrong with one of the fields.
     private(set) var malformation: HTTPFailure?
-    /// The version in a tag of `If-Match` that a proxy has changed, so that it matches nothing.
+    /// The version in an `If-Match` tag that a proxy has modified, and that therefore matches nothing.
     private var changedTag: LogIndex?
 
     var isEmpty: Bool { match == nil && noneMatch == nil && malformation == nil }
@@ -46,16 +47,16 @@ struct Preconditions: Equatable {
 
     /// An entity tag that begins with a version.
     ///
-    /// Proxies that compress an answer make its tag weak (`W/"7"`), or append what they did (`"7-gzip"`, `"7;gzip"`).
-    /// Whoever sends a weak tag back must still get a 304 (RFC 9110, 13.1.2). But no write may go by a changed tag
-    /// (13.1.1): it says that the client saw something else than the bytes that it is about to replace.
+    /// Proxies that compress a response make its tag weak (`W/"7"`) or append the encoding (`"7-gzip"`, `"7;gzip"`). A
+    /// client that sends a weak tag back must still get a 304 (RFC 9110, 13.1.2). But a write must not match a modified
+    /// tag (13.1.1), which indicates that the client did not see the exact bytes it is about to replace.
     private struct Tag {
         var version: LogIndex
         var isWeak: Bool
         var hasSuffix: Bool
         var isChanged: Bool { isWeak || hasSuffix }
 
-        /// Nil: this server writes no such tag, and no proxy makes it of one.
+        /// Fails if the tag cannot have come from this server, even through a proxy.
         init?(_ text: Span<UInt8>, isWeak: Bool) {
             var end = 0
             while end < text.count, (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(text[end]) { end += 1 }
@@ -69,7 +70,7 @@ struct Preconditions: Equatable {
 
     /// Both fields are lists, and so may be given more than once.
     ///
-    /// - Parameter mayMatch: whether a tag stands for its version here.
+    /// - Parameter mayMatch: whether a tag can match its version in this header.
     private static func adding(
         _ field: Span<UInt8>, to tags: Tags?, _ name: StaticString, _ mayMatch: (Tag) -> Bool
     ) throws(HTTPFailure) -> Tags {
@@ -113,16 +114,16 @@ struct Preconditions: Equatable {
         return .versions(versions)
     }
 
-    /// No log gets this far.
+    /// An index that no log ever reaches.
     private static let noVersion = LogIndex.max
 
     private static func malformed(_ name: StaticString) -> HTTPFailure {
         .malformed("header \"\(name)\" is malformed, expected * or versions in quotes, such as \"123\"")
     }
 
-    /// The answer to a request whose precondition does not hold.
+    /// The response to a request whose precondition does not hold.
     ///
-    /// - Parameter version: that of the key; 0 if there is none.
+    /// - Parameter version: the key's version, or 0 if the key does not exist.
     func failure(at version: LogIndex) -> HTTPFailure {
         var failure = HTTPFailure(
             .preconditionFailed,
@@ -130,8 +131,8 @@ struct Preconditions: Equatable {
                 + (version == 0 ? "there is no such key" : "the key has version \(version)"))
         if let changedTag {
             failure.message +=
-                "; a tag that a proxy has changed, as it does when it compresses answers, never matches in \"If-Match\": "
-                + "send \"\(changedTag)\" as the node wrote it, or let the proxy not compress"
+                "; a tag that a proxy has changed, such as by compressing the response, never matches in \"If-Match\": "
+                + "send \"\(changedTag)\" as the node wrote it, or disable compression in the proxy"
         }
         failure.version = version
         return failure
@@ -145,7 +146,7 @@ struct Preconditions: Equatable {
         case failed
     }
 
-    /// What a GET or HEAD of a key that exists is answered with.
+    /// How to respond to a GET or HEAD of an existing key.
     func answer(for version: LogIndex) -> Answer {
         if let match, !match.match(version) { return .failed }
         if let noneMatch, noneMatch.match(version) { return .notModified }
@@ -154,9 +155,9 @@ struct Preconditions: Equatable {
 
     // MARK: Writes
 
-    /// The same as conditions of a transaction.
+    /// The preconditions as transaction conditions.
     ///
-    /// - Throws: a 400 for what no write can ask.
+    /// - Throws: a 400 for a precondition that writes do not support.
     func conditions(on key: [UInt8]) throws(HTTPFailure) -> [Transaction.Condition] {
         var conditions: [Transaction.Condition] = []
         switch match {

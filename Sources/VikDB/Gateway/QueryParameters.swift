@@ -55,7 +55,7 @@ struct QueryParameters {
 
     private func decode(_ text: Span<UInt8>, _ what: String) throws(HTTPFailure) -> [UInt8] {
         guard let bytes = PercentDecoding.decode(text) else {
-            throw .malformed("\(what) has a \"%\" that two hexadecimal digits do not follow")
+            throw .malformed("\(what) has a \"%\" that is not followed by two hexadecimal digits")
         }
         return bytes
     }
@@ -63,7 +63,7 @@ struct QueryParameters {
 
 /// Percent-decoding (RFC 3986). The result is bytes, as keys are, not UTF-8; and `+` is a plus.
 enum PercentDecoding {
-    /// The bytes that `text` stands for. Nil: two hexadecimal digits do not follow each `%`.
+    /// Decodes `text`. Returns nil if any `%` is not followed by two hexadecimal digits.
     static func decode(_ text: Span<UInt8>) -> [UInt8]? {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(text.count)
@@ -93,18 +93,18 @@ enum PercentDecoding {
     }
 }
 
-/// What a client says about how new the state must be that it reads.
+/// A client's freshness requirements for a read.
 package struct ReadParameters: Equatable {
     /// The node waits until it has applied this index.
     package var minIndex: LogIndex = 0
-    /// Nil: as this node answers by default.
+    /// Nil selects this node's default.
     package var consistency: ReadConsistency?
 
     static let names = ["consistency", "min_index"]
 
     init() {}
 
-    /// Reads a query that may have nothing else.
+    /// Parses a query that may contain only these parameters.
     ///
     /// - Throws: a 400 for a parameter that is malformed or unknown.
     init(_ query: Span<UInt8>) throws(HTTPFailure) {
@@ -121,12 +121,12 @@ package struct ReadParameters: Equatable {
         let digits = String(decoding: parameter.value, as: UTF8.self)
         guard let index = LogIndex(digits), String(index) == digits, index <= WireLimits.maxIndex else {
             throw .malformed(
-                "parameter \"min_index\" is no log index, expected a \"version\" or \"index\" of an answer")
+                "parameter \"min_index\" is not a log index, expected a \"version\" or \"index\" from a response")
         }
         minIndex = index
     }
 
-    /// Appends what the client gave, as parameters that follow others.
+    /// Appends the parameters that the client supplied, each with a leading `&`.
     func write(into buffer: inout ByteBuffer) {
         if let consistency {
             buffer.writeStaticString("&consistency=")

@@ -1,26 +1,26 @@
 import NIOCore
 
-/// The answer to `GET /kv/range`, for commands that read many of them. With it `vikdb scan` prints 100,000 keys in
-/// 0.4 s, with JSONDecoder in 1.0 s.
+/// A parsed `GET /kv/range` response, for commands that read many pages. `vikdb scan` prints 100,000 keys in 0.4 s with
+/// this parser, compared with 1.0 s with JSONDecoder.
 package struct RangeAnswer {
     package struct Item {
         package var key: [UInt8] = []
         /// Nil if only keys were asked for.
         package var value: [UInt8]?
         package var version: UInt64 = 0
-        /// Seconds after which the key ends by itself; nil: it does not, or with a lease.
+        /// Seconds until the key expires; nil if it never expires or is attached to a lease.
         package var expiresIn: UInt64?
-        /// The lease that the key ends with.
+        /// The lease that the key is attached to.
         package var lease: UInt64?
     }
 
     package private(set) var items: [Item] = []
-    /// If only that was asked for.
+    /// Set for `count_only` requests.
     package private(set) var count: UInt64 = 0
-    /// Where the next page is; nil after the last one.
+    /// The path of the next page; nil on the last page.
     package private(set) var nextPath: String?
 
-    /// - Returns: nil if `body` is no such answer.
+    /// - Returns: nil if `body` is not a range response.
     package init?(_ body: ByteBuffer) {
         let bytes = body.readableBytesUInt8Span
         var reader = JSONReader(skippingOtherFields: true)

@@ -1,29 +1,29 @@
 import NIOCore
 import VikWire
 
-/// The range that a client asked for, kept so that the answer can name its next page.
+/// The range that a client requested, kept so that the response can link to the next page.
 package struct RangeRequest: Equatable {
     package var start: [UInt8] = []
     /// Exclusive; empty: to the last key.
     package var end: [UInt8] = []
-    /// Items of a page, if the client named a number.
+    /// Items per page, if the client specified a limit.
     package var limit: Int?
     package var parameters = ReadParameters()
     package var isDescending = false
     package var content = RangeQuery.Content.keysAndValues
-    /// All pages show the state of the first one.
+    /// All pages read the same state as the first.
     var isSnapshot = false
-    /// That state, on the pages after the first.
+    /// Identifies that state on subsequent pages.
     var pin: PinToken?
-    /// Of a delete: what the client said about forwarding, for the next one.
+    /// For a delete: the client's `forward` parameter, carried over to the next request.
     var forwards: Bool?
-    /// Of a delete: the client knows that it has no bounds.
+    /// For a delete: the client has confirmed that the range is unbounded.
     package var isAll = false
 
     /// All keys.
     init() {}
 
-    /// The parameters of every range, and those of one method alone.
+    /// The parameters common to all range requests, then those specific to each method.
     private static let common = ["start", "end", "prefix", "limit", "encoding"]
     private static let ofGet = ReadParameters.names + ["order", "keys_only", "count_only", "snapshot", "pin"]
     private static let ofDelete = ["all", "forward"]
@@ -84,7 +84,7 @@ package struct RangeRequest: Equatable {
 
     /// Reads the query of `DELETE /kv/range`.
     ///
-    /// - Throws: the same, and a 400 for a range without bounds that does not say so.
+    /// - Throws: the same errors, and a 400 for an unbounded range without `all=true`.
     init(ofDeletion query: Span<UInt8>, _ limits: GatewayLimits) throws(HTTPFailure) {
         try self.init(query: query, deletes: true, limits)
         try KeyRange(start: start, end: end).checkDeletion(isAll: isAll)
@@ -103,7 +103,7 @@ package struct RangeRequest: Equatable {
         self.content = content
     }
 
-    /// - Throws: a 400 for a prefix beside another bound.
+    /// - Throws: a 400 if a prefix is combined with another bound.
     mutating func setBounds(start: [UInt8]?, end: [UInt8]?, prefix: [UInt8]?) throws(HTTPFailure) {
         let range = try KeyRange(start: start, end: end, prefix: prefix)
         self.start = range.start
@@ -116,7 +116,7 @@ package struct RangeRequest: Equatable {
         throw .malformed("parameter \"\(parameter.name)\" is neither true nor false")
     }
 
-    /// Keys that one request deletes.
+    /// The maximum number of keys that one request deletes.
     var deletionLimit: Int { limit ?? WireLimits.maxOperationsPerCommand }
 
     func query(_ limits: GatewayLimits) -> Query {
@@ -128,12 +128,12 @@ package struct RangeRequest: Equatable {
         return isSnapshot ? .pinned(.new, range) : .range(range)
     }
 
-    /// Keys that one answer to `count_only` counts.
+    /// The maximum number of keys counted in one `count_only` response.
     private static let maxCount = 100_000
 
     /// Appends the relative URL of the page after this one, with all other parameters as they were given.
     ///
-    /// - Parameter next: where it starts, or in descending order the key before which it ends.
+    /// - Parameter next: the next page's start key or, in descending order, its exclusive end key.
     func writeNextPath(_ next: [UInt8], into buffer: inout ByteBuffer) {
         let (start, end) = isDescending ? (start, next) : (next, end)
         buffer.writeStaticString("/kv/range?start=")
@@ -190,7 +190,7 @@ package struct RangeRequest: Equatable {
     }
 }
 
-/// The keys from `start` to before `end`; an empty `end` means no upper bound.
+/// The keys from `start` up to but excluding `end`; an empty `end` means no upper bound.
 struct KeyRange: Equatable {
     var start: [UInt8] = []
     var end: [UInt8] = []
@@ -203,14 +203,14 @@ struct KeyRange: Equatable {
     /// The keys that begin with `prefix`.
     init(prefix: [UInt8]) {
         start = prefix
-        // The next key that does not begin so: what follows 0xFF is a shorter one.
+        // The first key beyond the prefix. Trailing 0xFF bytes cannot be incremented, so they are dropped.
         end = prefix
         while end.last == 0xFF { end.removeLast() }
         if !end.isEmpty { end[end.count - 1] += 1 }
     }
 
-    /// - Parameter name: of the range, in messages.
-    /// - Throws: a 400 for a prefix beside another bound.
+    /// - Parameter name: the range's name in error messages.
+    /// - Throws: a 400 if a prefix is combined with another bound.
     init(start: [UInt8]?, end: [UInt8]?, prefix: [UInt8]?, _ name: String = "the range") throws(HTTPFailure) {
         guard let prefix else {
             self.init(start: start ?? [], end: end ?? [])
@@ -222,14 +222,14 @@ struct KeyRange: Equatable {
         self.init(prefix: prefix)
     }
 
-    /// - Throws: a 400 for a range that has no bounds and is to be deleted, unless `isAll` says that this is meant.
+    /// - Throws: a 400 if the range to delete is unbounded, unless `isAll` confirms that this is intended.
     func checkDeletion(isAll: Bool, _ name: String = "the range") throws(HTTPFailure) {
         guard start.isEmpty, end.isEmpty, !isAll else { return }
-        throw .malformed("\(name) has no bounds, so every key would be deleted: name some, or say so with \"all\"")
+        throw .malformed("\(name) has no bounds, so every key would be deleted: set bounds, or confirm with \"all\"")
     }
 }
 
-/// What a `next_path` says of the state that its page must show: which node keeps it, and under which number.
+/// Identifies a pinned state in a `next_path`: the node that holds it, and its id on that node.
 struct PinToken: Equatable {
     var member: MemberID
     var id: UInt64
@@ -241,13 +241,13 @@ struct PinToken: Equatable {
         self.id = id
     }
 
-    /// - Throws: a 400 for what no `next_path` has.
+    /// - Throws: a 400 if the value cannot have come from a `next_path`.
     init(parameter value: [UInt8]) throws(HTTPFailure) {
         let parts = String(decoding: value, as: UTF8.self).split(separator: "-", omittingEmptySubsequences: false)
         let isPlain = value.allSatisfy { $0 == UInt8(ascii: "-") || PercentDecoding.hexValue($0) != nil }
         guard isPlain, parts.count == 2, let member = UInt64(parts[0], radix: 16), let id = UInt64(parts[1], radix: 16)
         else {
-            throw .malformed("parameter \"pin\" is not that of a next_path")
+            throw .malformed("parameter \"pin\" does not come from a next_path")
         }
         self.init(member: MemberID(rawValue: member), id: id)
     }

@@ -1,12 +1,12 @@
 import NIOCore
 import VikWire
 
-/// The bodies of requests, turned into what the node takes: a `Command`, encoded once, or a range.
+/// Converts request bodies into input for the node: a `Command`, encoded once, or a range.
 ///
 /// All functions throw a 400 for a body that is malformed, and a 413 for one that exceeds a limit.
 package enum RequestBody {
-    /// `{"value": "<base64>"}`, as a command that puts the value at `key`, and what the body says of its end. The value
-    /// is decoded straight into the command.
+    /// Parses `{"value": "<base64>"}` into a command that puts the value at `key`, and the key's lifetime. The value is
+    /// decoded straight into the command.
     package static func put(
         key: [UInt8], _ body: ByteBuffer, _ limits: GatewayLimits
     ) throws(HTTPFailure) -> (command: ByteBuffer, lifetime: Lifetime) {
@@ -35,8 +35,8 @@ package enum RequestBody {
         return (command, try lifetime.lifetime())
     }
 
-    /// `{"keys": ["<base64>", …], "values": ["<base64>", …]}`, as the number of pairs, a command that puts them, and
-    /// what the body says of their end. The keys and values are copied once, because either array may come first.
+    /// Parses `{"keys": ["<base64>", …], "values": ["<base64>", …]}` into the number of pairs, a command that puts
+    /// them, and their lifetime. The keys and values are copied once, because either array may come first.
     package static func batch(
         _ body: ByteBuffer, _ limits: GatewayLimits
     ) throws(HTTPFailure) -> (count: Int, command: ByteBuffer, lifetime: Lifetime) {
@@ -66,7 +66,7 @@ package enum RequestBody {
         }
         guard keys.count == values.count else {
             throw .malformed(
-                "\"keys\" has \(keys.count) elements and \"values\" \(values.count), expected as many of each")
+                "\"keys\" has \(keys.count) elements and \"values\" \(values.count), expected the same number")
         }
         guard keys.count > 0 else {
             throw .malformed("\"keys\" is empty, expected 1 to \(limits.maxBatchPairs) keys")
@@ -74,8 +74,8 @@ package enum RequestBody {
         return (keys.count, command(keys, values), try lifetime.lifetime())
     }
 
-    /// `{"start_key": "<base64>", "end_key": "<base64>", "limit": N}` and what else a range may have, all of it
-    /// optional.
+    /// Parses `{"start_key": "<base64>", "end_key": "<base64>", "limit": N}` and the other range fields, all of which
+    /// are optional.
     package static func range(
         _ body: ByteBuffer, _ limits: GatewayLimits, _ parameters: ReadParameters = ReadParameters()
     ) throws(HTTPFailure) -> RangeRequest {
@@ -126,7 +126,7 @@ package enum RequestBody {
         try reader.beginArray(bytes)
         while try reader.nextElement(after: strings.count, in: bytes) {
             guard strings.count < limits.maxBatchPairs else {
-                throw .tooLarge("\"\(field)\" has more elements than a batch may", limits.batchPairs)
+                throw .tooLarge("\"\(field)\" has too many elements for a batch", limits.batchPairs)
             }
             let position = strings.count
             let token = try reader.readString(bytes)
@@ -135,7 +135,7 @@ package enum RequestBody {
                 throw .malformed("\"keys\"[\(position)] is empty, expected 1 to \(limits.maxKeyBytes) bytes")
             }
             guard strings.bytes.count + otherBytes <= limits.maxBatchBytes else {
-                throw .tooLarge("the batch has more bytes of keys and values than it may", limits.batch)
+                throw .tooLarge("the batch has too many bytes of keys and values", limits.batch)
             }
         }
     }

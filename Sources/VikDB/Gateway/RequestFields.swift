@@ -1,19 +1,19 @@
-/// What VikDB reads from a request's header fields, in one pass over them.
+/// The request headers that VikDB uses, parsed in one pass.
 package struct RequestFields: Equatable {
     /// In bytes. Nil: the body is chunked, or there is none.
     package private(set) var contentLength: Int?
     var isChunked = false
     var expectsContinue = false
-    /// The `Content-Type` is not JSON. Browsers must say that it is, because a page may send a form, or a body without
-    /// a type, but not JSON, to other origins without asking first.
+    /// The `Content-Type` is not JSON. Browsers must declare JSON explicitly, because a page can send a form or an
+    /// untyped body cross-origin without a preflight, but not JSON.
     var isNotJSON = false
     /// The body has a `Content-Encoding`.
     var isEncoded = false
-    /// The body is a part of what it is to replace.
+    /// The body is only part of a value (`Content-Range`).
     var isPartial = false
-    /// An upgrade was asked for, which is not granted.
+    /// The client requested a protocol upgrade, which is never granted.
     var asksUpgrade = false
-    /// The client reads Server-Sent Events, as browsers do, and the last one that it has had.
+    /// Whether the client accepts Server-Sent Events, as browsers do, and the id of the last event it received.
     var acceptsEvents = false
     var lastEventID: String?
     /// As the client wrote it.
@@ -42,7 +42,7 @@ package struct RequestFields: Equatable {
                 hosts += 1
                 host = value
                 guard Self.mayBeHost(text) else {
-                    throw .badFraming("header \"Host\" is no name or address with an optional port")
+                    throw .badFraming("header \"Host\" is not a name or address with an optional port")
                 }
             case 6 where name.isEqualIgnoringCase("expect"):
                 expectsContinue = !isHTTP10 && text.isEqualIgnoringCase("100-continue")
@@ -56,7 +56,7 @@ package struct RequestFields: Equatable {
             case 13 where name.isEqualIgnoringCase("if-none-match"): preconditions.noteNoneMatch(text)
             case 13 where name.isEqualIgnoringCase("content-range"): isPartial = true
             case 12 where name.isEqualIgnoringCase("content-type"):
-                // `curl -d` calls every body a form. So this says no more than no type at all.
+                // `curl -d` labels every body as a form, so this type is treated as absent.
                 guard !Self.isMediaType(text, "application/x-www-form-urlencoded") else { continue }
                 hasContentType = true
                 if !Self.isMediaType(text, "application/json") { isNotJSON = true }
@@ -94,7 +94,7 @@ package struct RequestFields: Equatable {
         }
     }
 
-    /// Whether there are only characters that a host and a port may have (RFC 3986, 3.2.2 and 3.2.3).
+    /// Whether `text` contains only characters that are valid in a host and port (RFC 3986, 3.2.2 and 3.2.3).
     private static func mayBeHost(_ text: Span<UInt8>) -> Bool {
         for position in text.indices {
             switch text[position] {

@@ -2,7 +2,7 @@ import Glibc
 import NIOCore
 import VikWire
 
-/// How a response ends: what becomes of the connection, and whether the body is left out.
+/// How a response ends: whether the connection stays open, and whether the body is omitted.
 package struct ResponseFraming: Equatable, Sendable {
     package enum Connection: Sendable {
         /// Stays open, as HTTP/1.1 assumes.
@@ -33,9 +33,9 @@ struct Response {
     var retriesSoon = false
     /// The version of the key, as its entity tag.
     var version: LogIndex?
-    /// What the cluster knows, for clients that ask before they write.
+    /// The cluster's level, for clients that check it before they write.
     var level: Level?
-    /// When the key ends by itself, for an answer that is a value as it is.
+    /// The key's expiry, for a raw-value response.
     var ending: Ending?
     var content = Content.json
     var extent = Extent.whole
@@ -46,13 +46,13 @@ struct Response {
     enum Content {
         case json
         case text
-        /// A file of the program, which may be a web page.
+        /// An embedded file, which may be a web page.
         case document(Document)
-        /// A value as its client wrote it, at an applied index.
+        /// A raw value, read at this applied index.
         case bytes(LogIndex)
-        /// A backup, of the state at this index.
+        /// A backup of the state at this index.
         case backup(LogIndex)
-        /// Lines that come as something changes. No proxy may hold them back.
+        /// A stream of change lines, which proxies must not buffer.
         case changes(isEvents: Bool)
     }
 
@@ -62,11 +62,11 @@ struct Response {
         case whole
         /// The body follows in chunks.
         case chunked
-        /// When the connection ends, for clients that know no chunks.
+        /// The body ends when the connection closes, for clients without chunked encoding.
         case untilClose
     }
 
-    /// Bytes for a head without `Location`: more than the longest one has.
+    /// The bytes reserved for the head; more than the longest head needs, excluding `Location`.
     private static let headRoom = 768
     /// The page needs its own files and this node's API, and nothing else.
     private static let pagePolicy =
@@ -76,7 +76,7 @@ struct Response {
     private mutating func prependContentType() {
         switch content {
         case .json: prepend("Content-Type: application/json\r\n")
-        // Prometheus takes the version of its format from here.
+        // Prometheus reads the format version from this header.
         case .text where status == .ok: prepend("Content-Type: text/plain; version=0.0.4; charset=utf-8\r\n")
         case .text: prepend("Content-Type: text/plain; charset=utf-8\r\n")
         case .document(let document):
@@ -90,7 +90,7 @@ struct Response {
             case .withLease(let lease): prepend("Vik-Lease: \(lease)\r\n")
             case .at, nil: break
             }
-            // A value may be a web page, which must not act for this server's origin.
+            // A value may be a web page, which must not run with this server's origin.
             prepend(
                 "Content-Type: application/octet-stream\r\nX-Content-Type-Options: nosniff\r\n"
                     + "Content-Security-Policy: default-src 'none'; sandbox\r\nVik-Index: \(index)\r\n")
@@ -115,7 +115,7 @@ struct Response {
 
     /// Head and body, ready to be sent.
     ///
-    /// - Parameter origin: whose pages may read the answer.
+    /// - Parameter origin: the origin that may read the response.
     consuming func encoded(
         _ framing: ResponseFraming, _ common: CommonFields, allowing origin: String? = nil
     ) -> ByteBuffer {
@@ -165,9 +165,9 @@ struct Response {
         return body
     }
 
-    /// Lets pages of `origin` read the answer and, if it is a 204, send the request that they asked about.
+    /// Lets pages from `origin` read the response and, for a 204, send the preflighted request.
     private mutating func allow(_ origin: String) {
-        // Few answers have these fields, so they are not part of `headRoom`.
+        // Few responses have these fields, so they are not part of `headRoom`.
         let room = 448 + origin.utf8.count
         var moved = ByteBufferAllocator().buffer(capacity: room + body.writerIndex)
         moved.moveWriterIndex(to: room + body.readerIndex)
@@ -206,7 +206,7 @@ struct Response {
 }
 
 extension ByteBuffer {
-    /// The bytes as a chunk of a body (RFC 9112, 7.1), and the end of the body after the last one.
+    /// Frames the bytes as a chunk (RFC 9112, 7.1), followed by the terminating chunk if `isLast` is set.
     consuming func asChunk(isLast: Bool) -> ByteBuffer {
         var chunk = ByteBufferAllocator().buffer(capacity: readableBytes + 32)
         if readableBytes > 0 {
@@ -238,10 +238,10 @@ enum HTTPDate {
     }
 }
 
-/// The header fields that all answers of one second share, encoded once.
+/// The header fields shared by all responses within the same second, encoded once.
 struct CommonFields {
     private(set) var bytes: [UInt8] = []
-    /// The same for a value as it is, which no proxy may change either.
+    /// The variant for raw values, which also forbids proxies to transform the body.
     private(set) var rawBytes: [UInt8] = []
     private var second = Int.min
 
@@ -252,7 +252,7 @@ struct CommonFields {
     mutating func update(to now: Int = time(nil)) {
         guard now != second else { return }
         second = now
-        // The next answer to the same request may differ.
+        // The next response to the same request may differ.
         let date = "Date: \(HTTPDate.text(now))\r\n"
         bytes = Array("Cache-Control: no-cache\r\n\(date)".utf8)
         rawBytes = Array("Cache-Control: no-cache, no-transform\r\n\(date)".utf8)

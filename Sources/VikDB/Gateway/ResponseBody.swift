@@ -1,7 +1,7 @@
 import NIOCore
 import VikWire
 
-/// The JSON of each answer, written straight into the response.
+/// The JSON bodies, written straight into the response buffer.
 extension Response {
     static func putDone(version: LogIndex, hint: String? = nil) -> Response {
         var response = Response(.ok)
@@ -54,9 +54,9 @@ extension Response {
         return response
     }
 
-    /// The client has this version already.
+    /// The client already has this version.
     ///
-    /// - Parameter content: what it would get otherwise.
+    /// - Parameter content: the content that a 200 would have had.
     static func notModified(version: LogIndex, _ content: Content) -> Response {
         var response = Response(.notModified)
         response.version = version
@@ -98,7 +98,7 @@ extension Response {
         return response
     }
 
-    /// What a client that polls is told.
+    /// The response to a polling watcher.
     static func changes(_ changes: WatchAnswer, cluster: UInt64) -> Response {
         var response = Response(.ok, bodyCapacity: changes.lines.readableBytes + 128)
         response.write(#"{"success":true,"id":"#)
@@ -230,7 +230,7 @@ extension Response {
         return response
     }
 
-    /// Adds to an answer, which is a whole object, that it is one to an earlier request.
+    /// Marks the response as a replay of an earlier request's result. The body must be a complete JSON object.
     mutating func noteRepetition() {
         body.moveWriterIndex(to: body.writerIndex - 1)
         write(#","replayed":true}"#)
@@ -257,7 +257,7 @@ extension Response {
 }
 
 extension Response {
-    /// - Parameter version: of the transaction's entry; nil if it wrote nothing.
+    /// - Parameter version: the index of the transaction's entry; nil if it wrote nothing.
     static func transactionDone(
         _ decision: Decision, _ reads: [ReadAlong], of request: TransactionRequest, version: LogIndex?, index: LogIndex
     ) -> Response {
@@ -316,7 +316,7 @@ extension TransactionRequest.Item {
     fileprivate var isPut: Bool { if case .put = self { true } else { false } }
 }
 
-/// The answers to `/livez` and `/readyz`: one line for each check, and whether all of them passed.
+/// The responses to `/livez` and `/readyz`: one line for each check, and whether all of them passed.
 struct ProbeText {
     private(set) var text = ""
     private(set) var isPassed = true
@@ -342,7 +342,7 @@ struct ProbeText {
         let disk = status.isDiskFull ? full : status.diskStall
         probe.check("disk", disk == nil, disk ?? "")
         let applied =
-            status.incomingSnapshotPercent.map { "a snapshot is coming in: \($0) %" } ?? status.applyStall
+            status.incomingSnapshotPercent.map { "receiving a snapshot: \($0) %" } ?? status.applyStall
             ?? (status.isCatchingUp ? "no leader has confirmed yet that nothing is missing here" : nil)
         probe.check("applied", applied == nil, applied ?? "")
         return probe
@@ -355,7 +355,7 @@ struct ProbeText {
 }
 
 extension Response {
-    /// Says when a key ends by itself, as fields that follow others.
+    /// Appends the key's expiry or lease as a JSON field with a leading comma.
     mutating func writeEnding(_ ending: Ending?) {
         switch ending {
         case .after(let milliseconds):

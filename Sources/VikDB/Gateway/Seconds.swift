@@ -1,8 +1,8 @@
 import VikWire
 
-/// Times as clients write and read them: seconds, with up to three digits of a fraction.
+/// Durations as clients write and read them: seconds, with up to three decimal places.
 package enum Seconds {
-    /// Nil: this is no such number. More digits of a fraction are left out.
+    /// Returns nil if `text` is not such a number. Extra decimal places are truncated.
     static func milliseconds(_ text: Span<UInt8>) -> UInt64? {
         if text.indices.contains(where: { text[$0] | 0x20 == UInt8(ascii: "e") }) { return milliseconds(ofPower: text) }
         let point = text.firstOffset(of: UInt8(ascii: ".")) ?? text.count
@@ -13,7 +13,7 @@ package enum Seconds {
         let scale: [UInt64] = [0, 100, 10, 1]
         guard whole < 1 << 40 else { return .max }
         let milliseconds = 1_000 * whole + digits * scale[min(fraction.count, 3)]
-        // What is left out may be what makes it too long.
+        // The truncated digits may put the duration over the limit.
         let isMore = fraction.indices.contains { $0 >= 3 && fraction[$0] != UInt8(ascii: "0") }
         return isMore && milliseconds == WireLimits.lifetimes.upperBound ? .max : milliseconds
     }
@@ -29,7 +29,7 @@ package enum Seconds {
         var number: UInt64 = 0
         for position in digits.indices {
             guard (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(digits[position]) else { return nil }
-            // Far beyond every limit it may stay as it is.
+            // Stop accumulating once the number is far beyond every limit.
             if number < 1 << 56 { number = number * 10 + UInt64(digits[position] - UInt8(ascii: "0")) }
         }
         return number
@@ -44,6 +44,6 @@ package enum Seconds {
         return text
     }
 
-    /// What is left of a time, as whole seconds: 0 only if nothing is.
+    /// The remaining time in whole seconds, rounded up so that 0 means no time is left.
     static func roundedUp(milliseconds: UInt64) -> UInt64 { (milliseconds + 999) / 1_000 }
 }

@@ -2,66 +2,67 @@ import VikWire
 
 /// The node's refusals, as clients see them.
 extension HTTPFailure {
-    /// The answer to a write that was certainly not applied.
+    /// The response to a write that was certainly not applied.
     ///
-    /// - Parameter redirect: makes the answer if another node leads, from its API address.
+    /// - Parameter redirect: builds the response from the leader's API address if this node is not the leader.
     static func write(refused refusal: Refusal, redirect: (_ leader: APIAddress?) -> HTTPFailure) -> HTTPFailure {
         var failure =
             switch refusal {
             case .notLeader(let leader): redirect(leader)
             case .noQuorum:
-                tryAgain(.noLeader, "no majority of the cluster answers, so nothing can be written now")
+                tryAgain(.noLeader, "a majority of the cluster is unreachable, so nothing can be written now")
             default: common(refusal)
             }
         failure.outcome = .notApplied
         return failure
     }
 
-    /// The answer to a write that may still take effect. It has no `Retry-After`: whether to retry is for the client to
-    /// decide.
+    /// The response to a write that may still take effect. It has no `Retry-After`: whether to retry is for the client
+    /// to decide.
     static func write(unknown reason: UnknownReason) -> HTTPFailure {
         let why =
             switch reason {
             case .leadershipLost: "leadership was lost before the write was committed"
-            case .timedOut: "the write was not committed within the time that a request may wait"
+            case .timedOut: "the write was not committed within the request timeout"
             case .stopping: "the node stopped before the write was committed"
             case .connectionLost: "the connection to the leader broke before its reply"
             }
-        return HTTPFailure(.outcomeUnknown, why + "; it may still take effect, or not", outcome: .unknown)
+        return HTTPFailure(.outcomeUnknown, why + "; it may still take effect", outcome: .unknown)
     }
 
-    /// The answer to a request that the node has not replied to within ``GatewayOptions/answerTimeout``.
+    /// The response to a request that the node has not replied to within ``GatewayOptions/answerTimeout``.
     static func unanswered(_ endpoint: Endpoint) -> HTTPFailure {
-        let hangs = "the node has not answered within the time that a request may take"
+        let hangs = "the node did not respond within the request timeout"
         switch endpoint.kind {
         // Merging twice does no harm.
-        case .maintenance: return tryAgain(.timedOut, hangs + "; the tables may be merged all the same")
+        case .maintenance: return tryAgain(.timedOut, hangs + "; the tables may still be merged")
         case .administration: return admin(unknown: .timedOut)
         case .write:
             return HTTPFailure(
-                .outcomeUnknown, hangs + "; the write may still take effect, or not", outcome: .unknown)
+                .outcomeUnknown, hangs + "; the write may still take effect", outcome: .unknown)
         case .read, .probe: return tryAgain(.timedOut, hangs)
         }
     }
 
-    /// - Parameter mayBeStale: whether the client can ask for less.
+    /// - Parameter mayBeStale: whether the client could request a stale read instead.
     static func read(refused refusal: Refusal, mayBeStale: Bool) -> HTTPFailure {
         let advice = mayBeStale ? "; consistency=stale reads what this node has" : ""
         return switch refusal {
         case .notLeader, .noQuorum:
             .tryAgain(
                 .noLeader,
-                "no majority of the cluster answers, so this read cannot be linearizable now" + advice)
+                "a majority of the cluster is unreachable, so this read cannot be linearizable now" + advice)
         case .behind:
             .tryAgain(
                 .behind,
-                "this node is behind: it has not yet applied what this read must see, and the read waited as long as "
-                    + "it may" + (mayBeStale ? "; without min_index, consistency=stale reads what this node has" : ""))
+                "this node is behind: it has not yet applied what this read must see, and the read "
+                    + "timed out"
+                    + (mayBeStale ? "; without min_index, consistency=stale reads what this node has" : ""))
         default: .common(refusal)
         }
     }
 
-    /// The answer to a transaction that deletes more than one entry may.
+    /// The response to a transaction that deletes more than one entry may.
     static var tooManyDeletedKeys: HTTPFailure {
         HTTPFailure(
             .tooLarge,
@@ -72,10 +73,10 @@ extension HTTPFailure {
 
     static func leaseNotFound(_ lease: LogIndex) -> HTTPFailure {
         HTTPFailure(
-            .leaseNotFound, "there is no lease \(lease), or it is over, so nothing was changed", outcome: .notApplied)
+            .leaseNotFound, "there is no lease \(lease), or it has ended, so nothing was changed", outcome: .notApplied)
     }
 
-    /// The answer to a transaction that was refused as a whole; nil: it was not.
+    /// The response to a transaction that was rejected as a whole, or nil if it was not rejected.
     static func refusal(_ decision: Decision) -> HTTPFailure? {
         switch decision.outcome {
         case .then, .otherwise: nil
@@ -84,45 +85,45 @@ extension HTTPFailure {
         case .leaseFull:
             HTTPFailure(
                 .tooLarge,
-                "lease \(decision.lease) has as many keys as it may, the limit is \(WireLimits.maxOperationsPerCommand) "
-                    + "(fixed); take another lease for more",
+                "lease \(decision.lease) cannot hold more keys, the limit is \(WireLimits.maxOperationsPerCommand) "
+                    + "(fixed); use another lease",
                 outcome: .notApplied)
         case .keyReused:
             HTTPFailure(
                 .idempotencyKeyReused,
-                "the \"Idempotency-Key\" belongs to another request, so nothing was changed; take a new one for each "
-                    + "request that is not a repetition",
+                "the \"Idempotency-Key\" belongs to another request, so nothing was changed; use a new key for each "
+                    + "request that is not a retry",
                 outcome: .notApplied)
         case .keyForgotten:
             HTTPFailure(
                 .idempotencyKeyForgotten,
                 "the cluster no longer remembers all keys since the version in \"Idempotency-Since\", so the request "
-                    + "may have been carried out before; nothing was changed now",
+                    + "may already have been applied; this attempt changed nothing",
                 outcome: .unknown)
         case .tooManyKeys:
             HTTPFailure(
                 .tooManyIdempotencyKeys,
-                "the cluster remembers as many idempotency keys as it may (-max-idempotency-keys), and all of them are "
-                    + "newer than 10 minutes",
+                "the cluster has reached its limit of idempotency keys (-max-idempotency-keys), and all of them are "
+                    + "less than 10 minutes old",
                 outcome: .notApplied)
         }
     }
 
-    /// The answer to a transaction that would make every node step over them.
+    /// The response to a transaction that would make every node skip a large number of tombstones.
     static var manyDeletedKeys: HTTPFailure {
         .tryAgain(
             .overloaded,
-            "a range that the transaction deletes has very many keys that were deleted a short while ago; try again "
+            "a range that the transaction deletes has too many recently deleted keys; try again "
                 + "later, or delete it in parts with DELETE /kv/range")
     }
 
     private static func common(_ refusal: Refusal) -> HTTPFailure {
         switch refusal {
-        case .overloaded: .tryAgain(.overloaded, "the node has as many requests waiting as it may, try again")
+        case .overloaded: .tryAgain(.overloaded, "the node has too many pending requests, try again")
         case .engineBehind:
             .tryAgain(.overloaded, "flushes and merges are behind, so the write would wait too long, try again")
         case .notReady(let why): .tryAgain(.notReady, "the node is not ready: \(why)")
-        case .diskFull: HTTPFailure(.diskFull, "the disk of the node is full, nothing can be written")
+        case .diskFull: HTTPFailure(.diskFull, "the node's disk is full, nothing can be written")
         case .gone: .gone
         case .backupUnderWay:
             .tryAgain(
@@ -130,12 +131,12 @@ extension HTTPFailure {
         case .tooManyPins:
             .tryAgain(
                 .overloaded,
-                "the node keeps as many states for snapshot=true as it may, or is short of memory or disk; read without "
+                "the node has reached its limit for snapshot=true, or is low on memory or disk space; read without "
                     + "it, or try again")
         case .notEnabled:
             HTTPFailure(
                 .notEnabled,
-                "not every member of the cluster runs a vikdb that knows this request yet, so nobody may send it")
+                "not every member of the cluster runs a vikdb that supports this request yet, so it is disabled")
         case .failed(let why): HTTPFailure(.nodeFailed, "the node has failed: \(why)")
         case .notLeader, .noQuorum: preconditionFailure("a write and a read each say this in their own way")
         case .behind: preconditionFailure("a write does not wait for the engine")
@@ -149,7 +150,7 @@ extension HTTPFailure {
             .forbidden,
             access == .nobody
                 ? "the state is hashed at the node's -admin-addr, not here"
-                : "only callers on the node's own machine, or at its -admin-addr, may have the state hashed")
+                : "only callers on the node's own machine, or at its -admin-addr, may request the state hash")
     }
 
     static func backupForbidden(_ access: AdminAccess, knowsLeader: Bool) -> HTTPFailure {
@@ -197,7 +198,7 @@ extension HTTPFailure {
         }
     }
 
-    /// Why another member has not said how it is.
+    /// The response when another member did not report its status or metrics.
     static func silentMember(_ refusal: AdminRefusal) -> HTTPFailure {
         switch refusal {
         case .noSuchMember(let nodeName): HTTPFailure(.memberNotFound, "no member is named \(nodeName)")
@@ -208,7 +209,7 @@ extension HTTPFailure {
 
     static func admin(unknown reason: UnknownReason) -> HTTPFailure {
         var failure = HTTPFailure.write(unknown: reason)
-        failure.message = "the change was not committed yet; it may still take effect: see /cluster/members"
+        failure.message = "the change has not been committed yet; it may still take effect: see /cluster/members"
         return failure
     }
 }

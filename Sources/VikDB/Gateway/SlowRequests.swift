@@ -1,15 +1,15 @@
 import Logging
 
-/// What `-slow-request` needs to know of a request in progress.
+/// The data that `-slow-request` tracks for a request in progress.
 struct RequestTimer {
-    /// When the request was complete. Until then the client may have been slow.
+    /// When the request was fully received. Any earlier delay may be the client's.
     var start = MonotonicClock.nanoseconds
     /// The client's trace (W3C Trace Context, 3.2).
     let traceparent: String?
-    /// Of a slow write, once the node has replied.
+    /// The stages of a slow write, set once the node has replied.
     var stages: WriteStages?
 
-    /// - Parameter traceparent: the field as the client wrote it; ignored unless it is what the standard says.
+    /// - Parameter traceparent: the header as the client sent it; ignored unless it is well-formed.
     init(traceparent: String?) {
         let lengths = traceparent?.split(separator: "-", omittingEmptySubsequences: false).map(\.utf8.count)
         let isValid =
@@ -21,8 +21,8 @@ struct RequestTimer {
     }
 }
 
-/// Logs requests that took long, each with the stages of its write. A node that is slow to everybody logs some of them,
-/// and how many it left out.
+/// Logs slow requests, with the stages of each write. If many requests are slow, it logs only some, along with the
+/// number omitted.
 struct SlowRequests {
     private static let maxLinesPerSecond = 10
 
@@ -32,7 +32,7 @@ struct SlowRequests {
     private var lines = 0
     private var omitted = 0
 
-    /// - Parameter limit: nanoseconds from which on a request is slow.
+    /// - Parameter limit: the threshold for a slow request, in nanoseconds.
     init(limit: UInt64, logger: Logger) {
         self.limit = limit
         self.logger = logger
@@ -59,14 +59,14 @@ struct SlowRequests {
             metadata["log_ms"] = "\(Self.milliseconds(stages.log))"
             metadata["replicate_ms"] = "\(Self.milliseconds(stages.replicate))"
             metadata["apply_ms"] = "\(Self.milliseconds(stages.apply))"
-            // The rest: the way to the node's loop and back.
+            // The remainder is the round trip to the node's loop.
             metadata["answer_ms"] = "\(Self.milliseconds(now - timer.start - min(known, now - timer.start)))"
         }
         omitted = 0
         logger.notice("a request was slow", metadata: metadata)
     }
 
-    /// In steps of a tenth.
+    /// Rounded to one decimal place.
     private static func milliseconds(_ nanoseconds: UInt64) -> Double {
         Double((nanoseconds + 50_000) / 100_000) / 10
     }

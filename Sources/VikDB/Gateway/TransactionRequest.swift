@@ -1,9 +1,9 @@
 import NIOCore
 import VikWire
 
-/// The body of `POST /kv/txn`: the transaction, and what its client wants to know of each operation.
+/// The body of `POST /kv/txn`: the transaction, and the results that the client wants for each operation.
 package struct TransactionRequest: Equatable {
-    /// An operation as the client listed it. The log has only those that write.
+    /// An operation as the client listed it. Only the writes go into the log.
     enum Item: Equatable {
         case put(returnsPrevious: Bool)
         case delete(returnsPrevious: Bool)
@@ -11,7 +11,7 @@ package struct TransactionRequest: Equatable {
         case get
     }
 
-    /// One side of the transaction.
+    /// One branch of the transaction.
     struct Side: Equatable {
         var items: [Item] = []
         var operations: [Transaction.Operation] = []
@@ -22,10 +22,10 @@ package struct TransactionRequest: Equatable {
     private(set) var then = Side()
     private(set) var otherwise = Side()
 
-    /// Without writes any node can answer, and nothing enters the log.
+    /// Any node can serve a read-only transaction, and nothing enters the log.
     var writes: Bool { !then.operations.isEmpty || !otherwise.operations.isEmpty }
 
-    /// Of both sides.
+    /// The ranges deleted by either branch.
     var deletedRanges: [KeyRange] {
         (then.operations + otherwise.operations).compactMap {
             if case .deleteRange(let start, let end, _) = $0 { KeyRange(start: start, end: end) } else { nil }
@@ -64,17 +64,17 @@ package struct TransactionRequest: Equatable {
             throw .malformed("the transaction is empty: it has neither conditions nor operations")
         }
         guard transaction.encodedBytes <= WireLimits.maxEntryPayloadBytes else {
-            throw .tooLarge("the transaction has more bytes of keys and values than it may", limits.batch)
+            throw .tooLarge("the transaction has too many bytes of keys and values", limits.batch)
         }
     }
 }
 
-/// Reads the parts of a transaction. Holds what they have used up of its limits.
+/// Parses the parts of a transaction and tracks their totals against its limits.
 private struct TransactionParser {
     private let limits: GatewayLimits
     /// Conditions and operations so far.
     private var count = 0
-    /// Of keys and values.
+    /// Bytes of keys and values so far.
     private var dataBytes = 0
     private var deletedRanges = 0
 
@@ -110,7 +110,7 @@ private struct TransactionParser {
         count += 1
         guard count <= limits.maxTransactionOperations else {
             throw .tooLarge(
-                "with \(name) the transaction has more conditions and operations than it may", limits.transaction)
+                "with \(name) the transaction has too many conditions and operations", limits.transaction)
         }
     }
 
@@ -165,10 +165,10 @@ private struct TransactionParser {
         case ("value", .string(let token)):
             return .value(comparison, try data(token, "\(name).value", limits.value, reader, bytes))
         case ("version", _), ("created", _), ("writes", _):
-            throw .malformed("\(name).value is no number, as \"\(target)\" needs")
+            throw .malformed("\(name).value is not a number, which \"\(target)\" requires")
         case ("exists", _):
             throw .malformed("\(name) asks whether the key exists, expected == or != with true or false")
-        case ("value", _): throw .malformed("\(name).value is no string of Base64, as \"value\" needs")
+        case ("value", _): throw .malformed("\(name).value is not a Base64 string, which \"value\" requires")
         default:
             throw .malformed(
                 "\(name).target is \(target.isEmpty ? "missing" : "unknown"), expected \"version\", \"created\", \"writes\", "
@@ -193,7 +193,7 @@ private struct TransactionParser {
         static let names: [StaticString] = [
             "op", "key", "value", "start_key", "end_key", "prefix", "previous", "all", "ttl", "lease", "keep_ttl",
         ]
-        /// Which of them belong to each kind, by their positions.
+        /// The fields valid for each kind, as a bit set of their positions in `names`.
         static let ofKind: [String: UInt16] = [
             "put": 0b0111_0100_0111, "delete": 0b0100_0011, "get": 0b0000_0011, "delete_range": 0b1011_1001,
         ]
@@ -236,7 +236,7 @@ private struct TransactionParser {
         if fields.kind == "delete_range" {
             deletedRanges += 1
             guard deletedRanges <= GatewayLimits.deletedRanges.value else {
-                throw .tooLarge("\(name) deletes one range more than a transaction may", GatewayLimits.deletedRanges)
+                throw .tooLarge("\(name) deletes one range too many for a transaction", GatewayLimits.deletedRanges)
             }
             side.items.append(.deleteRange)
             let range = try KeyRange(start: fields.start, end: fields.end, prefix: fields.prefix, name)
@@ -288,7 +288,7 @@ private struct TransactionParser {
         try data.append(token, reader, bytes, limit, name: name)
         dataBytes += data.bytes.count
         guard dataBytes <= limits.maxBatchBytes else {
-            throw .tooLarge("the transaction has more bytes of keys and values than it may", limits.batch)
+            throw .tooLarge("the transaction has too many bytes of keys and values", limits.batch)
         }
         return data.bytes
     }

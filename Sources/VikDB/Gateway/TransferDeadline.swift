@@ -2,7 +2,7 @@
 package struct TransferRate: Sendable, Equatable {
     /// On average, since the transfer began.
     package var bytesPerTick: Int
-    /// The longest time, in ticks, in which nothing moves.
+    /// The longest time allowed without progress, in ticks.
     package var maxPause: UInt64
 
     package init(bytesPerTick: Int, maxPause: UInt64) {
@@ -11,21 +11,22 @@ package struct TransferRate: Sendable, Equatable {
     }
 }
 
-/// A deadline that progress extends, so that slow clients get there and stalled ones do not hold a connection.
+/// A deadline that is extended by progress, so that slow clients can finish but stalled clients cannot hold a
+/// connection open.
 ///
-/// A transfer has a grace period, and each byte that moves buys it more time, at the price of ``TransferRate``. What
-/// counts is the average, because a steady reader does not look steady from here: its kernel takes megabytes at once,
-/// and then nothing until it has room for a sixteenth of its buffer. Times are ticks of ``GatewayLoop``; `moved` is a
-/// count of bytes that only grows.
+/// A transfer starts with a grace period, and each byte transferred earns more time according to ``TransferRate``. The
+/// average rate is used because a steady reader looks bursty to the sender: its kernel accepts megabytes at once, and
+/// then nothing until a sixteenth of its buffer is free. Times are ticks of ``GatewayLoop``; `moved` is a cumulative
+/// byte count.
 package struct TransferDeadline: Sendable, Equatable {
-    /// When to look at the transfer again, or give it up.
+    /// When to check the transfer again, or abort it.
     package private(set) var tick: UInt64
     private let graceEnd: UInt64
     private let end: UInt64
     private let movedAtStart: Int
     private var movedBefore: Int
 
-    /// A deadline that nothing extends.
+    /// A deadline that cannot be extended.
     package init(fixed tick: UInt64) {
         self.init(grace: tick, end: tick, moved: 0)
     }
@@ -41,7 +42,8 @@ package struct TransferDeadline: Sendable, Equatable {
         movedBefore = moved
     }
 
-    /// Goes on until what has moved is used up, or nothing moves. False: the time is up.
+    /// Extends the deadline if the transfer has made progress and has earned time left. Returns false if it has timed
+    /// out.
     package mutating func extend(at now: UInt64, moved: Int, _ rate: TransferRate) -> Bool {
         let earned = graceEnd + UInt64(max(0, moved - movedAtStart) / rate.bytesPerTick)
         guard now < end, now < earned, moved > movedBefore else { return false }

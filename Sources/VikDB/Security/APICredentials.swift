@@ -2,17 +2,17 @@ import Glibc
 import NIOCore
 import NIOSSL
 
-/// What the HTTP API shows its clients by TLS, and what it asks of them.
+/// The HTTP API's TLS certificate, and its requirements for client certificates.
 package struct APICredentials: Sendable {
     private let context: NIOSSLContext
-    /// Who must have signed a client's certificate; nil: clients need none.
+    /// The CAs trusted to sign client certificates; nil if clients need no certificate.
     private let clientAuthorities: TrustedAuthorities?
-    /// Of the node's certificate first.
+    /// The validity periods, starting with the node's certificate.
     package let ends: [CertificateEnd]
 
     /// - Parameters:
-    ///   - certificate: the node's own, and those between it and an authority that clients know. All in PEM.
-    ///   - clientAuthority: authorities, one of which must have signed a client's certificate; nil: clients need none.
+    ///   - certificate: the node's certificate and any intermediates up to a CA that clients trust, in PEM.
+    ///   - clientAuthority: the CAs trusted to sign client certificates; nil if clients need no certificate.
     package init(
         certificate: [UInt8], key: [UInt8], clientAuthority: [UInt8]? = nil
     ) throws(CredentialsError) {
@@ -20,14 +20,14 @@ package struct APICredentials: Sendable {
         var tls = TLSConfiguration.makeServerConfiguration(
             certificateChain: try own.sources, privateKey: .privateKey(own.key))
         tls.minimumTLSVersion = .tlsv12
-        // Of TLS 1.2 only what has forward secrecy and authenticates what it encrypts.
+        // For TLS 1.2, allow only suites with forward secrecy and authenticated encryption.
         tls.cipherSuites = "ECDH+AESGCM:ECDH+CHACHA20"
         tls.applicationProtocols = ["http/1.1"]
         var authorities: TrustedAuthorities?
         if let clientAuthority {
             let trusted = try CertificateFile.authorities(clientAuthority)
             tls.certificateVerification = .noHostnameVerification
-            // For their names, by which clients choose what to show.
+            // Set only to advertise the CA names, which clients use to choose a certificate.
             tls.trustRoots = .certificates(try CertificateFile.forTLS(trusted.certificates, orThrow: .damagedAuthority))
             tls.sendCANameList = true
             authorities = trusted
@@ -46,18 +46,18 @@ package struct APICredentials: Sendable {
     }
 }
 
-/// What a client of the HTTP API asks of nodes, and shows them.
+/// The TLS settings of an HTTP API client: the CAs it trusts and the certificate it presents.
 package struct APIClientCredentials: Sendable {
     private let context: NIOSSLContext
-    /// Nil: those of the system or of a folder, which TLS looks up by itself.
+    /// Nil for the system's CAs or a CA directory, which the TLS library searches itself.
     private let authorities: TrustedAuthorities?
 
-    /// As many as a system's authorities take, several times over.
+    /// Several times the size of a system CA bundle.
     private static let maxFileBytes = 4 << 20
 
     /// - Parameters:
-    ///   - file: certificates in PEM, one of which must be a node's own or have signed it, or a folder of authorities
-    ///     as `openssl rehash` leaves it; nil: the system's.
+    ///   - file: a PEM file containing the node's certificate or its CA, or a CA directory prepared by
+    ///     `openssl rehash`; nil uses the system's CAs.
     ///   - client: a certificate and its key, in PEM, for nodes that ask for one.
     package init(
         authorityFile file: String?, client: (certificate: String, key: String)?
@@ -89,7 +89,7 @@ package struct APIClientCredentials: Sendable {
         if let authorities {
             trusted = TrustedAuthorities(
                 certificates: try CertificateFile.certificates(authorities, orThrow: .noAuthority))
-            // Otherwise TLS would read the system's.
+            // Otherwise the TLS library would load the system's CAs.
             tls.trustRoots = .certificates([])
         }
         if let certificate, let key {
@@ -118,7 +118,7 @@ package struct APIClientCredentials: Sendable {
 
     /// The first handlers of a connection that the client dials.
     ///
-    /// - Parameter name: the node's, which its certificate must name; nil: its certificate must have the address.
+    /// - Parameter name: the host name that the node's certificate must match; nil matches the IP address instead.
     package func dialling(name: String?) throws -> [any ChannelHandler] {
         guard let authorities else {
             return SecureChannel.handlers(try NIOSSLClientHandler(context: context, serverHostname: name))

@@ -1,7 +1,7 @@
 import COpenSSL
 import Glibc
 
-/// An authority of one's own, which signs certificates for nodes and clients (`vikdb certs`).
+/// A private CA that signs certificates for nodes and clients (`vikdb certs`).
 package struct CertificateAuthority: Sendable {
     /// A certificate and its private key, both in PEM.
     package struct Files: Sendable {
@@ -15,15 +15,15 @@ package struct CertificateAuthority: Sendable {
     }
 
     package let files: Files
-    /// Of those that go with its key, the one that lasts longest.
+    /// The latest-expiring certificate that matches the CA's key.
     private let certificate: ParsedCertificate
 
-    /// The longest time between both dates of a server's certificate that all clients accept: Apple's accept no more.
+    /// The longest validity period that all clients accept for a server certificate. The limit is Apple's.
     package static let maxValidDays = 825
-    /// Of an authority's own certificate.
+    /// The validity period of the CA's own certificate.
     package static let ownValidDays = 3_650
 
-    /// Makes a new one, which nobody trusts yet.
+    /// Creates a new CA, which nobody trusts yet.
     package init(validDays: Int = ownValidDays) {
         let key = KeyPair()
         let certificate = X509Certificate(commonName: Self.name(), for: key, valid: .days(validDays))
@@ -34,7 +34,7 @@ package struct CertificateAuthority: Sendable {
         self.init(Files(certificate: certificate.pem, key: key.pem))!
     }
 
-    /// The authority of these files; nil if they do not hold one.
+    /// Loads a CA from these files. Fails if they do not contain one.
     package init?(_ files: Files) {
         guard let key = Self.key(of: files),
             let certificates = try? CertificateFile.certificates(files.certificate, orThrow: .noAuthority),
@@ -45,13 +45,13 @@ package struct CertificateAuthority: Sendable {
         self.certificate = certificate
     }
 
-    /// When its certificate is valid, in seconds since 1970.
+    /// The certificate's validity period, in seconds since 1970.
     package var validity: ClosedRange<Int> { certificate.validity }
 
-    /// The same name and key with new dates, so that all that it has signed stays good. Other certificates of its file
-    /// stay there.
+    /// Renews the CA with the same name and key, so that the certificates it has signed stay valid. Other certificates
+    /// in its file are kept.
     ///
-    /// - Returns: nil if another authority has signed it, which must renew it.
+    /// - Returns: nil if this CA was signed by another CA, which must renew it.
     package func renewed() -> CertificateAuthority? {
         guard certificate.isIssued(by: certificate), let key = Self.key(of: files) else { return nil }
         let renewed = X509Certificate(renewing: certificate, valid: .days(Self.ownValidDays))
@@ -62,11 +62,11 @@ package struct CertificateAuthority: Sendable {
             Files(certificate: others.reduce(renewed.pem) { $0 + $1.pem }, key: files.key))
     }
 
-    /// A new key and its certificate, good for a server as well as for a client.
+    /// Issues a new key and certificate, valid for both server and client authentication.
     ///
     /// - Parameters:
     ///   - names: host names and addresses, without ports; at least one.
-    ///   - validDays: from now on. See ``end(afterDays:)``.
+    ///   - validDays: counted from now. See ``end(afterDays:)``.
     package func sign(names: [String], validDays: Int) -> Files {
         guard let authorityKey = Self.key(of: files) else { preconditionFailure("the files were read before") }
         let key = KeyPair()
@@ -81,11 +81,11 @@ package struct CertificateAuthority: Sendable {
         return Files(certificate: signed.pem, key: key.pem)
     }
 
-    /// When a certificate that is to be valid for so many days ends, in seconds since 1970: no later than the authority
-    /// itself, nor than all clients accept.
+    /// The expiry of a certificate issued for `days` days, in seconds since 1970. It is capped at the CA's own expiry
+    /// and at the longest period that all clients accept.
     package func end(afterDays days: Int) -> Int {
         let now = time(nil)
-        // It begins a day ago. Both its first and its last second count.
+        // The certificate is backdated by a day, and its validity period includes both endpoints.
         let longest = now + (Self.maxValidDays - 1) * ClosedRange.secondsOfADay - 1
         return min(now + days * ClosedRange.secondsOfADay, longest, certificate.validity.upperBound)
     }
@@ -94,7 +94,7 @@ package struct CertificateAuthority: Sendable {
         PEMBlock.all(in: files.key).first(where: \.isKey).flatMap { KeyPair(pem: $0.text) }
     }
 
-    /// Each has its own: whoever checks a certificate looks for its authority by name.
+    /// Each CA gets a unique name, because verifiers look up a certificate's issuer by name.
     private static func name() -> String {
         "VikDB authority \(String(UInt32.random(in: 1 << 28 ... .max), radix: 16))"
     }
@@ -106,12 +106,12 @@ package struct CertificateAuthority: Sendable {
     }
 }
 
-/// A new key pair, and a certificate that says no more than the public key. Both in DER.
+/// A new key pair and a certificate that carries only the public key, both in DER.
 struct OwnCertificate {
     let certificate: [UInt8]
     let key: [UInt8]
 
-    /// Nobody looks at it, but a certificate has a last day.
+    /// The expiry is never checked, but a certificate must have one.
     private static let validDays = 36_500
 
     init() {

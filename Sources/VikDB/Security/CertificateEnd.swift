@@ -1,16 +1,16 @@
 import Glibc
 
-/// When a certificate that connections rely on begins and ceases to be good.
+/// The validity period of a certificate that connections rely on.
 package struct CertificateEnd: Sendable, Equatable {
     /// The file that holds it.
     package enum Source: Sendable {
-        /// That of the node's own certificate.
+        /// The node's own certificate file.
         case own
         case authorities
     }
 
     package let source: Source
-    /// Whether it signs others.
+    /// Whether it is a CA certificate.
     package let isAuthority: Bool
     package let subject: String
     /// In seconds since 1970.
@@ -29,7 +29,7 @@ package struct CertificateEnd: Sendable, Equatable {
             validity: certificate.validity)
     }
 
-    /// A time in seconds since 1970, in UTC.
+    /// Formats seconds since 1970 as a UTC date and time.
     package static func date(_ seconds: Int) -> String {
         var (seconds, fields) = (seconds, tm())
         gmtime_r(&seconds, &fields)
@@ -40,15 +40,14 @@ package struct CertificateEnd: Sendable, Equatable {
 }
 
 extension [CertificateEnd] {
-    /// When the node's own certificate is valid; nil without one.
+    /// The validity period of the node's own certificate, if it has one.
     package var own: ClosedRange<Int>? { first { !$0.isAuthority }?.validity }
 
-    /// When the first authority expires; nil without any.
+    /// The earliest expiry of any CA; nil if there are none.
     package var firstAuthorityEnd: Int? { filter(\.isAuthority).map(\.validity.upperBound).min() }
 }
 
-/// Remembers which certificates the log has mentioned, so that it does so seldom: when 30, 14, 7, 3, 2 days and one day
-/// are left, and once a day after the end.
+/// Limits how often certificate expiry is logged: 30, 14, 7, 3, 2 and 1 days before expiry, and daily afterwards.
 package struct ExpiryWarnings: Sendable {
     package enum Cause: Sendable, Equatable {
         case notYetValid
@@ -58,12 +57,12 @@ package struct ExpiryWarnings: Sendable {
 
     private static let secondsOfADay = 86_400
     private static let days = [1, 2, 3, 7, 14, 30]
-    /// How urgent the last word about a certificate was: days that were left, or that had passed since its end.
+    /// The urgency of the last warning for each certificate: days remaining, negative after expiry.
     private var told: [String: Int] = [:]
 
     package init() {}
 
-    /// Those to speak of now.
+    /// Returns the warnings that are due now.
     package mutating func due(
         _ ends: [CertificateEnd], at now: Int
     ) -> [(end: CertificateEnd, cause: Cause, daysLeft: Int)] {
@@ -72,7 +71,7 @@ package struct ExpiryWarnings: Sendable {
         for end in ends {
             guard let (cause, urgency) = Self.judge(end.validity, at: now) else { continue }
             let name = "\(end.source) \(end.isAuthority ? end.subject : "")"
-            // Authorities may share a name.
+            // CAs may share a name.
             urgencies[name] = Swift.min(urgency, urgencies[name] ?? .max)
             guard urgency < told[name] ?? .max else { continue }
             due.append((end, cause, Swift.max(0, (end.validity.upperBound - now) / Self.secondsOfADay)))

@@ -1,7 +1,7 @@
 import COpenSSL
 import NIOSSL
 
-/// The certificates of a file that people have saved.
+/// Reads certificates from a user-supplied file.
 enum CertificateFile {
     /// - Throws: `error` if there is none.
     static func certificates(
@@ -19,7 +19,7 @@ enum CertificateFile {
         return certificates
     }
 
-    /// Those of authorities alone.
+    /// Reads a file that must contain only CA certificates.
     static func authorities(_ file: [UInt8]) throws(CredentialsError) -> TrustedAuthorities {
         let certificates = try certificates(file, orThrow: .noAuthority)
         guard certificates.allSatisfy(\.isAuthority) else { throw .notAnAuthority }
@@ -39,20 +39,20 @@ enum CertificateFile {
     }
 }
 
-/// What is wrong with the files of a certificate.
+/// A problem with a certificate, key or CA file.
 package enum CredentialsError: Error, CustomStringConvertible {
     case noCertificate
     case damagedCertificate
-    /// The key's own is not the first one.
+    /// The certificate that matches the key is not first in the file.
     case notFirst
     case noKey
     case damagedKey
     case encryptedKey
-    /// The key is that of another certificate.
+    /// The key belongs to a different certificate.
     case otherKey
     case noAuthority
     case damagedAuthority
-    /// There is a certificate, but it may not sign others.
+    /// The file contains a certificate that is not a CA.
     case notAnAuthority
 
     package enum FileKind: Sendable {
@@ -79,29 +79,29 @@ package enum CredentialsError: Error, CustomStringConvertible {
         case .encryptedKey: "its private key is encrypted; openssl pkey -in FILE -out NEW-FILE decrypts it"
         case .otherKey: "it holds the key of another certificate"
         case .notAnAuthority:
-            "it holds a certificate that may not sign others, expected those of authorities alone"
+            "it holds a certificate that may not sign others, expected only CA certificates"
         }
     }
 
-    /// What the file holds instead of what is missing, as far as that shows.
+    /// Describes what the file appears to contain instead of the expected item.
     package func hint(about file: [UInt8]) -> String {
         guard [.noCertificate, .noAuthority, .noKey].contains(self) else { return "" }
         let labels = Set(PEMBlock.all(in: file).map(\.label)).sorted()
-        if !labels.isEmpty { return ", but \(labels.joined(separator: " and ").lowercased())" }
-        // How DER begins.
+        if !labels.isEmpty { return ", only \(labels.joined(separator: " and ").lowercased())" }
+        // DER starts with this byte.
         guard file.first == 0x30 else { return "" }
-        return "; it may be in DER, which openssl x509 -inform der converts, or PKCS #12, which openssl pkcs12 does"
+        return "; it may be in DER (convert with openssl x509 -inform der) or PKCS #12 (convert with openssl pkcs12)"
     }
 }
 
 /// An operator's private key, and the certificates that go with it.
 struct CertifiedKey {
-    /// The key's own, then those between it and an authority.
+    /// The leaf certificate, followed by any intermediates.
     let chain: [ParsedCertificate]
     let key: NIOSSLPrivateKey
 
     /// - Parameters:
-    ///   - certificate: its own in PEM, then those between it and an authority.
+    ///   - certificate: the leaf certificate followed by any intermediates, in PEM.
     ///   - key: in PEM.
     init(certificate: [UInt8], key: [UInt8]) throws(CredentialsError) {
         chain = try CertificateFile.certificates(certificate, orThrow: .noCertificate)
@@ -115,21 +115,20 @@ struct CertifiedKey {
         self.key = key
     }
 
-    /// As TLS takes it.
+    /// The chain in the form that NIOSSL expects.
     var sources: [NIOSSLCertificateSource] {
         get throws(CredentialsError) {
             try CertificateFile.forTLS(chain, orThrow: .damagedCertificate).map { .certificate($0) }
         }
     }
 
-    /// - Throws: `.otherKey`, in case TLS sees that another way.
+    /// - Throws: `.otherKey` if the TLS library rejects the key pair despite the earlier check.
     static func context(_ configuration: TLSConfiguration) throws(CredentialsError) -> NIOSSLContext {
         guard let context = try? NIOSSLContext(configuration: configuration) else { throw .otherKey }
         return context
     }
 
-    /// The certificates whose ends matter to whom this one is shown. Nobody looks at an authority's own that comes with
-    /// it.
+    /// The certificates whose expiry matters to a verifier. A root included in the chain is never checked.
     var ends: [CertificateEnd] {
         chain.enumerated().filter { place, certificate in place == 0 || !certificate.isIssued(by: certificate) }
             .map { place, certificate in CertificateEnd(certificate, source: .own, isAuthority: place > 0) }

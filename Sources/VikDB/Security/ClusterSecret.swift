@@ -1,17 +1,17 @@
 import COpenSSL
 import VikWire
 
-/// A secret that the nodes of a cluster share (`proto-spec.md`, Authentication). Neither its description nor its mirror
-/// shows a byte of it.
+/// A secret shared by the nodes of a cluster (`proto-spec.md`, Authentication). Neither its description nor its mirror
+/// reveals any of it.
 package struct ClusterSecret: Sendable {
-    /// Who makes a proof. The texts differ so that one side's proof cannot be reflected as the other's.
+    /// The side that makes a proof. The labels differ so that one side's proof cannot be reflected as the other's.
     package enum Prover: String, Sendable {
         case dialler = "vikdb dialler"
         case acceptor = "vikdb acceptor"
     }
 
     private let key: [UInt8]
-    /// The line of the file, which earlier builds take for the key.
+    /// The undecoded line from the file, which earlier builds use as the key.
     private let line: [UInt8]
 
     package init(key: [UInt8], line: [UInt8] = []) {
@@ -19,7 +19,7 @@ package struct ClusterSecret: Sendable {
         self.line = line
     }
 
-    /// Proves that its maker knows the secret, on the one connection whose sides have these certificates.
+    /// A proof of knowledge of the secret, bound to the connection whose sides have these certificates.
     package func proof(
         of prover: Prover, dialler: CertificateFingerprint, acceptor: CertificateFingerprint
     ) -> [UInt8] {
@@ -32,8 +32,8 @@ package struct ClusterSecret: Sendable {
         Self.areSame(proof, self.proof(of: prover, dialler: dialler, acceptor: acceptor))
     }
 
-    /// Tells secrets apart for people who compare nodes. It is no help to whoever looks for the secret, which has at
-    /// least 16 random bytes.
+    /// Lets operators compare secrets across nodes. It does not help an attacker find the secret, which has at least 16
+    /// random bytes.
     package var fingerprint: String {
         Self.code(Array("vikdb fingerprint".utf8), key: key).prefix(4).map { byte in
             (byte < 16 ? "0" : "") + String(byte, radix: 16)
@@ -56,7 +56,7 @@ package struct ClusterSecret: Sendable {
     }
 }
 
-/// The proofs of earlier builds, over both sides' random numbers. They can be passed on to other nodes.
+/// The proofs used by earlier builds, computed over both sides' nonces. They can be relayed to other nodes.
 extension ClusterSecret {
     package func proof(of prover: Prover, dialler: [UInt8], acceptor: [UInt8]) -> [UInt8] {
         Self.code(Array("\(prover.rawValue) 1".utf8) + dialler + acceptor, key: line)
@@ -73,15 +73,15 @@ extension ClusterSecret: CustomStringConvertible, CustomDebugStringConvertible, 
     package var customMirror: Mirror { Mirror(self, children: []) }
 }
 
-/// The text of a secret file: a secret on each line, as Hex or Base64.
+/// The secret file format: one secret per line, in hex or Base64.
 extension ClusterSecret {
     package static let maxFileBytes = 16 << 10
     fileprivate static let maxCount = 8
     fileprivate static let minBytes = 16
-    /// Sixteen random bytes have fewer different ones once in 10^10 times; `changeme`, again and again, always does.
+    /// Sixteen random bytes have fewer distinct values only once in 10^10 times; a repeated `changeme` always does.
     private static let minDifferentBytes = 9
 
-    /// The secrets of a file, at least one. Blank lines do not count.
+    /// Parses a file containing at least one secret. Blank lines are ignored.
     package static func parse(_ file: [UInt8]) throws(SecretError) -> [ClusterSecret] {
         var secrets: [ClusterSecret] = []
         var known: Set<[UInt8]> = []
@@ -106,13 +106,13 @@ extension ClusterSecret {
         // Cryptographically secure on every platform.
         var generator = SystemRandomNumberGenerator()
         let bytes: [UInt8] = (0..<32).map { _ in generator.next() }
-        // libcrypto ends the text with a zero.
+        // libcrypto appends a NUL terminator.
         var text = [UInt8](repeating: 0, count: 45)
         let count = EVP_EncodeBlock(&text, bytes, Int32(bytes.count))
         return String(decoding: text.prefix(Int(count)), as: UTF8.self)
     }
 
-    /// Text that can be Hex is Hex, though it may be Base64 too.
+    /// Text that is valid as both hex and Base64 is read as hex.
     private static func decoded(_ text: ArraySlice<UInt8>) -> [UInt8]? {
         let digits = text.compactMap { Character(UnicodeScalar($0)).hexDigitValue }
         guard digits.count == text.count else { return decoded(base64: text) }
@@ -120,7 +120,7 @@ extension ClusterSecret {
         return stride(from: 0, to: digits.count, by: 2).map { UInt8(digits[$0] << 4 | digits[$0 + 1]) }
     }
 
-    /// Of the standard or the URL-safe alphabet, with or without padding.
+    /// Accepts the standard or the URL-safe alphabet, with or without padding.
     private static func decoded(base64 text: ArraySlice<UInt8>) -> [UInt8]? {
         let padding = UInt8(ascii: "=")
         var digits = text.map { digit in
@@ -133,7 +133,7 @@ extension ClusterSecret {
         for _ in 0..<2 where digits.last == padding { digits.removeLast() }
         guard digits.count % 4 != 1, !digits.contains(padding) else { return nil }
         let count = digits.count * 3 / 4
-        // libcrypto decodes whole groups of four. An A stands for six zeros.
+        // libcrypto decodes whole groups of four. An A encodes six zero bits.
         while digits.count % 4 != 0 { digits.append(UInt8(ascii: "A")) }
         var bytes = [UInt8](repeating: 0, count: digits.count / 4 * 3)
         guard EVP_DecodeBlock(&bytes, digits, Int32(digits.count)) == bytes.count else { return nil }
@@ -141,7 +141,7 @@ extension ClusterSecret {
     }
 }
 
-/// Why a text holds no good secrets. It never quotes the text.
+/// Why a secret file is invalid. The description never quotes its contents.
 package enum SecretError: Error, Equatable, CustomStringConvertible {
     case missing
     case unreadable(line: Int)
@@ -153,7 +153,7 @@ package enum SecretError: Error, Equatable, CustomStringConvertible {
         switch self {
         case .missing: "it holds no secret; vikdb secret prints one"
         case .unreadable(let line):
-            "line \(line) is neither Hex nor Base64 of at least \(ClusterSecret.minBytes) bytes; vikdb secret prints a "
+            "line \(line) is neither hex nor Base64 of at least \(ClusterSecret.minBytes) bytes; vikdb secret prints a "
                 + "good one"
         case .guessable(let line): "line \(line) is not random; vikdb secret prints a good one"
         case .repeated(let line): "line \(line) repeats a secret; remove it"

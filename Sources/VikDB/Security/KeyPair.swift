@@ -6,7 +6,7 @@ import NIOSSL
 struct KeyPair: ~Copyable {
     let pointer: OpaquePointer
 
-    /// A new one, of the curve P-256.
+    /// Generates a P-256 key pair.
     init() {
         let context = EVP_PKEY_CTX_new_id(EVP_PKEY_EC, nil)
         defer { EVP_PKEY_CTX_free(context) }
@@ -20,7 +20,7 @@ struct KeyPair: ~Copyable {
     }
 
     init?(pem: [UInt8]) {
-        // Without a callback OpenSSL would ask at the terminal for the password of an encrypted key.
+        // Without a callback, OpenSSL would prompt on the terminal for the password of an encrypted key.
         let read = OpenSSLText.reading(pem) { PEM_read_bio_PrivateKey($0, nil, { _, _, _, _ in -1 }, nil) }
         guard let read else { return nil }
         pointer = read
@@ -41,9 +41,9 @@ struct KeyPair: ~Copyable {
     }
 }
 
-/// OpenSSL's texts, such as keys and certificates in PEM.
+/// Reads and writes OpenSSL's text formats, such as keys and certificates in PEM.
 enum OpenSSLText {
-    /// - Parameter read: makes an object of what is in the BIO, or returns nil.
+    /// - Parameter read: parses an object from the BIO, or returns nil.
     static func reading(_ text: [UInt8], _ read: (OpaquePointer?) -> OpaquePointer?) -> OpaquePointer? {
         text.withUnsafeBytes { bytes in
             let memory = BIO_new_mem_buf(bytes.baseAddress, Int32(bytes.count))
@@ -54,7 +54,7 @@ enum OpenSSLText {
     }
 
     /// - Parameters:
-    ///   - maxBytes: what is longer is cut off.
+    ///   - maxBytes: longer output is truncated.
     ///   - write: writes to the BIO, and returns 1.
     static func written(maxBytes: Int = .max, _ write: (OpaquePointer?) -> Int32) -> [UInt8] {
         let memory = BIO_new(BIO_s_mem())
@@ -70,7 +70,7 @@ enum OpenSSLText {
 
 /// OpenSSL's binary form of keys and certificates.
 enum DER {
-    /// - Parameter encode: returns the count of bytes, and writes them if it is told where.
+    /// - Parameter encode: returns the encoded length, and writes the bytes if given a destination.
     static func encoded(_ encode: (UnsafeMutablePointer<UnsafeMutablePointer<UInt8>?>?) -> Int32) -> [UInt8] {
         var bytes = [UInt8](repeating: 0, count: Int(encode(nil)))
         bytes.withUnsafeMutableBufferPointer { buffer in

@@ -1,21 +1,21 @@
-/// What stands between `-----BEGIN` and `-----END` in a text.
+/// A block delimited by `-----BEGIN` and `-----END` lines.
 struct PEMBlock {
     /// Such as `CERTIFICATE`.
     let label: String
-    /// As OpenSSL reads it, both of these lines included. Without the last one if the file lacks it.
+    /// The block normalized for OpenSSL, including both delimiters. The END line is omitted if the file lacks it.
     let text: [UInt8]
 
     private static let lineBytes = 64
 
-    /// Those of a file that people have saved. Line breaks and spaces do not count, nor does what stands between them,
-    /// such as the words of `openssl x509 -text`.
+    /// Finds the blocks in a user-supplied file. Ignores whitespace and any text between blocks, such as the output of
+    /// `openssl x509 -text`.
     static func all(in file: [UInt8]) -> [PEMBlock] {
         let text = SavedText.plain(file)
         let markers = text.split(separator: PEMMarker.dash).compactMap { PEMMarker($0, in: text) }
         return markers.indices.filter { markers[$0].isBegin }.map { place in
             let (begin, next) = (markers[place], markers.dropFirst(place + 1).first)
             let body = text[begin.range.upperBound..<(next?.range.lowerBound ?? text.endIndex)]
-            // One that is cut off is a block, too: left out, nobody would miss it.
+            // A truncated block is returned too, because skipping it would hide the damage.
             let isWhole = next.map { !$0.isBegin && $0.label == begin.label && !body.contains(PEMMarker.dash) } ?? false
             return PEMBlock(label: begin.label, body: body, isWhole: isWhole)
         }
@@ -33,7 +33,7 @@ struct PEMBlock {
 
     var isCertificate: Bool { ["CERTIFICATE", "X509 CERTIFICATE", "TRUSTED CERTIFICATE"].contains(label) }
     var isKey: Bool { label.hasSuffix("PRIVATE KEY") }
-    /// Of a key: by a password. Other keys have no headers, such as `Proc-Type: 4,ENCRYPTED`.
+    /// Whether a key is password-protected. Only encrypted keys have headers, such as `Proc-Type: 4,ENCRYPTED`.
     var isEncrypted: Bool { label.hasPrefix("ENCRYPTED ") || text.contains(UInt8(ascii: ":")) }
 }
 
@@ -44,37 +44,37 @@ private struct PEMMarker {
 
     let isBegin: Bool
     let label: String
-    /// Where it is in the text, with its dashes.
+    /// The marker's range in the text, including its dashes.
     let range: Range<Int>
 
-    /// - Parameter part: of `text`, between dashes.
+    /// - Parameter part: a slice of `text` between dashes.
     init?(_ part: ArraySlice<UInt8>, in text: [UInt8]) {
         isBegin = part.starts(with: "BEGIN ".utf8)
         let name = part.dropFirst(isBegin ? "BEGIN ".utf8.count : "END ".utf8.count)
         let before = text[..<part.startIndex]
         guard isBegin || part.starts(with: "END ".utf8), before.suffix(Self.dashes.count).elementsEqual(Self.dashes),
             text[part.endIndex...].starts(with: Self.dashes),
-            // Otherwise it may be anything, even a part of a key.
+            // Otherwise the label could be anything, even part of a key.
             name.allSatisfy({ (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains($0) || " 0123456789".utf8.contains($0) })
         else { return nil }
         range = part.startIndex - Self.dashes.count..<part.endIndex + Self.dashes.count
         label = String(decoding: name, as: UTF8.self)
-        // Comments speak of such lines.
+        // Ignore a marker that is merely mentioned in a comment.
         let neighbour = before.dropLast(Self.dashes.count).last { !" \t".utf8.contains($0) }
         if isBegin, let neighbour, !"\r\n-".utf8.contains(neighbour) { return nil }
     }
 }
 
-/// Texts as people, editors and shells save them.
+/// Normalizes text files saved by editors and shells.
 enum SavedText {
     private static let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
 
-    /// The text in UTF-8, without byte order marks. PowerShell writes UTF-16 where one redirects to a file.
+    /// The text in UTF-8, without byte order marks. PowerShell writes UTF-16 when output is redirected to a file.
     static func plain(_ bytes: [UInt8]) -> [UInt8] {
         switch (bytes.first, bytes.dropFirst().first) {
         case (0xFF, 0xFE): plain(utf16: bytes) { low, high in UInt16(high) << 8 | UInt16(low) }
         case (0xFE, 0xFF): plain(utf16: bytes) { high, low in UInt16(high) << 8 | UInt16(low) }
-        // Files that were joined have them in the middle, too.
+        // Concatenated files have byte order marks in the middle too.
         default: bytes.contains(byteOrderMark[0]) ? bytes.replacing(byteOrderMark, with: []) : bytes
         }
     }

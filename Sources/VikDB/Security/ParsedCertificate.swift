@@ -1,14 +1,14 @@
 import COpenSSL
 import Glibc
 
-/// A certificate as OpenSSL has decoded it. Nothing changes it, so any thread may use it.
+/// A certificate decoded by OpenSSL. It is immutable, and therefore thread-safe.
 final class ParsedCertificate: Sendable {
     nonisolated(unsafe) let pointer: OpaquePointer
     let der: [UInt8]
 
-    /// Longer names are cut off after so many bytes.
+    /// Longer names are truncated to this many bytes.
     private static let maxNameBytes = 1_024
-    /// As RFC 2253 writes it.
+    /// The RFC 2253 format.
     private static let nameFormat = UInt(
         XN_FLAG_SEP_COMMA_PLUS | XN_FLAG_DN_REV | ASN1_STRFLGS_ESC_2253 | ASN1_STRFLGS_UTF8_CONVERT)
 
@@ -25,7 +25,7 @@ final class ParsedCertificate: Sendable {
         self.der = der
     }
 
-    /// - Parameter pem: its block alone. A `TRUSTED CERTIFICATE` says what it may be trusted for.
+    /// - Parameter pem: a single PEM block. A `TRUSTED CERTIFICATE` block also carries trust settings.
     init?(pem: [UInt8]) {
         guard let certificate = OpenSSLText.reading(pem, { PEM_read_bio_X509_AUX($0, nil, nil, nil) }) else {
             return nil
@@ -38,20 +38,20 @@ final class ParsedCertificate: Sendable {
         X509_free(pointer)
     }
 
-    /// Whom it was issued to: `CN=backup,O=Example`; nil if it names nobody.
+    /// The subject, such as `CN=backup,O=Example`; nil if it is empty.
     var subject: String? { Self.text(of: X509_get_subject_name(pointer)) }
 
     var issuer: String? { Self.text(of: X509_get_issuer_name(pointer)) }
 
-    /// The same for certificates with one name and one key, such as those of an authority that was renewed. They are as
-    /// good as each other for what it signs.
+    /// Equal for certificates with the same name and key, such as a CA's before and after renewal. Such certificates
+    /// are interchangeable as issuers.
     var owner: [UInt8] {
         let pointer = self.pointer
         return DER.encoded { i2d_X509_NAME(X509_get_subject_name(pointer), $0) }
             + DER.encoded { i2d_X509_PUBKEY(X509_get_X509_PUBKEY(pointer), $0) }
     }
 
-    /// When it is valid, in seconds since 1970.
+    /// The certificate's validity period, in seconds since 1970.
     var validity: ClosedRange<Int> {
         let (start, end) = (Self.seconds(X509_get0_notBefore(pointer)), Self.seconds(X509_get0_notAfter(pointer)))
         return min(start, end)...end
@@ -67,12 +67,12 @@ final class ParsedCertificate: Sendable {
         return X509_check_private_key(pointer, key.pointer) == 1
     }
 
-    /// By names and key identifiers; the signature is not looked at.
+    /// Compares names and key identifiers without verifying the signature.
     func isIssued(by other: ParsedCertificate) -> Bool {
         X509_check_issued(other.pointer, pointer) == X509_V_OK
     }
 
-    /// Whether others may trust it for what it signs: it says that it is an authority's, or it signs itself alone.
+    /// Whether it can be a trust anchor: it is a CA certificate, or is self-signed and vouches only for itself.
     var isAuthority: Bool { X509_check_ca(pointer) != 0 || isIssued(by: self) }
 
     private static func text(of name: OpaquePointer?) -> String? {
@@ -82,14 +82,14 @@ final class ParsedCertificate: Sendable {
         return text.isEmpty ? nil : String(decoding: text, as: UTF8.self)
     }
 
-    /// The end of time for a date that is none.
+    /// Returns `.max` for an invalid date.
     private static func seconds(_ time: UnsafePointer<ASN1_TIME>?) -> Int {
         var fields = tm()
         return ASN1_TIME_to_tm(time, &fields) == 1 ? timegm(&fields) : .max
     }
 }
 
-/// Stands for a certificate: the SHA-256 of its DER form.
+/// Identifies a certificate by the SHA-256 of its DER form.
 package struct CertificateFingerprint: Equatable, Sendable {
     package let bytes: [UInt8]
 
@@ -101,7 +101,7 @@ package struct CertificateFingerprint: Equatable, Sendable {
     }
 }
 
-/// The certificate that the other side of a connection has shown.
+/// The certificate presented by the other side of a connection.
 package struct PeerCertificate: Sendable {
     /// In DER.
     private let bytes: [UInt8]
@@ -112,21 +112,21 @@ package struct PeerCertificate: Sendable {
 
     package var fingerprint: CertificateFingerprint { CertificateFingerprint(of: bytes) }
 
-    /// Whether it is good for `host`, a name or an address, by its alternative names (RFC 9525).
+    /// Whether its subject alternative names match `host`, a name or an IP address (RFC 9525).
     package func names(_ host: String) -> Bool {
         guard let certificate = ParsedCertificate(der: bytes) else { return false }
-        // The common name does not count: it is text for people.
+        // The common name is ignored, because it is free-form text.
         let flags = UInt32(X509_CHECK_FLAG_NEVER_CHECK_SUBJECT)
         return X509_check_ip_asc(certificate.pointer, host, 0) == 1
             || X509_check_host(certificate.pointer, host, host.utf8.count, flags, nil) == 1
     }
 
-    /// Tells it from others with the same subject: the beginning of the SHA-256 that `openssl x509 -fingerprint
-    /// -sha256` shows.
+    /// Distinguishes certificates with the same subject: a prefix of the SHA-256 printed by
+    /// `openssl x509 -fingerprint -sha256`.
     package var shortFingerprint: String {
         fingerprint.bytes.prefix(8).map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
     }
 
-    /// Whom it was issued to: `CN=backup,O=Example`; nil if it names nobody.
+    /// The subject, such as `CN=backup,O=Example`; nil if it is empty.
     package var subject: String? { ParsedCertificate(der: bytes)?.subject }
 }

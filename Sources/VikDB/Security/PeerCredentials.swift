@@ -2,22 +2,23 @@ import NIOCore
 import NIOSSL
 import Synchronization
 
-/// What a node shows its peers, and asks of them: that they know the cluster's secret, that an authority has signed
-/// their certificate, or both.
+/// The credentials that a node presents to its peers and requires of them: knowledge of the cluster's secret, a
+/// CA-signed certificate, or both.
 ///
-/// Without an authority nobody vouches for certificates. Each node makes one for itself, and the proofs of the secret
-/// name both sides', so they are good for one connection alone (docs/decisions/0016-encrypted-peers.md).
+/// Without a CA, nobody vouches for certificates. Each node generates its own, and the proofs of the secret cover both
+/// sides' certificates, which binds them to one connection (docs/decisions/0016-encrypted-peers.md).
 package struct PeerCredentials: Sendable {
-    /// This node proves the first one to whom it dials, and accepts any from who dials it. Empty: none is asked for.
+    /// This node proves the first secret when it dials, and accepts any of them on incoming connections. Empty if no
+    /// secret is required.
     package let secrets: [ClusterSecret]
-    /// Of this node's certificate.
+    /// The fingerprint of this node's certificate.
     package let fingerprint: CertificateFingerprint
-    /// Of an operator's certificates, this node's own first; empty without any.
+    /// The validity periods of operator-supplied certificates, if any, starting with this node's own.
     package let ends: [CertificateEnd]
     private let context: NIOSSLContext
-    /// This node's certificate, and those between it and an authority.
+    /// This node's certificate, followed by any intermediates.
     private let chain: [ParsedCertificate]
-    /// Who must have signed a peer's certificate; nil: nobody.
+    /// The CAs trusted to sign peer certificates; nil if no CA signature is required.
     private let authorities: TrustedAuthorities?
 
     /// - Parameter secrets: at least one.
@@ -32,10 +33,10 @@ package struct PeerCredentials: Sendable {
     }
 
     /// - Parameters:
-    ///   - certificate: the node's own, and those between it and an authority. All in PEM.
-    ///   - authorities: one of them must have signed a peer's certificate, which must name the peer's host; nil: peers
-    ///     may show any.
-    ///   - secrets: at least one if there are no authorities.
+    ///   - certificate: the node's certificate followed by any intermediates, in PEM.
+    ///   - authorities: the CAs trusted to sign a peer's certificate, which must match the peer's host; nil accepts any
+    ///     certificate.
+    ///   - secrets: at least one if there are no CAs.
     package init(
         certificate: [UInt8], key: [UInt8], authorities: [UInt8]?, secrets: [ClusterSecret]
     ) throws(CredentialsError) {
@@ -51,7 +52,7 @@ package struct PeerCredentials: Sendable {
         _ chain: [ParsedCertificate], key: NIOSSLPrivateKey, authorities: TrustedAuthorities? = nil,
         secrets: [ClusterSecret], ends: [CertificateEnd] = []
     ) throws(CredentialsError) {
-        // Peers must show a certificate in any case. What it must be like is left to whoever makes the handlers.
+        // Peers must always present a certificate. The handlers' callbacks decide whether it is acceptable.
         var tls = TLSConfiguration.makeServerConfigurationWithMTLS(
             certificateChain: try CertificateFile.forTLS(chain, orThrow: .damagedCertificate).map { .certificate($0) },
             privateKey: .privateKey(key), trustRoots: .certificates([]))
@@ -64,32 +65,32 @@ package struct PeerCredentials: Sendable {
         self.ends = ends
     }
 
-    /// Why nodes that trust the same authorities refuse this node's own certificate, if they do. Its names and the
-    /// present date do not count.
+    /// Why nodes that trust the same CAs would reject this node's certificate, if they would. Host names and dates are
+    /// not checked.
     package var objectionOfPeers: CertificateObjection? {
-        // It is shown to whom the node dials, and to who dials it.
+        // The node presents it both as a client and as a server.
         authorities?.objection(to: chain, as: .server, checksDates: false)
             ?? authorities?.objection(to: chain, as: .client, checksDates: false)
     }
 
-    /// Whether peers accept this node's own certificate where they find the node.
+    /// Whether peers that reach this node at `host` accept its certificate.
     package func accepts(ownAt host: String) -> Bool { accepts(PeerCertificate(chain[0].der), ofHost: host) }
 
-    /// Whether peers must show a certificate of an authority.
+    /// Whether peers must present a CA-signed certificate.
     package var hasAuthorities: Bool { authorities != nil }
 
-    /// Whether a connection that was opened with `former` credentials may go on with these.
+    /// Whether a connection opened with the `former` credentials may stay open under these.
     ///
-    /// - Parameter secret: the one that the peer has proved; nil: none, or none yet.
+    /// - Parameter secret: the secret that the peer has proved, if any so far.
     package func keepsConnection(of former: PeerCredentials, provedBy secret: ClusterSecret?) -> Bool {
         let relied = secret.map { [$0] } ?? former.secrets
         guard relied.allSatisfy({ secret in secrets.contains { $0.isSame(as: secret) } }) else { return false }
         guard let authorities else { return true }
-        // Which authority has signed the peer's certificate is not known any more.
+        // It is no longer known which CA signed the peer's certificate.
         return former.authorities?.isCovered(by: authorities) ?? false
     }
 
-    /// Whether a peer at `host` may show this certificate, which TLS has checked but for its names.
+    /// Whether this certificate is valid for a peer at `host`. TLS has already verified everything except its names.
     package func accepts(_ certificate: PeerCertificate, ofHost host: String) -> Bool {
         authorities == nil || certificate.names(host)
     }
@@ -117,7 +118,7 @@ package struct PeerCredentials: Sendable {
         }
     }
 
-    /// Without an authority all that counts is that the peer has the key of its certificate, which TLS has checked.
+    /// Without a CA, the peer only needs to hold its certificate's private key, which TLS has checked.
     @Sendable private static func accept(
         _ chain: [NIOSSLCertificate], _ verified: EventLoopPromise<NIOSSLVerificationResult>
     ) {
@@ -125,8 +126,8 @@ package struct PeerCredentials: Sendable {
     }
 }
 
-/// What a running node may get anew, such as a certificate. Each new connection takes what is current and keeps it. Any
-/// thread.
+/// A value that a running node can reload, such as a certificate. Each new connection takes the current value and keeps
+/// it. Thread-safe.
 package final class Rotating<Value: Sendable>: Sendable {
     private let state: Mutex<(value: Value, replacements: Int)>
 
@@ -136,7 +137,7 @@ package final class Rotating<Value: Sendable>: Sendable {
 
     package var current: Value { state.withLock { $0.value } }
 
-    /// How many values there have been before. Whoever keeps something made with one sees by this that it is outdated.
+    /// How many times the value has been replaced. Callers use this to detect that derived state is outdated.
     package var replacements: Int { state.withLock { $0.replacements } }
 
     package func replace(with new: Value) {

@@ -1,8 +1,8 @@
 import Glibc
 
-/// A file that nobody but its owner, its group and root may know, and nobody but its owner and root may change.
+/// A file that only its owner, its group and root may read, and only its owner and root may modify.
 package enum PrivateFile {
-    /// Of a file or a folder, as `stat` tells them.
+    /// The attributes of a file or directory, as reported by `stat`.
     package struct Facts {
         package var mode: UInt32
         package var owner: UInt32
@@ -13,14 +13,14 @@ package enum PrivateFile {
         }
     }
 
-    /// Why the file is not read, in one sentence.
+    /// Why the file cannot be used, in one sentence.
     package struct Failure: Error, CustomStringConvertible {
         package let description: String
     }
 
-    /// Why others may know the file or have made it, and what to do about it; nil: it is private.
+    /// Explains why others could read or have written the file, and how to fix that. Returns nil if it is private.
     ///
-    /// - Parameter isPublic: others may know it, but not change it.
+    /// - Parameter isPublic: others may read the file, but not modify it.
     package static func objection(
         to file: Facts, in folders: [Facts], as user: UInt32, isPublic: Bool = false
     ) -> String? {
@@ -38,16 +38,16 @@ package enum PrivateFile {
         return nil
     }
 
-    /// - Parameter isPublic: others may know the file, such as a certificate, but not change it.
+    /// - Parameter isPublic: others may read the file, such as a certificate, but not modify it.
     package static func read(_ path: String, maxBytes: Int, isPublic: Bool = false) throws(Failure) -> [UInt8] {
-        // A FIFO would be waited for without O_NONBLOCK.
+        // Without O_NONBLOCK, opening a FIFO would block.
         let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY)
         guard descriptor >= 0 else { throw lastError() }
         defer { close(descriptor) }
         var status = stat()
         guard fstat(descriptor, &status) == 0 else { throw lastError() }
         let file = Facts(status)
-        // A pipe is in no folder.
+        // A pipe has no parent directory.
         let folders = file.isRegular ? [try folder(of: path), try folder(of: try target(of: descriptor))] : []
         if let objection = objection(to: file, in: folders, as: geteuid(), isPublic: isPublic) {
             throw Failure(description: objection)
@@ -55,7 +55,7 @@ package enum PrivateFile {
         return try contents(descriptor, maxBytes: maxBytes)
     }
 
-    /// Reads any file, whoever may know or change it; waits for a pipe.
+    /// Reads a file without checking its owner or permissions. Blocks on a pipe.
     package static func readUnchecked(_ path: String, maxBytes: Int) throws(Failure) -> [UInt8] {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY)
         guard descriptor >= 0 else { throw lastError() }
@@ -63,7 +63,7 @@ package enum PrivateFile {
         return try contents(descriptor, maxBytes: maxBytes)
     }
 
-    /// Where the file is, if the path that opened it leads there through symbolic links.
+    /// The real path of the open file, with symbolic links resolved.
     private static func target(of descriptor: Int32) throws(Failure) -> String {
         guard let path = realpath("/proc/self/fd/\(descriptor)", nil) else { throw lastError() }
         defer { free(path) }
@@ -78,7 +78,7 @@ package enum PrivateFile {
     }
 
     private static func contents(_ descriptor: Int32, maxBytes: Int) throws(Failure) -> [UInt8] {
-        // One more byte shows that the file is too long.
+        // Read one extra byte to detect a file that is too long.
         var bytes = [UInt8](repeating: 0, count: maxBytes + 1)
         var count = 0
         while count < bytes.count {

@@ -3,7 +3,7 @@ import NIOCore
 import NIOSSL
 import NIOTLS
 
-/// Stands between TLS and the handlers that use a connection, so that these need not know whether it is encrypted.
+/// Sits between TLS and the handlers that use a connection, so that they need not know whether it is encrypted.
 ///
 /// Bound to its loop.
 package final class SecureChannel: ChannelDuplexHandler {
@@ -12,22 +12,22 @@ package final class SecureChannel: ChannelDuplexHandler {
     package typealias OutboundIn = ByteBuffer
     package typealias OutboundOut = ByteBuffer
 
-    /// Four records of TLS, which with their overhead fit a buffer of 64 KiB.
+    /// Four TLS records, which fit in a 64 KiB buffer with their overhead.
     private static let maxPieceBytes = 64_000
 
-    /// An event: the connection is encrypted, and the other side has the key of the certificate that it has shown.
+    /// Fired once the connection is encrypted and the other side has proved that it holds its certificate's key.
     package struct Opened: Sendable {
         package let certificate: PeerCertificate
 
         package var fingerprint: CertificateFingerprint { certificate.fingerprint }
     }
 
-    /// Linux's TCP_QUICKACK, which NIO does not name. Otherwise the kernel acknowledges the last part of the handshake
-    /// 40 ms later, and some clients wait for that before they send a request.
+    /// Linux's TCP_QUICKACK, for which NIO has no constant. Without it, the kernel delays the ACK for the end of the
+    /// handshake by 40 ms, and some clients wait for that ACK before they send a request.
     private static let acknowledgeNow = NIOBSDSocket.Option(rawValue: 12)
 
     private let tls: NIOSSLHandler
-    /// Nil: TLS verifies by itself, or nobody does.
+    /// Nil if the TLS library does the verification, or if there is none.
     private let verification: PeerVerification?
     private var isOpen = false
     private let isServer: Bool
@@ -45,11 +45,11 @@ package final class SecureChannel: ChannelDuplexHandler {
         [SocketWrites(), tls, SecureChannel(tls)]
     }
 
-    /// The same, where one of `authorities` must have signed the other side's certificate.
+    /// Like ``handlers(_:)``, but one of `authorities` must have signed the other side's certificate.
     ///
     /// - Parameters:
-    ///   - role: the other side's.
-    ///   - make: makes the handler of TLS, which leaves the verification to its argument.
+    ///   - role: the other side's role.
+    ///   - make: creates the TLS handler with the given verification callback.
     static func handlers(
         trusting authorities: TrustedAuthorities, as role: TrustedAuthorities.CertificateUse,
         _ make: (@escaping NIOSSLCustomVerificationCallback) throws -> NIOSSLHandler
@@ -59,17 +59,18 @@ package final class SecureChannel: ChannelDuplexHandler {
         return [SocketWrites(), tls, SecureChannel(tls, verification)]
     }
 
-    /// TLS decrypts into one large buffer, of which a slice would keep the whole.
+    /// Copies the bytes, because TLS decrypts into one large buffer that a slice would keep alive.
     package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        // If the goodbye cannot be sent, NIO reads what is left, which the user of the connection no longer expects.
+        // If close_notify cannot be sent, NIO reads the remaining input, which later handlers no longer expect.
         guard !isClosing else { return }
         let bytes = context.channel.allocator.buffer(buffer: unwrapInboundIn(data))
         context.fireChannelRead(wrapInboundOut(bytes))
     }
 
-    /// TLS keeps a buffer for the most that was ever encrypted at once.
+    /// Splits large writes, because TLS keeps a buffer as large as the largest write it has encrypted.
     package func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
-        // A server answers nobody yet: this says why it closes, and would wait for a handshake that may never end.
+        // Before the handshake, a server writes only to say why it is closing. That write would wait for a handshake
+        // that may never finish.
         guard isOpen || !isServer else {
             promise?.fail(ChannelError.ioOnClosedChannel)
             return close(context: context, mode: .all, promise: nil)
@@ -81,8 +82,8 @@ package final class SecureChannel: ChannelDuplexHandler {
         context.write(wrapOutboundOut(bytes), promise: promise)
     }
 
-    /// Says goodbye, and closes the socket without waiting for an answer. TLS would wait for seconds, and read
-    /// meanwhile, which a socket must not do once its kernel may give up (``KernelTimeout``).
+    /// Sends close_notify and closes the socket without waiting for a reply. TLS would wait for seconds and keep
+    /// reading, which is unsafe once the kernel may time out the socket (``KernelTimeout``).
     package func close(context: ChannelHandlerContext, mode: CloseMode, promise: EventLoopPromise<Void>?) {
         guard mode == .all, let socket = try? context.pipeline.syncOperations.context(handler: tls) else {
             return context.close(mode: mode, promise: promise)
@@ -108,7 +109,7 @@ package final class SecureChannel: ChannelDuplexHandler {
 
     package func errorCaught(context: ChannelHandlerContext, error: any Error) {
         switch error {
-        // The other side has closed without a goodbye. That the connection is closed follows.
+        // The other side closed without close_notify. The close itself is reported next.
         case NIOSSLError.uncleanShutdown, NIOSSLError.handshakeFailed(.sslError([.eofDuringHandshake])): break
         case is NIOSSLError, is NIOSSLExtraError, is BoringSSLError:
             context.fireErrorCaught(SecureChannelError(error, because: verification?.objection))
@@ -117,7 +118,7 @@ package final class SecureChannel: ChannelDuplexHandler {
     }
 }
 
-/// Verifies what the other side of one connection shows, and remembers what was wrong with it.
+/// Verifies the certificate chain presented on one connection, and records why it was rejected.
 ///
 /// Bound to the connection's loop.
 private final class PeerVerification {
@@ -151,24 +152,24 @@ package struct SecureChannelError: Error, CustomStringConvertible {
         description = "TLS failed: \(cause)"
     }
 
-    /// - Parameter objection: to the other side's certificate, if it was no good.
+    /// - Parameter objection: why the other side's certificate was rejected, if it was.
     fileprivate init(_ error: any Error, because objection: CertificateObjection?) {
         let text = "\(error)"
-        // BoringSSL's word for the cause, such as CERTIFICATE_VERIFY_FAILED, stands before a file and a line.
+        // BoringSSL's reason code, such as CERTIFICATE_VERIFY_FAILED, precedes a file name and line number.
         let cause = text.firstMatch(of: #/:([A-Z][A-Z0-9_]+) at /#).map { String($0.1) }
         self.init(cause: (cause ?? text) + (objection.map { ": \($0)" } ?? ""))
     }
 }
 
-/// Stands between TLS and the socket. TLS hands over each write in a buffer as large as its largest so far, of which
-/// the socket would keep hundreds for a client that does not read.
+/// Sits between TLS and the socket and shrinks oversized buffers. TLS emits each write in a buffer as large as its
+/// largest so far, and the socket would queue hundreds of them for a client that does not read.
 ///
 /// Bound to its loop.
 final class SocketWrites: ChannelOutboundHandler {
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    /// A buffer is kept if at least this part of it is in use.
+    /// A buffer is copied if less than 1/`minimumUse` of it is in use.
     private static let minimumUse = 4
 
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {

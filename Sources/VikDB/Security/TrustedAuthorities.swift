@@ -1,12 +1,12 @@
 import COpenSSL
 import Glibc
 
-/// Authorities that an operator trusts, and whether one of them has signed what others show.
+/// Verifies certificates against the CAs that an operator trusts.
 ///
-/// OpenSSL verifies, and not the BoringSSL of swift-nio-ssl. That would take any of several certificates with an
-/// authority's name and key, though it has expired, and would trust no intermediate authority without the one above it.
+/// Verification uses OpenSSL rather than swift-nio-ssl's BoringSSL. Given several certificates with a CA's name and
+/// key, BoringSSL may pick an expired one, and it does not trust an intermediate CA without its issuer.
 struct TrustedAuthorities: Sendable {
-    /// What a certificate is shown as.
+    /// The role in which a certificate is presented.
     enum CertificateUse: String {
         case client = "ssl_client"
         case server = "ssl_server"
@@ -14,12 +14,12 @@ struct TrustedAuthorities: Sendable {
 
     let certificates: [ParsedCertificate]
 
-    /// Whether other files hold one with the same name and key, for each of these.
+    /// Whether `others` contains a certificate with the same name and key for each of these CAs.
     func isCovered(by others: TrustedAuthorities) -> Bool {
         Set(certificates.map(\.owner)).isSubset(of: others.certificates.map(\.owner))
     }
 
-    /// Of several with one name and one key only that which lasts longest counts.
+    /// Among certificates with the same name and key, only the latest to expire counts.
     var ends: [CertificateEnd] {
         let lasting = Dictionary(certificates.map { ($0.owner, $0) }) { one, other in
             one.validity.upperBound < other.validity.upperBound ? other : one
@@ -27,9 +27,9 @@ struct TrustedAuthorities: Sendable {
         return lasting.values.map { CertificateEnd($0, source: .authorities, isAuthority: true) }
     }
 
-    /// Why the first certificate of `chain` is not good, if it is not. The others lead from it to an authority.
+    /// Why the first certificate in `chain` is rejected, or nil if it is valid. The others are intermediates.
     ///
-    /// - Parameter checksDates: whether all of them must be valid at present.
+    /// - Parameter checksDates: whether all the certificates must currently be valid.
     func objection(
         to chain: [ParsedCertificate], as role: CertificateUse, checksDates: Bool = true
     ) -> CertificateObjection? {
@@ -55,7 +55,7 @@ struct TrustedAuthorities: Sendable {
         }
     }
 
-    /// Certificates signed by way of MD5 can be forged. OpenSSL leaves it to its callers to refuse them.
+    /// Certificates signed with MD5 can be forged. OpenSSL leaves it to the caller to reject them.
     private static func objectionToDigests(of context: OpaquePointer?) -> CertificateObjection? {
         let chain = X509_STORE_CTX_get0_chain(context)
         for place in 0..<X509_STORE_CTX_get_num_untrusted(context) {
@@ -68,16 +68,16 @@ struct TrustedAuthorities: Sendable {
     }
 }
 
-/// Why a certificate that somebody shows is not good.
+/// Why a presented certificate was rejected.
 package struct CertificateObjection: Equatable, Sendable, CustomStringConvertible {
     package let description: String
 
     static let unreadable = Self(description: "a certificate cannot be decoded")
-    fileprivate static let forgeable = Self(description: "a certificate is signed by way of MD5, which can be forged")
+    fileprivate static let forgeable = Self(description: "a certificate is signed with MD5, which can be forged")
 
     private init(description: String) { self.description = description }
 
-    /// Of a verification that has failed.
+    /// Describes a failed verification.
     fileprivate init(_ context: OpaquePointer?, role: TrustedAuthorities.CertificateUse) {
         let code = X509_STORE_CTX_get_error(context)
         let culprit = X509_STORE_CTX_get_current_cert(context).flatMap { certificate in
@@ -89,18 +89,18 @@ package struct CertificateObjection: Equatable, Sendable, CustomStringConvertibl
             switch code {
             case X509_V_ERR_CERT_HAS_EXPIRED: "\(name) expired on \(CertificateEnd.date(validity.upperBound))"
             case X509_V_ERR_CERT_NOT_YET_VALID:
-                "\(name) is valid from \(CertificateEnd.date(validity.lowerBound)) on, and it is "
+                "\(name) is not valid until \(CertificateEnd.date(validity.lowerBound)), and it is "
                     + "\(CertificateEnd.date(time(nil))) by this machine's clock"
             case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT, X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY,
                 X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE, X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN,
                 X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
                 "\(name) is signed by \(Self.short(culprit?.issuer ?? "nobody")), which is not trusted"
-            case X509_V_ERR_INVALID_PURPOSE: "\(name) is not good for a \(role)"
+            case X509_V_ERR_INVALID_PURPOSE: "\(name) is not valid for a \(role)"
             default: "\(name): \(String(cString: X509_verify_cert_error_string(Int(code))))"
             }
     }
 
-    /// Strangers choose the names of what they show, and may not fill a log with them.
+    /// Untrusted peers choose the names in their certificates, and must not be able to flood the log with them.
     private static func short(_ name: String) -> String {
         name.utf8.count <= maxNameBytes ? name : String(decoding: name.utf8.prefix(maxNameBytes), as: UTF8.self) + "…"
     }

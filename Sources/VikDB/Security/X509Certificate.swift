@@ -1,7 +1,7 @@
 import COpenSSL
 import Glibc
 
-/// A certificate in the making.
+/// A certificate under construction.
 struct X509Certificate: ~Copyable {
     private let pointer: OpaquePointer
 
@@ -9,7 +9,7 @@ struct X509Certificate: ~Copyable {
     private static let serialBytes = 16
     private static let maxCommonNameBytes = 64
 
-    /// Not signed yet.
+    /// Creates an unsigned certificate.
     ///
     /// - Parameter validity: in seconds since 1970.
     init(commonName: String?, for key: borrowing KeyPair, valid validity: ClosedRange<Int>) {
@@ -24,11 +24,11 @@ struct X509Certificate: ~Copyable {
             X509_get_subject_name(pointer), "CN", MBSTRING_UTF8, name, Int32(name.count), -1, 0)
     }
 
-    /// Says the same as `other`, which has signed itself, but for its dates. Not signed yet.
+    /// Copies the self-signed certificate `other` with new dates. The copy still has to be signed.
     init(renewing other: ParsedCertificate, valid validity: ClosedRange<Int>) {
         pointer = X509_dup(other.pointer)!
-        // Some authorities have their serial number in all that they sign, as those of easy-rsa, and identify
-        // themselves in the same way. Any other gets a new number, because browsers want each number once.
+        // Some CAs, such as easy-rsa's, put their serial number in every certificate they sign, including their own, so
+        // they must keep it. Any other CA gets a new one, because browsers reject reused serial numbers.
         if X509_get_ext_by_NID(pointer, NID_authority_key_identifier, -1) < 0 { takeNumber() }
         setDates(validity)
     }
@@ -39,7 +39,7 @@ struct X509Certificate: ~Copyable {
 
     private borrowing func takeNumber() {
         var generator = SystemRandomNumberGenerator()
-        // Positive, as it must be.
+        // A serial number must be positive.
         let serial: [UInt8] = [1] + (1..<Self.serialBytes).map { _ in generator.next() }
         let number = BN_bin2bn(serial, Int32(serial.count), nil)
         BN_to_ASN1_INTEGER(number, X509_get_serialNumber(pointer))
@@ -59,9 +59,9 @@ struct X509Certificate: ~Copyable {
         X509_EXTENSION_free(made)
     }
 
-    /// Strict clients match certificates by these. Left out if the issuer has none.
+    /// Strict clients match certificates by key identifier. Omitted if the issuer has none.
     ///
-    /// - Parameter issuer: nil: itself.
+    /// - Parameter issuer: nil for a self-signed certificate.
     borrowing func addKeyIdentifier(_ extensionID: Int32, _ value: String, issuer: ParsedCertificate? = nil) {
         var context = X509V3_CTX()
         X509V3_set_ctx(&context, issuer?.pointer ?? pointer, pointer, nil, nil, 0)
@@ -70,10 +70,10 @@ struct X509Certificate: ~Copyable {
         X509_EXTENSION_free(made)
     }
 
-    /// - Parameter issuer: nil: itself.
+    /// - Parameter issuer: nil for a self-signed certificate.
     borrowing func sign(by issuer: ParsedCertificate? = nil, _ key: borrowing KeyPair) {
         X509_set_issuer_name(pointer, X509_get_subject_name(issuer?.pointer ?? pointer))
-        // The digest that goes with the key, which may be an operator's.
+        // Use the key's default digest, because the key may be operator-supplied.
         precondition(X509_sign(pointer, key.pointer, nil) > 0, "OpenSSL signs with a private key")
     }
 
@@ -88,13 +88,13 @@ struct X509Certificate: ~Copyable {
     }
 }
 
-/// When a new certificate is valid, in seconds since 1970.
+/// The validity period of a new certificate, in seconds since 1970.
 extension ClosedRange<Int> {
     static var secondsOfADay: Int { 24 * 60 * 60 }
 
-    /// From yesterday, because clocks differ, until so many days from now.
+    /// From yesterday, to allow for clock skew, until `count` days from now.
     static func days(_ count: Int) -> Self { until(time(nil) + count * secondsOfADay) }
 
-    /// - Parameter end: may have passed. Then it was valid for a day.
+    /// - Parameter end: may be in the past, in which case the period is one day long.
     static func until(_ end: Int) -> Self { Swift.min(time(nil), end) - secondsOfADay...end }
 }

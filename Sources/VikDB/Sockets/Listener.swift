@@ -3,11 +3,11 @@ import Logging
 import NIOCore
 import Synchronization
 
-/// A socket that listens until it is closed. Any thread.
+/// A socket that listens until it is closed. Thread-safe.
 ///
-/// If accept(2) fails with an error that NIO does not know, such as EPROTO or EPERM, NIO closes its channel for good,
-/// although that concerns one connection alone. So the socket is kept here, and goes to another channel then. Clients
-/// wait in its backlog meanwhile.
+/// If accept(2) fails with an error that NIO does not recognize, such as EPROTO or EPERM, NIO closes its channel
+/// permanently, even though only one connection is affected. This class therefore owns the socket and hands it to a new
+/// channel. Clients wait in the backlog in the meantime.
 package final class Listener: Sendable {
     /// Makes a channel for a descriptor of the socket.
     package typealias Opening = @Sendable (_ descriptor: NIOBSDSocket.Handle) -> EventLoopFuture<any Channel>
@@ -20,7 +20,7 @@ package final class Listener: Sendable {
         var mayLogAt: NIODeadline?
     }
 
-    /// Between the end of a channel and the next one.
+    /// The delay before a closed channel is replaced.
     private static let pause = TimeAmount.milliseconds(10)
     private static let logInterval = TimeAmount.minutes(1)
 
@@ -32,9 +32,9 @@ package final class Listener: Sendable {
 
     /// - Parameters:
     ///   - kind: what log lines call the connections, such as "client".
-    ///   - addresses: the first one of a kind that this machine has is listened at.
-    ///   - open: its channels accept nothing by themselves (`autoRead`).
-    /// - Throws: `IOError` if none can be listened at.
+    ///   - addresses: the candidates; the first that is available on this machine is bound.
+    ///   - open: creates channels that do not accept until told to (`autoRead` is off).
+    /// - Throws: `IOError` if none of the addresses can be bound.
     package init(
         _ kind: String, at addresses: [SocketAddress], on eventLoop: any EventLoop, logger: Logger,
         _ open: @escaping Opening
@@ -45,7 +45,7 @@ package final class Listener: Sendable {
         state = Mutex(State(socket: try ListeningSocket(atFirstOf: addresses), open: open))
     }
 
-    /// The one that accepts at present; nil once it is closed.
+    /// The current channel; nil once the listener is closed.
     package var channel: (any Channel)? { state.withLock { $0?.channel } }
 
     /// Opens the first channel.
@@ -65,13 +65,13 @@ package final class Listener: Sendable {
         }
     }
 
-    /// Accepts connections from now on.
+    /// Starts accepting connections.
     package func accept() {
         let channel = state.withLock { state in
             state?.isAccepting = true
             return state?.channel
         }
-        // If it has just ended, the next one accepts.
+        // If the channel has just closed, its replacement will start accepting.
         channel?.setOption(.autoRead, value: true).whenFailure { _ in }
     }
 
@@ -115,7 +115,7 @@ package final class Listener: Sendable {
         if isAccepting { channel.setOption(.autoRead, value: true).whenFailure { _ in } }
     }
 
-    /// - Parameter eventLoop: the present one. If all are being shut down, others may take no more tasks.
+    /// - Parameter eventLoop: the current loop. During shutdown, other loops may no longer accept tasks.
     private func startAgain(on eventLoop: any EventLoop) {
         guard state.withLock({ $0 != nil }) else { return }
         eventLoop.scheduleTask(in: Self.pause) { [self] in
@@ -128,13 +128,13 @@ package final class Listener: Sendable {
     }
 }
 
-/// The system's socket, which listens for as long as this exists. Any thread.
+/// The OS socket, which listens for the lifetime of this object. Thread-safe.
 private final class ListeningSocket: Sendable {
     private static let backlog: Int32 = 1_024
 
     private let descriptor: NIOBSDSocket.Handle
 
-    /// - Throws: `IOError` if none of the addresses can be listened at.
+    /// - Throws: `IOError` if none of the addresses can be bound.
     init(atFirstOf addresses: [SocketAddress]) throws {
         var result = Result<NIOBSDSocket.Handle, IOError>.failure(IOError(errnoCode: EADDRNOTAVAIL, reason: "bind"))
         for address in addresses {
@@ -159,7 +159,7 @@ private final class ListeningSocket: Sendable {
         var (yes, no) = (Int32(1), Int32(0))
         let size = socklen_t(MemoryLayout<Int32>.size)
         setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &yes, size)
-        // With IPv6, all interfaces are those for IPv4 as well, whatever the system's default is.
+        // Make the IPv6 wildcard address accept IPv4 too, regardless of the system default.
         if isIPv6 { setsockopt(descriptor, Int32(IPPROTO_IPV6), IPV6_V6ONLY, &no, size) }
         guard address.withSockAddr({ bind(descriptor, $0, socklen_t($1)) }) == 0,
             Glibc.listen(descriptor, backlog) == 0
@@ -170,14 +170,14 @@ private final class ListeningSocket: Sendable {
         return .success(descriptor)
     }
 
-    /// Another descriptor, for a channel to close.
+    /// A duplicate descriptor that a channel can own and close.
     func duplicate() throws -> NIOBSDSocket.Handle {
         let duplicate = fcntl(descriptor, F_DUPFD_CLOEXEC, 0)
         guard duplicate >= 0 else { throw IOError(errnoCode: errno, reason: "fcntl") }
         return duplicate
     }
 
-    /// Sets the backlog anew, which each channel changes.
+    /// Restores the backlog size, which each new channel changes.
     func restoreBacklog() {
         _ = listen(descriptor, Self.backlog)
     }
@@ -201,7 +201,7 @@ final class AcceptBackoff: ChannelInboundHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        // A client that has given up meanwhile is no trouble.
+        // A connection that the client has already aborted is harmless.
         guard let error = error as? IOError, error.errnoCode != ECONNABORTED else { return }
         report(error)
         // Any other error ends the channel.
@@ -217,13 +217,13 @@ final class AcceptBackoff: ChannelInboundHandler {
     }
 }
 
-/// How long the kernel waits for an acknowledgement before it ends a connection. The users of a connection give up
-/// earlier, so that this never happens.
+/// How long the kernel waits for an acknowledgement before it drops a connection. VikDB always gives up first, so this
+/// timeout never fires.
 ///
 /// The kernel would report the error of its last attempt to send. With a null route that is EINVAL. If read(2) returns
 /// it, NIO assumes a programming error and ends the process (docs/decisions/0005-dead-connections.md).
 package enum KernelTimeout {
-    /// Linux's TCP_USER_TIMEOUT, which NIO does not name. It overrides tcp_retries2 and the number of keep-alive
+    /// Linux's TCP_USER_TIMEOUT, for which NIO has no constant. It overrides tcp_retries2 and the number of keep-alive
     /// probes.
     package static let option = ChannelOptions.Types.SocketOption.tcpOption(NIOBSDSocket.Option(rawValue: 18))
     /// In milliseconds: longer than a process is suspended, and short enough for the kernel's arithmetic, which may

@@ -1,24 +1,25 @@
 import NIOCore
 
-/// Room that the holders of all addresses share: connections, or bytes of memory.
+/// Capacity shared by holders from all addresses: connections, or bytes of memory.
 ///
-/// Nobody is refused while there is room, so one address may be all clients. Once there is none, the address with the
-/// largest share makes way, its oldest holder first, so no address keeps others out.
+/// Nothing is rejected while capacity remains, so all clients may come from one address. Once the quota is full,
+/// holders are evicted from the address with the largest share, oldest first, so no address can lock out the others.
 package struct Quota<Holder: Hashable> {
     private struct Holding {
         let source: SourceAddress
         var amount: Int
-        /// Higher than that of all older holders.
+        /// A sequence number; newer holders have higher values.
         var age: UInt64 = 0
         var older: Holder?
         var newer: Holder?
     }
 
-    /// What the holders of one address have together. They form a list by age, so that any of them can leave it.
+    /// The combined holdings of one address. Its holders form a doubly linked list by age, so any of them can be
+    /// removed.
     private struct Share {
         var amount: Int
         var oldest: Holder
-        /// Of the oldest one.
+        /// The oldest holder's `age`.
         var age: UInt64
         var newest: Holder
     }
@@ -35,7 +36,7 @@ package struct Quota<Holder: Hashable> {
 
     // MARK: Places: a newcomer always gets one
 
-    /// Who must make way for one more holder at `source`, perhaps of that address itself. Nil: there is room.
+    /// The holder to evict to admit another from `source`, possibly from the same address. Nil if there is room.
     package func displaced(by source: SourceAddress) -> Holder? {
         guard total >= limit else { return nil }
         return largestShare { address, share in share.amount + (address == source ? 1 : 0) }?.oldest
@@ -43,7 +44,7 @@ package struct Quota<Holder: Hashable> {
 
     /// Gives `holder` a place.
     ///
-    /// - Returns: who has lost it, if there was no room.
+    /// - Returns: the evicted holder, if the quota was full.
     package mutating func admit(_ holder: Holder, of source: SourceAddress) -> Holder? {
         let displaced = displaced(by: source)
         if let displaced { remove(displaced) }
@@ -51,12 +52,12 @@ package struct Quota<Holder: Hashable> {
         return displaced
     }
 
-    // MARK: Amounts: who holds most gets no more
+    // MARK: Amounts: the largest share gets no more
 
-    /// Gives `holder` so much more, if there is room, or if others make enough by going down to what `source` would
-    /// have.
+    /// Adds `amount` to `holder` if there is room, or if shrinking other shares to the new share of `source` would free
+    /// enough.
     ///
-    /// - Returns: who has lost everything for it. Nil: it is refused.
+    /// - Returns: the evicted holders, or nil if the request is rejected.
     package mutating func take(_ amount: Int, for holder: Holder, of source: SourceAddress) -> [Holder]? {
         var displaced: [Holder] = []
         if total + amount > limit {
@@ -73,7 +74,7 @@ package struct Quota<Holder: Hashable> {
         return displaced
     }
 
-    /// Takes back a part of what `holder` has. Without effect if it had to make way.
+    /// Releases part of `holder`'s amount. Does nothing if it has been evicted.
     package mutating func release(_ amount: Int, of holder: Holder) {
         guard let holding = holdings[holder] else { return }
         precondition(amount <= holding.amount, "more is released than was taken")
@@ -82,7 +83,7 @@ package struct Quota<Holder: Hashable> {
 
     // MARK: Both
 
-    /// - Returns: whether it had anything: not if it had to make way.
+    /// - Returns: whether it held anything; false if it has been evicted.
     @discardableResult
     package mutating func remove(_ holder: Holder) -> Bool {
         unlink(holder) != nil
@@ -104,7 +105,7 @@ package struct Quota<Holder: Hashable> {
         shares[source]!.amount += amount
     }
 
-    /// Of equal ones that whose oldest holder is the oldest. Looks at every address, but only when there is no room.
+    /// Ties go to the share with the oldest holder. Scans every address, but runs only when the quota is full.
     private func largestShare(_ amount: (SourceAddress, Share) -> Int) -> Share? {
         var largest: (amount: Int, share: Share)?
         for (source, share) in shares {
@@ -149,19 +150,19 @@ package struct Quota<Holder: Hashable> {
     }
 }
 
-/// Who a connection comes from, as far as its share of a ``Quota`` goes.
+/// The origin of a connection, for the purposes of a ``Quota``.
 ///
-/// IPv4 counts by address, IPv6 by /64: that is what one customer of a provider has, and can use up address by address.
-/// Machines that are known are told apart by their whole address.
+/// IPv4 is grouped by address and IPv6 by /64, because one ISP customer gets a whole /64 and can use every address in
+/// it. Known machines are distinguished by their full address.
 package struct SourceAddress: Hashable, Sendable {
     private let isIPv6: Bool
     private let bits: UInt64
-    /// The second half of an IPv6 address, if it counts.
+    /// The lower 64 bits of an IPv6 address, if they are significant.
     private let host: UInt64
 
     /// - Parameters:
-    ///   - address: nil: unknown, which all such connections share.
-    ///   - isWhole: whether addresses of one /64 differ.
+    ///   - address: nil if unknown; all such connections count as one source.
+    ///   - isWhole: whether to distinguish addresses within a /64.
     package init(_ address: SocketAddress?, isWhole: Bool = false) {
         switch address {
         case .v4(let address):
@@ -179,7 +180,7 @@ package struct SourceAddress: Hashable, Sendable {
                     UInt64(bigEndian: $0.loadUnaligned(fromByteOffset: 16, as: UInt64.self))
                 )
             }
-            // ::ffff:0:0/96 stands for IPv4.
+            // ::ffff:0:0/96 holds IPv4-mapped addresses.
             isIPv6 = prefix != 0 || rest >> 32 != 0xFFFF
             bits = isIPv6 ? prefix : rest & 0xFFFF_FFFF
             host = isIPv6 && isWhole ? rest : 0

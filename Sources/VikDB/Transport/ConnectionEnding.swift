@@ -4,7 +4,7 @@ import VikWire
 struct ConnectionEnding: Error, Equatable {
     /// The same text for the same cause, so that repetitions are recognized.
     var cause: String
-    /// What varies between occurrences.
+    /// Details that vary between occurrences.
     var detail = ""
 
     static let closedByPeer = Self(cause: "closed by the peer")
@@ -19,8 +19,8 @@ struct ConnectionEnding: Error, Equatable {
     static let tooManyStrangers = Self(cause: "too many connections have not said hello")
     static let unknownToPeer = Self(cause: "it says that this node is no member of the cluster, or no longer")
     static let storeRefused = Self(cause: "it refuses this node's directories: others are on record for this member")
-    static let otherStore = Self(cause: "it showed another store than the one on record, which has dialled")
-    static let joinAnswered = Self(cause: "asked who it is")
+    static let otherStore = Self(cause: "it presented a different store from the one on record, which has dialled")
+    static let joinAnswered = Self(cause: "asked for its member id")
 
     static func violation(_ error: WireError) -> Self {
         Self(cause: violationCause, detail: error.description)
@@ -28,7 +28,7 @@ struct ConnectionEnding: Error, Equatable {
 
     var isViolation: Bool { cause == Self.violationCause }
 
-    /// The node refuses a well-formed message of the peer.
+    /// The node rejects a well-formed message from the peer.
     static func refused(_ reason: String) -> Self {
         Self(cause: refusalCause, detail: reason)
     }
@@ -42,20 +42,20 @@ struct ConnectionEnding: Error, Equatable {
 /// The cluster's secret, and certificates.
 extension ConnectionEnding {
     static let onlyPeerEncrypts = Self(
-        cause: "the peer encrypts, by -cluster-secret-file or -peer-cert-file, and this node has neither")
+        cause: "the peer encrypts using -cluster-secret-file or -peer-cert-file, and this node has neither")
     static let onlyThisNodeHasSecret = Self(cause: "this node uses -cluster-secret-file, the peer has none")
     static let onlyPeerHasSecret = Self(cause: "the peer uses -cluster-secret-file, this node has none")
     static let onlyThisNodeEncrypts = Self(cause: "this node uses -peer-cert-file, the peer does not encrypt")
-    static let otherSecret = Self(cause: "the peer's -cluster-secret-file does not hold the secret of this node's")
+    static let otherSecret = Self(cause: "the peer's -cluster-secret-file does not hold this node's secret")
     static let peerIsOld = Self(
         cause: "the peer is of an earlier version, which does not encrypt: -accept-plain-peers proved lets it in while "
             + "you upgrade")
     static let closedAtEncryption = Self(
         cause: "closed by the peer when asked to encrypt: it may have no -cluster-secret-file or -peer-cert-file, or "
-            + "be of an earlier version, its log says why")
+            + "run an earlier version, its log says why")
     static let closedAtProof = Self(
         cause:
-            "closed by the peer when shown that this node knows the secret: its -cluster-secret-file may hold another")
+            "closed by the peer after this node proved its secret: its -cluster-secret-file may hold another")
 
     static let outdatedCredentials = Self(
         cause: "it relied on a secret or an authority that this node trusts no longer")
@@ -69,7 +69,7 @@ extension ConnectionEnding {
     }
 }
 
-/// Names.
+/// Name resolution.
 extension ConnectionEnding {
     static let lookUpTimedOut = Self(cause: "looking up its name takes too long")
 

@@ -11,7 +11,7 @@ package final class JoinClient: PeerConnectionOwner {
         package let ownHost: String?
     }
 
-    /// Why there was no answer. `cause` is the same text for the same cause.
+    /// Why there was no reply. `cause` is the same text for the same cause.
     package struct Failure: Error, CustomStringConvertible {
         package let cause: String
         package let description: String
@@ -34,8 +34,8 @@ package final class JoinClient: PeerConnectionOwner {
         self.promise = promise
     }
 
-    /// Succeeds with the answer, or fails with a ``Failure``, within the limits for one look-up and two handshakes, and
-    /// one more handshake for each further address of the member.
+    /// Succeeds with the reply or fails with a ``Failure``. Takes at most one lookup timeout and two handshake
+    /// timeouts, plus one handshake timeout for each additional address of the member.
     package static func ask(
         _ member: PeerAddress, _ request: JoinRequest, on eventLoop: any EventLoop, options: TransportOptions
     ) -> EventLoopFuture<Answer> {

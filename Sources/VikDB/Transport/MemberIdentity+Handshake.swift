@@ -1,6 +1,6 @@
 import VikWire
 
-/// What a node says in a handshake, and which answers it accepts.
+/// Builds this node's handshake messages and validates the peer's.
 extension MemberIdentity {
     package func hello(to peer: MemberID, on channel: PeerChannel, _ local: LocalHello) -> Hello {
         guard let address else { preconditionFailure("a single node has no peers") }
@@ -14,10 +14,10 @@ extension MemberIdentity {
             recordedStore: local.recordedStore)
     }
 
-    /// The answer to `hello`, without features that its sender does not understand.
+    /// The reply to `hello`, without features that its sender does not understand.
     package func answer(to hello: Hello, _ local: LocalHello) -> Hello {
         var answer = self.hello(to: hello.member, on: hello.channel, local)
-        // This node may hold its cluster below a level that the cluster has, as the other side knows.
+        // This node may be capped below a level that the other side knows the cluster has already reached.
         answer.maxVersion = max(answer.maxVersion, min(hello.minVersion, Hello.currentVersion))
         answer.features &= hello.features | HelloFeatures.https.rawValue
         if answer.understands(.logEnd), let end = local.logEnd {
@@ -28,22 +28,22 @@ extension MemberIdentity {
         return answer
     }
 
-    /// The answer to a dialler of another cluster, which tells it just that: not even which cluster this is, because
-    /// who knows that may pass for a former member.
+    /// The reply to a dialler from another cluster, which reveals only that the clusters differ. The real cluster id is
+    /// withheld, because anyone who knows it could pose as a former member.
     package func refusal(to hello: Hello, _ local: LocalHello) -> Hello {
         var system = SystemRandomNumberGenerator()
         let stranger = LocalHello(
             clusterID: ClusterID(using: &system), state: .entries, level: local.level, highestLevel: local.highestLevel)
         var answer = self.answer(to: hello, stranger)
         answer.store = StoreID(using: &system)
-        // A founder that expects one of its own here heeds nobody else.
+        // A founder ignores the reply unless it comes from the member that it expects at this address.
         answer.member = hello.peer
         return answer
     }
 
     /// Why a well-formed Hello is refused; nil if it comes from a peer. The rules are in `proto-spec.md`.
     ///
-    /// - Parameter dialled: whom this node dialled, and for which channel; nil if the other side dialled.
+    /// - Parameter dialled: the member and channel that this node dialled; nil if the other side dialled.
     package func refusal(
         of hello: Hello, _ local: LocalHello, dialled: (member: MemberID, channel: PeerChannel)?,
         isPeer: (MemberID) -> Bool
@@ -58,7 +58,7 @@ extension MemberIdentity {
             return HelloRefusal(cause: "\(who) answers, which is another member")
         }
         if let dialled, hello.channel != dialled.channel {
-            return HelloRefusal(cause: "\(who) answers for the other channel")
+            return HelloRefusal(cause: "\(who) replied for a different channel")
         }
         if hello.clusterID != clusterID, hello.clusterID != .zero, clusterID != .zero {
             return HelloRefusal(
@@ -78,11 +78,12 @@ extension MemberIdentity {
         if hello.maxVersion < local.level.rawValue {
             return HelloRefusal(
                 cause: "\(who) speaks version \(hello.maxVersion) of the protocol, and this cluster needs "
-                    + "\(local.level) by now: start it with a newer vikdb",
+                    + "\(local.level): start it with a newer vikdb",
                 isOutdated: true)
         }
         if hello.peer != id {
-            // In this node's place it expects a founder that has become another member, or that this one has replaced.
+            // The sender expects a founder at this address that has since become another member or been replaced by
+            // this node.
             return HelloRefusal(
                 cause: "\(who) means to reach another member",
                 isOfNewcomer: dialled == nil && clusterID != .zero && hello.clusterID == .zero)
@@ -107,20 +108,19 @@ extension MemberIdentity {
 package struct HelloRefusal {
     /// The same text for the same cause.
     let cause: String
-    /// The answer says so, so that both sides log why.
+    /// The sender belongs to another cluster. The reply says so, so that both sides log the reason.
     package var isOfOtherCluster = false
-    /// The sender belongs to this cluster but is no longer a member, perhaps without knowing it. The answer says so.
+    /// The sender belongs to this cluster but is no longer a member, perhaps without knowing it. The reply says so.
     package var isOfFormerMember = false
-    /// The sender belongs to no cluster yet, and would bootstrap one with whoever it expects here, but this node has
-    /// another. The answer says that it is unknown here.
+    /// The sender has no cluster yet and would bootstrap one with the member it expects here, but this node already
+    /// belongs to a cluster. The reply says that the sender is unknown.
     package var isOfNewcomer = false
-    /// This node belongs to no cluster yet. The one that answers does, and says that this node is unknown there, or its
-    /// store.
+    /// This node has no cluster yet. The replying node has one, and does not recognize this node or its store.
     package var isByStrangers = false
     /// This node does not know the sender as a member, but may lag behind it, or have lost its store.
     package var mayBeNew = false
-    /// Another store is on record for the sender's member. The answer says so.
+    /// Another store is on record for the sender's member. The reply says so.
     var isOfOtherStore = false
-    /// The sender does not speak the version that the cluster needs. The answer's versions say so.
+    /// The sender does not speak the version that the cluster needs. The reply's versions say so.
     var isOutdated = false
 }

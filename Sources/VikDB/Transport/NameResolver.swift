@@ -4,14 +4,14 @@ import NIOPosix
 import Synchronization
 import VikWire
 
-/// Looks up names off the event loop, each on its own thread, and no name twice at a time. A look-up that hangs costs
-/// only its thread.
+/// Resolves names off the event loop, with one thread per name and at most one lookup per name at a time. A lookup that
+/// hangs costs only its thread.
 ///
 /// Bound to its loop.
 package final class NameResolver {
     package typealias Answer = Result<[SocketAddress], HostLookUpError>
 
-    /// Maximum number of concurrent look-ups, and so of threads: one for each possible member, and as many again for
+    /// Maximum number of concurrent lookups, and so of threads: one for each possible member, and as many again for
     /// former members whose names still hang.
     package static let maxLookUps = 2 * WireLimits.maxMembers
 
@@ -42,7 +42,7 @@ package final class NameResolver {
         }
     }
 
-    /// Drops the callbacks of `owner`. A look-up that has begun goes on, so no other starts for the same name.
+    /// Drops the callbacks of `owner`. A lookup in progress continues, so no second one starts for the same name.
     func forget(_ owner: AnyObject) {
         for host in underWay.keys { underWay[host]![ObjectIdentifier(owner)] = nil }
     }
@@ -70,7 +70,7 @@ package final class NameResolver {
     }
 }
 
-/// Carries answers from the threads of look-ups to the resolver's loop until the resolver is closed. Any thread.
+/// Delivers results from lookup threads to the resolver's loop until the resolver is closed. Thread-safe.
 private final class WayBack: Sendable {
     private let resolver = Mutex<NIOLoopBound<NameResolver>?>(nil)
 
@@ -82,7 +82,7 @@ private final class WayBack: Sendable {
         resolver.withLock { $0 = nil }
     }
 
-    /// Holds the lock while it schedules the answer, because the loop may end after ``close()``.
+    /// Holds the lock while scheduling the result, because the loop may shut down after ``close()``.
     func deliver(_ host: String, _ answer: NameResolver.Answer) {
         resolver.withLock { resolver in
             guard let resolver else { return }

@@ -3,8 +3,8 @@ import NIOCore
 import NIOPosix
 import VikWire
 
-/// The address at which one peer is dialled. Each attempt looks its name up again, because the peer may have moved. If
-/// that fails or takes too long, the attempt uses the addresses found last.
+/// The address at which one peer is dialled. Each attempt resolves the name again, because the peer may have moved. If
+/// that fails or times out, the attempt uses the last known addresses.
 ///
 /// Shared by the links to the peer, and bound to their loop.
 package final class PeerAddress {
@@ -19,7 +19,7 @@ package final class PeerAddress {
     private var known: [SocketAddress] = []
     private var waiting: [(Result<[SocketAddress], ConnectionEnding>) -> Void] = []
     private var lookUp = LookUp.none
-    /// Why the last look-up failed, as logged.
+    /// Why the last lookup failed, as logged.
     private var trouble: String?
     private var isStopped = false
 
@@ -27,11 +27,11 @@ package final class PeerAddress {
         case none
         /// Callers wait until the timer fires.
         case begun(Scheduled<Void>)
-        /// Nobody waits any more, but the look-up still runs: another one would only hang too.
+        /// Nobody waits any more, but the lookup still runs: another one would only hang too.
         case overdue
     }
 
-    /// - Parameter limit: how long to wait for a look-up; nil: as the options say.
+    /// - Parameter limit: the lookup timeout; nil uses the one in `options`.
     package init(
         _ address: HostPort, resolver: NameResolver, eventLoop: any EventLoop, options: TransportOptions,
         logger: Logger, limit: TimeAmount? = nil
@@ -46,7 +46,7 @@ package final class PeerAddress {
         isLiteral = !known.isEmpty
     }
 
-    /// Fails whatever waits for an address.
+    /// Fails all pending requests for an address.
     package func stop() {
         guard !isStopped else { return }
         isStopped = true
@@ -55,14 +55,14 @@ package final class PeerAddress {
         tell(.failure(.stopped))
     }
 
-    /// Whether the peer was last found at this whole address.
+    /// Whether this full address is among the peer's last known addresses.
     func includes(_ source: SourceAddress) -> Bool {
         known.contains { SourceAddress($0, isWhole: true) == source }
     }
 
     // MARK: Dialling
 
-    /// Tries the addresses in turn, each with the whole connect timeout.
+    /// Tries the addresses in turn, each with the full connect timeout.
     ///
     /// - Parameter dialled: called once.
     func dial(_ dialled: @escaping (Result<any Channel, ConnectionEnding>) -> Void) {
@@ -98,12 +98,12 @@ package final class PeerAddress {
             }
     }
 
-    /// The peer answered there, so this address comes first next time.
+    /// The peer responded at this address, so it is tried first next time.
     func reached(at address: SocketAddress?) {
         move(address, toFront: true)
     }
 
-    /// Something else answered there, or nothing, so this address comes last next time.
+    /// The peer was not found at this address, so it is tried last next time.
     func failed(at address: SocketAddress?) {
         move(address, toFront: false)
     }
@@ -116,7 +116,7 @@ package final class PeerAddress {
 
     // MARK: Looking up
 
-    /// Calls `found` once, synchronously if no look-up is needed. On success there is at least one address.
+    /// Calls `found` once, synchronously if no lookup is needed. On success there is at least one address.
     func find(_ found: @escaping (Result<[SocketAddress], ConnectionEnding>) -> Void) {
         guard !isStopped else { return found(.failure(.stopped)) }
         if isLiteral { return found(.success(known)) }
@@ -143,7 +143,7 @@ package final class PeerAddress {
         }
     }
 
-    /// Addresses found before keep their order, so the one that answered last stays first.
+    /// Known addresses keep their order, so the last one to respond stays first.
     private func succeed(_ addresses: [SocketAddress]) {
         let addresses = addresses.map { found in
             var found = found

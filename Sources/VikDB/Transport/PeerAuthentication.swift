@@ -4,16 +4,16 @@ import VikWire
 /// One side of the exchange that proves, on an encrypted connection and before anything else, that both sides know the
 /// cluster's secret (`proto-spec.md`, Authentication).
 ///
-/// The dialler proves first, so that who only connects learns nothing to try guesses of the secret on.
+/// The dialler proves first, so merely connecting gives an attacker nothing to test guesses of the secret against.
 struct PeerAuthentication {
     enum Side {
         case dialler
         case acceptor
     }
 
-    /// What follows from the other side's proof.
+    /// The result of checking the other side's proof.
     enum Verdict {
-        /// It knows this secret. Send the answer, if there is one; the handshake follows.
+        /// The other side knows this secret. Send the reply, if there is one; the handshake follows.
         case known(ClusterSecret, answer: ByteBuffer?)
         case refused(ConnectionEnding)
     }
@@ -23,7 +23,7 @@ struct PeerAuthentication {
     private let dialler: CertificateFingerprint
     private let acceptor: CertificateFingerprint
 
-    /// - Parameter peer: of the certificate that the other side has shown.
+    /// - Parameter peer: the fingerprint of the other side's certificate.
     init(as side: Side, _ credentials: PeerCredentials, peer: CertificateFingerprint) {
         self.side = side
         secrets = credentials.secrets
@@ -64,7 +64,7 @@ struct PlainAuthentication {
     enum Step {
         /// Send this; then only a frame that `next` allows may come.
         case send(ByteBuffer, next: FrameDecoder.Mode)
-        /// The other side knows this secret. Send the answer, if there is one; the handshake follows.
+        /// The other side knows this secret. Send the reply, if there is one; the handshake follows.
         case known(ClusterSecret, answer: ByteBuffer?)
         case refused(ConnectionEnding)
     }
@@ -73,7 +73,7 @@ struct PlainAuthentication {
     private let secrets: [ClusterSecret]
     /// This side's challenge.
     private let nonce: [UInt8]
-    /// The other side's, once received.
+    /// The other side's challenge, once received.
     private var challenge: [UInt8]?
 
     /// - Parameter secrets: at least one. The acceptor uses its first, since it cannot tell which the dialler has.

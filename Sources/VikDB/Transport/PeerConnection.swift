@@ -1,11 +1,11 @@
 import NIOCore
 import VikWire
 
-/// Learns what happens on a ``PeerConnection``.
+/// Receives the events of a ``PeerConnection``.
 protocol PeerConnectionOwner: AnyObject {
     /// The socket is open.
     func connectionBegan(_ connection: PeerConnection)
-    /// The other side, which has dialled, begins to encrypt. Allow it with ``PeerConnection/encrypt()``, now or later.
+    /// The dialler has started a TLS handshake. Allow it with ``PeerConnection/encrypt()``, now or later.
     func connectionAsksToEncrypt(_ connection: PeerConnection)
     /// The other side has proved that it knows the cluster's secret, if there is one. The handshake comes next.
     func connectionMayGreet(_ connection: PeerConnection)
@@ -21,9 +21,9 @@ extension PeerConnectionOwner {
     func connectionAsksToEncrypt(_ connection: PeerConnection) {}
 }
 
-/// A replication connection, dialled or accepted: splits what arrives into frames, and ends at the first byte that
-/// breaks the protocol. Other connections are not affected. If the cluster has a secret or an authority, it encrypts,
-/// and both sides prove that they belong to the cluster before anything else.
+/// A replication connection, dialled or accepted. It splits incoming bytes into frames, and closes at the first byte
+/// that violates the protocol. Other connections are not affected. If the cluster has a secret or a CA, the connection
+/// is encrypted, and both sides first prove that they belong to the cluster.
 ///
 /// Bound to the node's loop; the last handler of its channel, and the only one unless it encrypts.
 final class PeerConnection: ChannelInboundHandler {
@@ -36,31 +36,31 @@ final class PeerConnection: ChannelInboundHandler {
     private var context: ChannelHandlerContext?
     private var decoder: FrameDecoder
     private let side: PeerAuthentication.Side
-    /// Nil: whoever is there is trusted.
+    /// Nil if any peer is trusted.
     private let credentials: PeerCredentials?
-    /// Who is trusted without encryption; nil: nobody.
+    /// The peers trusted without encryption; nil if none are.
     private let plainPeers: PlainPeers?
     private var trust: Trust
-    /// What the other side has shown: its certificate, and that it knows this secret.
+    /// The certificate that the other side presented, and the secret that it proved.
     private var certificate: PeerCertificate?
     private var secret: ClusterSecret?
     /// The host that was dialled; nil if the other side has dialled.
     private let dialledHost: String?
-    /// What the handshake may begin with.
+    /// The frames that may start the handshake.
     private let handshakeMode: FrameDecoder.Mode
     /// Received bytes that are not yet a whole frame. Limited to one frame, whose length was checked, and one read.
     private var rest = ByteBuffer()
     private let options: TransportOptions
     private var watch: AcknowledgementWatch
-    /// Limits the handshake, and later schedules the next check for acknowledgements.
+    /// Times out the handshake, and later schedules the next check for acknowledgements.
     private var timer: Scheduled<Void>?
     private var hasBegun = false
 
-    /// How far the other side has shown that it belongs to the cluster. Only what is trusted reaches the owner.
+    /// The progress of the other side's authentication. Only trusted frames reach the owner.
     private enum Trust {
         /// Its first byte shows whether it encrypts.
         case unknown
-        /// It may begin to encrypt.
+        /// Waiting to start the TLS handshake.
         case waiting
         case encrypting
         case proving(PeerAuthentication)
@@ -69,9 +69,9 @@ final class PeerConnection: ChannelInboundHandler {
     }
 
     /// - Parameters:
-    ///   - mode: what the other side's handshake begins with.
+    ///   - mode: the frames that may start the other side's handshake.
     ///   - host: the host that was dialled; nil for an acceptor.
-    ///   - isPlain: whether a dialler does without encryption, as ``TransportOptions/plainPeers`` allows.
+    ///   - isPlain: whether a dialler skips encryption, as ``TransportOptions/plainPeers`` allows.
     init(
         to host: String?, expecting mode: FrameDecoder.Mode, isPlain: Bool = false, options: TransportOptions,
         owner: any PeerConnectionOwner
@@ -93,7 +93,7 @@ final class PeerConnection: ChannelInboundHandler {
         context?.remoteAddress?.ipAddress ?? "an unknown address"
     }
 
-    /// The handshake is done: the other side is `peer`, and only what `mode` allows may follow.
+    /// Completes the handshake: the other side is `peer`, and only frames that `mode` allows may follow.
     func established(with peer: Hello, allowing mode: FrameDecoder.Mode) {
         self.peer = peer
         decoder.mode = mode
@@ -101,7 +101,7 @@ final class PeerConnection: ChannelInboundHandler {
         scheduleWatch()
     }
 
-    /// Allows no further frame, because this node's answer comes next. That may take a while.
+    /// Allows no further frame, because this node's reply comes next. That may take a while.
     func expectNothing() {
         decoder.mode = .nothing
     }
@@ -111,22 +111,22 @@ final class PeerConnection: ChannelInboundHandler {
         context?.writeAndFlush(wrapOutboundOut(bytes), promise: nil)
     }
 
-    /// Bytes that the socket has not accepted yet; 0 if they are few.
+    /// Bytes that the socket has not accepted yet; 0 while the channel is still writable.
     var unsentBytes: Int {
         guard let channel = context?.channel, !channel.isWritable else { return 0 }
         return (try? channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0
     }
 
-    /// Whether the other side may say that it is at `host`. Only certificates of an authority tell.
+    /// Whether the other side may claim to be at `host`. This can be checked only with CA-signed certificates.
     func isNamed(_ host: String) -> Bool {
         guard let credentials, let certificate else { return true }
         return credentials.accepts(certificate, ofHost: host)
     }
 
-    /// Whether nobody can read what is sent here.
+    /// Whether the connection uses TLS.
     var isEncrypted: Bool { certificate != nil }
 
-    /// Ends the connection if it relies on a secret or an authority that the node no longer trusts.
+    /// Ends the connection if it relies on a secret or a CA that the node no longer trusts.
     func endUnlessTrusted(by new: PeerCredentials) {
         guard let credentials, !new.keepsConnection(of: credentials, provedBy: secret) else { return }
         end(.outdatedCredentials)
@@ -212,7 +212,7 @@ final class PeerConnection: ChannelInboundHandler {
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         if let error = error as? SecureChannelError { return end(.failed(toEncrypt: error)) }
-        // A peer that does not encrypt may close before it has read all that TLS says, which is an error here.
+        // A peer without encryption may close before reading the whole TLS greeting, which shows up here as an error.
         if case .encrypting = trust, side == .dialler { return end(.closedAtEncryption) }
         end(ConnectionEnding(cause: errorText(of: error)))
     }
@@ -248,7 +248,7 @@ final class PeerConnection: ChannelInboundHandler {
 
     // MARK: Trust
 
-    /// Puts TLS between the socket and this handler, and hands it what has come.
+    /// Inserts TLS between the socket and this handler, and feeds it the bytes received so far.
     func encrypt() {
         guard case .waiting = trust, owner != nil, let context, let credentials else { return }
         trust = .encrypting
@@ -265,9 +265,9 @@ final class PeerConnection: ChannelInboundHandler {
         pipeline.fireChannelRead(NIOAny(first))
     }
 
-    /// Whether what has come is for TLS, which has yet to begin.
+    /// Whether the received bytes are meant for TLS, which has not started yet.
     ///
-    /// - Parameter isFirst: whether nothing is left of what came before.
+    /// - Parameter isFirst: whether no bytes are left over from earlier reads.
     private func isWaitingToEncrypt(isFirst: Bool) -> Bool {
         switch trust {
         case .unknown where isFirst && beginsTLS:
@@ -278,7 +278,7 @@ final class PeerConnection: ChannelInboundHandler {
             doWithoutEncryption(plainPeers!)
             return false
         case .waiting:
-            // What TLS says first is much shorter.
+            // A real ClientHello is much shorter.
             let (count, limit) = (rest.readableBytes, TransportOptions.maxReadBytes)
             if count > limit {
                 end(.violation(.tooLarge(field: "first message", value: UInt64(count), limit: UInt64(limit))))
@@ -288,7 +288,7 @@ final class PeerConnection: ChannelInboundHandler {
         }
     }
 
-    /// The type of a record that holds a handshake. No frame begins like that, because none is so long.
+    /// 0x16 is the type of a TLS handshake record. No frame is long enough to start with that byte.
     private var beginsTLS: Bool { rest.getInteger(at: rest.readerIndex) == UInt8(0x16) }
 
     private func follow(_ verdict: PeerAuthentication.Verdict) {
@@ -334,12 +334,12 @@ final class PeerConnection: ChannelInboundHandler {
         switch trust {
         case .encrypting where side == .dialler: .closedAtEncryption
         case .proving where side == .dialler: .closedAtProof
-        // A probe that only connects means nothing.
+        // A probe that only connects is not a sign of trouble.
         case .unknown, .waiting, .encrypting, .proving, .provingPlainly, .full: .closedByPeer
         }
     }
 
-    /// If only one side has a secret, both follow the protocol. The log must say what is wrong with the configuration.
+    /// If only one side has a secret, neither violates the protocol, so the log must name the configuration error.
     private func ending(after error: WireError) -> ConnectionEnding {
         let type = MessageType.allCases.first { error == .frameType($0.rawValue) }
         switch (trust, type) {

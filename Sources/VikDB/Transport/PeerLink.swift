@@ -2,8 +2,8 @@ import Logging
 import NIOCore
 import VikWire
 
-/// This node's connection to one peer on one channel: dials, shakes hands, queues what is sent, and redials until it is
-/// stopped.
+/// This node's connection to one peer on one channel. It dials, performs the handshake, queues outgoing messages, and
+/// redials until it is stopped.
 ///
 /// Bound to the node's loop.
 final class PeerLink: PeerConnectionOwner {
@@ -18,7 +18,7 @@ final class PeerLink: PeerConnectionOwner {
     private let member: MemberID
     /// The peer's address in the configuration.
     private let configured: PeerAddress
-    /// The address that is being dialled, or was last.
+    /// The address being dialled, or dialled most recently.
     private var target: PeerAddress
     private let channel: PeerChannel
     private unowned let transport: PeerTransport
@@ -29,15 +29,15 @@ final class PeerLink: PeerConnectionOwner {
     /// The last logged reason why the peer cannot be reached. Each is logged once.
     private var trouble: String?
 
-    /// Whether the present attempt does without encryption.
+    /// Whether the current attempt is unencrypted.
     private var doesWithoutEncryption = false
-    /// Nobody answered the last attempt.
+    /// The last attempt failed to connect.
     private var wasUnreachable = false
-    /// From then on, a Hello from the peer ends the pause.
+    /// After this time, a Hello from the peer cuts the retry delay short.
     private var redialsFrom = NIODeadline.distantFuture
     /// The connection, once the handshake is done.
     private var open: PeerConnection?
-    /// What the peer's store had acknowledged when this node said Hello.
+    /// The log position that the peer's store had acknowledged when this node sent its Hello.
     private var acknowledged: AcknowledgedLog?
     private var openedAt = NIODeadline.uptimeNanoseconds(0)
     /// Frames encoded since the last flush.
@@ -66,18 +66,18 @@ final class PeerLink: PeerConnectionOwner {
         dial()
     }
 
-    /// The peer is up, so this redials without waiting for the pause to end. Not if the peer has just answered an
-    /// attempt: two links that open and break would redial each other as fast as the network allows.
+    /// Redials immediately, because the peer is up. Does nothing if the peer has just accepted an attempt; otherwise
+    /// two links that keep opening and breaking would redial each other as fast as the network allows.
     func redial() {
         guard case .waiting(let timer) = state, redialsFrom <= .now() else { return }
         timer.cancel()
         dial()
     }
 
-    /// Whether the peer is reached, and everybody on the way can read what it is sent.
+    /// Whether the peer is connected without encryption.
     var isPlain: Bool { open.map { !$0.isEncrypted } ?? false }
 
-    /// Ends the connection if it relies on what `credentials` no longer have, and dials again.
+    /// Closes the connection and redials if it relies on a secret or CA that is no longer in `credentials`.
     func endUnlessTrusted(by credentials: PeerCredentials) {
         if case .connected(let connection) = state { connection.endUnlessTrusted(by: credentials) }
     }
@@ -132,13 +132,13 @@ final class PeerLink: PeerConnectionOwner {
 
     // MARK: Dialling
 
-    /// - Parameter address: one that the peer announces, perhaps; nil: the configured one, which each attempt tries
-    ///   first.
+    /// - Parameter address: an address to use, such as the peer's announced one; nil uses the configured address, which
+    ///   each attempt tries first.
     private func dial(at address: PeerAddress? = nil, isPlain: Bool = false) {
         state = .dialling
         target = address ?? configured
         doesWithoutEncryption = isPlain
-        // Later, because a connection that opens at once asks the node, which may be in the middle of this call.
+        // Deferred, because a connection that opens immediately calls back into the node, which may be the caller.
         transport.eventLoop.assumeIsolated().execute { [self] in
             guard case .dialling = state else { return }
             target.dial { self.dialled($0) }
@@ -173,9 +173,9 @@ final class PeerLink: PeerConnectionOwner {
     private func retry(after ending: ConnectionEnding, wasOpen: Bool = false) {
         if ending == .closedAtEncryption, transport.options.plainPeers != nil { return dial(at: target, isPlain: true) }
         let wasTurnedAway = ending == .unknownToPeer || ending == .storeRefused
-        // Failures at a second address are not logged: the two causes would take turns.
+        // Failures at a second address are not logged, because the two causes would alternate.
         if wasOpen || target === configured {
-            // Whoever refused the peer has logged that.
+            // A refusal has already been logged where it was decided.
             if trouble != ending.cause, !ending.isRefusal {
                 trouble = ending.cause
                 logger.warning("not connected to the peer: \(ending)")
@@ -184,7 +184,7 @@ final class PeerLink: PeerConnectionOwner {
                 return dial(at: announced)
             }
         }
-        // This node may become a member again, but nobody waits for that.
+        // A rejected node may become a member again, but that is not urgent.
         let pause = wasTurnedAway ? retryDelay.longest() : retryDelay.next()
         redialsFrom =
             wasTurnedAway ? .distantFuture : wasUnreachable ? .now() : .now() + transport.options.minRetryDelay
@@ -247,7 +247,7 @@ final class PeerLink: PeerConnectionOwner {
     }
 }
 
-/// The pauses between attempts to dial a peer: exponential back-off with a maximum, and with jitter, so that nodes that
+/// The pauses between attempts to dial a peer: exponential backoff with a maximum, and with jitter, so that nodes that
 /// failed together do not retry together. The same seed gives the same pauses.
 package struct RetryDelay {
     private let minimum: Int64

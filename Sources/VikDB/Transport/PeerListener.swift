@@ -3,24 +3,24 @@ import NIOCore
 import NIOPosix
 import VikWire
 
-/// Accepts the connections that peers dial, answers their handshakes, and passes on what they send.
+/// Accepts connections from peers, replies to their handshakes, and delivers their messages.
 ///
 /// Bound to the node's loop.
 final class PeerListener: PeerConnectionOwner {
     private struct Key: Hashable {
         let member: MemberID
         let channel: PeerChannel
-        /// Whether it showed the store that was on record for the member at that time.
+        /// Whether the peer presented the store that was on record for the member at the time.
         let isOnRecord: Bool
     }
 
-    /// Connections of which one may begin to encrypt in each interval.
+    /// A queue of connections, one of which may start its TLS handshake per interval.
     private struct Turns {
         let interval: TimeAmount
         var waiting: [ObjectIdentifier] = []
     }
 
-    /// Several nodes may dial from one host and be refused for different causes.
+    /// Several nodes may dial from one host and be rejected for different reasons.
     private struct LoggedRefusal: Hashable {
         let host: String
         let cause: String
@@ -35,12 +35,13 @@ final class PeerListener: PeerConnectionOwner {
     private var isStopped = false
     /// Connections that have not finished their handshake.
     private var strangers: [ObjectIdentifier: PeerConnection] = [:]
-    /// Their places. Those at the addresses of peers have as many of their own, so that nobody keeps members apart.
+    /// The quotas for those connections. Peer addresses have a separate quota of the same size, so that outsiders
+    /// cannot stop members from connecting.
     private var places: (peers: Quota<ObjectIdentifier>, others: Quota<ObjectIdentifier>)
-    /// Those that wait to encrypt.
+    /// Connections waiting to start their TLS handshake.
     private var peerTurns = Turns(interval: TransportOptions.peersTurn)
     private var strangerTurns = Turns(interval: TransportOptions.strangersTurn)
-    /// Connections that have: for each peer and channel one from the store on record, and one from another store.
+    /// Established connections. Each peer and channel may have one from the store on record and one from another store.
     private var accepted: [Key: PeerConnection] = [:]
     /// Whether the current read brought a message.
     private var hasMessages = false
@@ -55,7 +56,7 @@ final class PeerListener: PeerConnectionOwner {
         places = (Quota(limit: options.maxStrangers), Quota(limit: options.maxStrangers))
     }
 
-    /// - Parameter addresses: the first one of a kind that this machine has is listened at.
+    /// - Parameter addresses: the candidates; the first that is available on this machine is bound.
     func bind(to addresses: [SocketAddress]) -> EventLoopFuture<any Channel> {
         guard !isStopped else { return eventLoop.makeFailedFuture(ChannelError.ioOnClosedChannel) }
         let listener = NIOLoopBound(self, eventLoop: eventLoop)
@@ -95,7 +96,7 @@ final class PeerListener: PeerConnectionOwner {
         for (key, connection) in accepted where key.member == member { connection.end(ending) }
     }
 
-    /// Ends connections that rely on what `credentials` no longer have.
+    /// Closes connections that rely on a secret or CA that is no longer in `credentials`.
     func endConnections(notTrustedBy credentials: PeerCredentials) {
         for connection in Array(strangers.values) + Array(accepted.values) {
             connection.endUnlessTrusted(by: credentials)
@@ -116,7 +117,7 @@ final class PeerListener: PeerConnectionOwner {
         return nil
     }
 
-    /// Ends all connections, and listens no longer.
+    /// Closes all connections and stops listening.
     func stop() -> EventLoopFuture<Void> {
         isStopped = true
         for connection in Array(strangers.values) + Array(accepted.values) {
@@ -143,8 +144,8 @@ final class PeerListener: PeerConnectionOwner {
         transport.hasPeer(at: SourceAddress(connection.remoteAddress, isWhole: true))
     }
 
-    /// Handshakes may not take up the loop, not even those from the addresses of peers, behind which others may be.
-    /// Each has its turn in time, since there are not many.
+    /// TLS handshakes must not monopolize the loop, even those from peer addresses, which other hosts may share. The
+    /// queues are short, so each connection gets its turn before it times out.
     func connectionAsksToEncrypt(_ connection: PeerConnection) {
         let turns = isAtPeersAddress(connection) ? \PeerListener.peerTurns : \PeerListener.strangerTurns
         self[keyPath: turns].waiting.append(ObjectIdentifier(connection))
@@ -153,7 +154,7 @@ final class PeerListener: PeerConnectionOwner {
 
     private func scheduleTurn(_ turns: ReferenceWritableKeyPath<PeerListener, Turns>) {
         eventLoop.assumeIsolated().scheduleTask(in: self[keyPath: turns].interval) { [self] in
-            // Some may have ended meanwhile.
+            // Some connections may have closed in the meantime.
             self[keyPath: turns].waiting.removeAll { strangers[$0] == nil }
             guard let next = self[keyPath: turns].waiting.first else { return }
             self[keyPath: turns].waiting.removeFirst()
@@ -204,14 +205,14 @@ final class PeerListener: PeerConnectionOwner {
     }
 
     private func welcome(_ connection: PeerConnection, _ hello: Hello) throws(WireError) {
-        guard !hello.isPeerUnknown else { throw .invalid("a hello with a flag that only an answer may have") }
+        guard !hello.isPeerUnknown else { throw .invalid("a hello with a flag that only a reply may have") }
         let announced = try HostPort.parse(hello.address).host
         guard connection.isNamed(announced) else { return connection.end(.otherName(announced)) }
         var reply = transport.answer(to: hello)
         if let refusal = transport.refusal(of: hello, dialled: nil) {
             if refusal.mayBeNew, transport.delegate.transportAcquainted(hello) {
                 // It is a peer from now on, and will redial in a moment.
-                return connection.end(ConnectionEnding(cause: "\(hello.nodeName) was not heard of before"))
+                return connection.end(ConnectionEnding(cause: "\(hello.nodeName) was previously unknown"))
             }
             if refusal.isOfFormerMember {
                 reply.isPeerUnknown = true
@@ -254,7 +255,7 @@ final class PeerListener: PeerConnectionOwner {
         connection.write(bytes)
     }
 
-    /// Answers a node that asks for its member id.
+    /// Replies to a node that asks for its member id.
     private func answer(_ connection: PeerConnection, _ request: JoinRequest) {
         connection.expectNothing()
         transport.delegate.joinReply(to: request) { [self] reply in
@@ -269,7 +270,7 @@ final class PeerListener: PeerConnectionOwner {
             return connection.end(
                 ConnectionEnding(
                     cause:
-                        "\(request.nodeName) asks who it is, and no majority confirms to this node who the members are")
+                        "\(request.nodeName) asks for its member id, but no majority has confirmed the membership")
             )
         }
         if case .member(_, let configuration) = reply, configuration.level.rawValue > request.maxVersion {
@@ -277,7 +278,7 @@ final class PeerListener: PeerConnectionOwner {
                 ConnectionEnding(
                     cause:
                         "\(request.nodeName) asks to join, but speaks version \(request.maxVersion) of the protocol, and "
-                        + "this cluster needs \(configuration.level) by now: start it with a newer vikdb"))
+                        + "this cluster needs \(configuration.level): start it with a newer vikdb"))
         }
         var bytes = ByteBuffer()
         FrameEncoder.write(reply, into: &bytes)

@@ -70,7 +70,7 @@ package final class PeerTransport {
     private var links: [MemberID: Links] = [:]
     private var isStarted = false
     private var isClosed = false
-    /// Of the credentials that all connections were last checked against.
+    /// The credentials' replacement count when the connections were last checked.
     private var replacements = 0
 
     /// - Parameters:
@@ -96,7 +96,7 @@ package final class PeerTransport {
 
     /// Listens, and then dials the peers.
     ///
-    /// - Returns: the port bound.
+    /// - Returns: the bound port.
     package func start() -> EventLoopFuture<Int> {
         findOwnAddress().assumeIsolated().flatMap { [self] address in
             listener.bind(to: address.map { [$0] } ?? allInterfaces())
@@ -113,7 +113,7 @@ package final class PeerTransport {
         }.nonisolated()
     }
 
-    /// - Returns: where to listen; nil: at all interfaces.
+    /// - Returns: the address to listen on, or nil for all interfaces.
     private func findOwnAddress() -> EventLoopFuture<SocketAddress?> {
         let found = eventLoop.makePromise(of: SocketAddress?.self)
         ownAddress.find { [self] result in
@@ -145,7 +145,7 @@ package final class PeerTransport {
         let wanted = Dictionary(
             peers.lazy.filter { $0.member != self.identity.id }.map { ($0.member, $0.address) },
             uniquingKeysWith: { $1 })
-        precondition(wanted.count < WireLimits.maxMembers, "a configuration has no more members")
+        precondition(wanted.count < WireLimits.maxMembers, "the configuration has too many members")
         let former = links
         for (member, old) in former where wanted[member] != old.peer.address {
             links[member] = nil
@@ -175,7 +175,7 @@ package final class PeerTransport {
         startLinks()
     }
 
-    /// Drops what was not flushed. The delegate is told if the connection was open.
+    /// Drops unflushed messages. The delegate is notified if the connection was open.
     package func closeSnapshotConnection(to member: MemberID) {
         let snapshot = links[member]?.snapshot
         links[member]?.snapshot = nil
@@ -208,8 +208,8 @@ package final class PeerTransport {
         }
     }
 
-    /// Ends the connections that rely on a secret or an authority that the node has stopped trusting since the last
-    /// call. Whoever dialled them dials again.
+    /// Closes the connections that rely on a secret or CA that the node has stopped trusting since the last call. The
+    /// dialling side reconnects.
     package func endUntrustedConnections() {
         guard !isClosed, let credentials = options.credentials else { return }
         let replacements = credentials.replacements
@@ -220,7 +220,7 @@ package final class PeerTransport {
         warnIfUnnamed()
     }
 
-    /// Open connections hide for a while that the others would refuse a new one.
+    /// Existing connections would hide for a while that peers reject new ones.
     private func warnIfUnnamed() {
         guard let host = identity.address?.host, options.credentials?.current.accepts(ownAt: host) == false else {
             return
@@ -259,7 +259,7 @@ package final class PeerTransport {
         identity.answer(to: hello, delegate.localHello(to: hello.member))
     }
 
-    /// The answer to a dialler of another cluster.
+    /// The reply to a dialler from another cluster.
     func refusal(to hello: Hello) -> Hello {
         identity.refusal(to: hello, delegate.localHello(to: hello.member))
     }
@@ -269,8 +269,8 @@ package final class PeerTransport {
         links[peer.member]?.keep(peer.store)
     }
 
-    /// The address that a peer announces on its connection to this node; nil: the configured one, or the peer is not
-    /// connected.
+    /// The address that a peer announces on its connection to this node; nil if it matches the configured address or
+    /// the peer is not connected.
     ///
     /// The peer may have moved since the configuration in this node's log. A leader would correct the log, but there
     /// may be none without this node's vote, which it can only send on connections that it dials.
@@ -290,7 +290,7 @@ package final class PeerTransport {
         return peer
     }
 
-    /// Whether a peer is dialled at this whole address.
+    /// Whether any peer is dialled at this full address.
     func hasPeer(at source: SourceAddress) -> Bool {
         links.values.contains { $0.peer.includes(source) || $0.announced?.includes(source) ?? false }
     }
@@ -319,7 +319,7 @@ package final class PeerTransport {
     }
 }
 
-/// Why the name to listen at has no address.
+/// Why the name to listen on could not be resolved.
 private struct ListenError: Error, CustomStringConvertible {
     let description: String
 }

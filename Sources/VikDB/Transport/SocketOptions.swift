@@ -5,8 +5,8 @@ import NIOPosix
 /// The options of replication sockets, dialled and accepted: no delay for small messages, and keep-alive probes on idle
 /// connections.
 ///
-/// The kernel only probes. The node decides when a connection is dead (``AcknowledgementWatch``), because none must end
-/// by a ``KernelTimeout``.
+/// The kernel only probes. The node decides when a connection is dead (``AcknowledgementWatch``), because no connection
+/// may ever hit the ``KernelTimeout``.
 private func replicationOptions(_ options: TransportOptions) -> [(ChannelOptions.Types.SocketOption, Int)] {
     [
         (.tcpOption(.tcp_nodelay), 1),
@@ -18,7 +18,7 @@ private func replicationOptions(_ options: TransportOptions) -> [(ChannelOptions
 }
 
 extension NIOBSDSocket.Option {
-    // Linux's numbers, from <netinet/tcp.h>; NIO does not name them.
+    // Linux's values, from <netinet/tcp.h>; NIO has no constants for them.
     fileprivate static let keepIdle = NIOBSDSocket.Option(rawValue: 4)
     fileprivate static let keepInterval = NIOBSDSocket.Option(rawValue: 5)
 }
@@ -43,7 +43,7 @@ extension ServerBootstrap {
         for (option, value) in VikDB.replicationOptions(options) {
             bootstrap = bootstrap.childChannelOption(option, value: value)
         }
-        // TLS keeps a buffer for all that is read in one go.
+        // TLS keeps a buffer large enough for everything read in one burst.
         if options.credentials != nil { bootstrap = bootstrap.childChannelOption(.maxMessagesPerRead, value: 1) }
         return bootstrap
     }
@@ -88,10 +88,10 @@ package struct AcknowledgementWatch: Sendable {
     }
 
     private let limit: TimeAmount
-    /// After a longer pause between two checks, this node itself was suspended, which says nothing about the peer.
+    /// A longer gap between two checks means that this node was suspended, which says nothing about the peer.
     private let maxPause: TimeAmount
     private var lastLook: NIODeadline?
-    /// When the peer began to owe an answer.
+    /// When the wait for an acknowledgement began.
     private var owedSince: NIODeadline?
 
     package init(limit: TimeAmount) {
@@ -99,7 +99,7 @@ package struct AcknowledgementWatch: Sendable {
         maxPause = .nanoseconds(limit.nanoseconds / 2)
     }
 
-    /// Whether the peer has owed an answer for the whole limit and sent none.
+    /// Whether an acknowledgement has been outstanding for the whole limit, with none received.
     package mutating func isOverdue(_ figures: Figures, now: NIODeadline) -> Bool {
         if let lastLook, now - lastLook > maxPause { owedSince = nil }
         defer { lastLook = now }
@@ -107,7 +107,7 @@ package struct AcknowledgementWatch: Sendable {
             owedSince = nil
             return false
         }
-        // A busy connection always owes something; an idle one had nothing to acknowledge.
+        // A busy connection always has data outstanding; an idle one had nothing to acknowledge.
         let since = max(owedSince ?? now, now - figures.sinceAcknowledgement)
         owedSince = since
         return now - since >= limit

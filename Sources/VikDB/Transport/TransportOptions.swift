@@ -1,11 +1,11 @@
 import NIOCore
 import VikWire
 
-/// Peers that need not encrypt while a cluster begins to (`-accept-plain-peers`).
+/// Peers that may connect unencrypted while a cluster migrates to encryption (`-accept-plain-peers`).
 package enum PlainPeers: String, CaseIterable, Sendable {
-    /// Those that prove the secret, as earlier builds do.
+    /// Peers that prove the secret, as earlier builds do.
     case proved
-    /// All, as in a cluster that has had no secret.
+    /// Any peer, for a cluster that previously had no secret.
     case any
 }
 
@@ -13,34 +13,34 @@ package enum PlainPeers: String, CaseIterable, Sendable {
 package struct TransportOptions: Sendable {
     /// For connecting to one address, and again for the handshake.
     package var handshakeTimeout: TimeAmount = .seconds(5)
-    /// How long a peer may owe an acknowledgement before the node closes the connection. Without this limit, a
-    /// connection would stay silent for minutes after a partition, until TCP's own back-off ends.
+    /// How long an acknowledgement may be outstanding before the node closes the connection. Without this limit, a
+    /// connection would stay silent for minutes after a partition, until TCP's own backoff ends.
     package var unacknowledgedTimeout: TimeAmount = .seconds(5)
     /// How often this is checked.
     package var watchInterval: TimeAmount = .milliseconds(500)
     package var idleSecondsBeforeProbe = 10
-    /// How long to wait for the look-up of a peer's name before dialling its last known addresses. ``handshakeTimeout``
+    /// How long to wait for the lookup of a peer's name before dialling its last known addresses. ``handshakeTimeout``
     /// begins after that.
     package var lookUpTimeout: TimeAmount = .seconds(2)
-    /// Longer for the name at which this node listens, because it cannot start without an address.
+    /// The timeout for this node's own name is longer, because the node cannot start without an address.
     package var ownLookUpTimeout: TimeAmount = .seconds(10)
     package var lookUp: HostLookUp = SystemHosts.lookUp
-    /// Pauses before a peer is dialled again: they double, with jitter.
+    /// The bounds of the redial delay, which doubles with each attempt and has jitter.
     package var minRetryDelay: TimeAmount = .milliseconds(50)
     package var maxRetryDelay: TimeAmount = .seconds(2)
-    /// Bytes that may wait on a connection before it takes no further message. A control message is then dropped; any
-    /// other closes the connection, so that the leader probes again. A snapshot never has more under way than fits.
+    /// The send queue limits per connection, in bytes. When a queue is full, a control message is dropped; any other
+    /// message closes the connection, so that the leader probes again. A snapshot never has more in flight than fits.
     package var maxControlQueueBytes = 4 << 20
     package var maxBulkQueueBytes = 64 << 20
     package var maxSnapshotQueueBytes = 64 << 20
-    /// Accepted connections that have not finished their handshake, and as many more from the addresses of peers.
-    /// Beyond that the oldest one of the address with most is closed. Finished ones need no limit: each peer has at
-    /// most two on each channel.
+    /// The limit on accepted connections still in their handshake; peer addresses get the same number again. Beyond it,
+    /// the address with the most connections loses its oldest. Established connections need no limit: each peer has at
+    /// most two per channel.
     package var maxStrangers = 64
-    /// With them, connections are encrypted, and both sides prove that they belong to the cluster; nil: whoever reaches
-    /// the port is trusted.
+    /// If set, connections are encrypted and both sides prove that they belong to the cluster. If nil, anyone who can
+    /// reach the port is trusted.
     package var credentials: Rotating<PeerCredentials>?
-    /// Which peers need not encrypt all the same; nil: none.
+    /// The peers exempt from encryption, if any.
     package var plainPeers: PlainPeers?
     /// Seed of the jitter.
     package var seed: UInt64
@@ -51,8 +51,8 @@ package struct TransportOptions: Sendable {
 
     /// Several probes fit into ``unacknowledgedTimeout``, so that a single lost one has no effect.
     static let secondsBetweenProbes = 1
-    /// How often a connection may begin to encrypt, which costs the node's loop a good part of a millisecond: one from
-    /// the address of a peer, and one from elsewhere.
+    /// The interval between TLS handshakes, for peer addresses and for all others. Each handshake costs the node's loop
+    /// a large fraction of a millisecond.
     static let peersTurn = TimeAmount.milliseconds(2)
     static let strangersTurn = TimeAmount.milliseconds(20)
     /// Largest piece read from a socket at once; entries of one read share it.
@@ -80,34 +80,34 @@ package protocol TransportDelegate: AnyObject {
     func transportReadComplete()
     /// The handshake of a connection that this node dialled is done. From now on, messages reach the peer.
     ///
-    /// - Parameter acknowledged: what ``acknowledgedLog(of:)`` returned before this node said Hello.
+    /// - Parameter acknowledged: the result of ``acknowledgedLog(of:)`` before this node sent its Hello.
     func transportConnected(_ peer: Hello, _ channel: PeerChannel, acknowledged: AcknowledgedLog?)
-    /// A connection that this node dialled is lost, perhaps with messages that were sent.
+    /// A connection that this node dialled was lost, possibly along with messages in flight.
     func transportDisconnected(_ member: MemberID, _ channel: PeerChannel)
     /// The handshake of a connection that a peer dialled is done.
     func transportAccepted(_ peer: Hello)
-    /// A node dialled that is not a peer, but belongs to this cluster, or this node does not know its cluster yet. In
-    /// the second case it may take this node for another member than it is.
+    /// A node that is not a peer has dialled, and either it belongs to this cluster or this node does not know its own
+    /// cluster yet. In the latter case, the dialler may mistake this node for a different member.
     ///
     /// - Returns: whether the node may be a member that was added while this one was away. It then becomes a peer.
     func transportAcquainted(_ stranger: Hello) -> Bool
-    /// A peer of this cluster answered that this node is not a member. The peer may lag behind, so the transport keeps
+    /// A peer of this cluster replied that this node is not a member. The peer may lag behind, so the transport keeps
     /// dialling it, with the longest pause.
     func transportIsUnknown(to peer: Hello)
-    /// A peer of this cluster answered that another store is on record for this node. The transport keeps dialling it,
+    /// A peer of this cluster replied that another store is on record for this node. The transport keeps dialling it,
     /// with the longest pause.
     func transportIsRefused(by peer: Hello)
-    /// Asked at each handshake: why the peer's store is refused for now, with the same text for the same cause; nil if
-    /// it is accepted.
+    /// Called at each handshake. Returns why the peer's store is rejected for now, with the same text for the same
+    /// cause, or nil if it is accepted.
     func storeRefusal(of peer: Hello) -> String?
     /// Whether this node has the peer's store on record.
     func isOnRecord(_ peer: Hello) -> Bool
-    /// Asked when this node dials a peer, before it says Hello.
+    /// Called when this node dials a peer, before it sends its Hello.
     func acknowledgedLog(of member: MemberID) -> AcknowledgedLog?
-    /// Asked when a joining node wants to know its member id.
+    /// Called when a joining node asks for its member id.
     ///
     /// - Parameter answer: called once, now or later, with nil if this node cannot tell.
     func joinReply(to request: JoinRequest, _ answer: @escaping (JoinReply?) -> Void)
-    /// Asked at each handshake.
+    /// Called at each handshake.
     func localHello(to member: MemberID) -> LocalHello
 }

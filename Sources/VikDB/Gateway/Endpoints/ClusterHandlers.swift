@@ -1,7 +1,7 @@
 import NIOCore
 import VikWire
 
-/// Requests that need nothing but what the node has published about itself.
+/// Handles requests that need only the node's published status.
 struct StatusHandler: RequestHandler {
     private let response: @Sendable (any RequestHost) -> Response
 
@@ -22,7 +22,7 @@ extension Response {
     }
 }
 
-/// `GET /cluster/members/:id/status` and `…/metrics`: what a member says of itself.
+/// `GET /cluster/members/:id/status` and `…/metrics`: a member's own report.
 struct MemberHandler: RequestHandler {
     let question: MemberQuestion.Subject
     let nodeName: String
@@ -46,10 +46,10 @@ struct MemberHandler: RequestHandler {
     }
 }
 
-/// Changes of the members and the leader, and maintenance of this node.
+/// Handles membership changes, leadership transfers and maintenance of this node.
 struct AdministrationHandler: RequestHandler {
     private let route: AdminRoute
-    /// Says more once the body is read.
+    /// Refined once the body has been read.
     private(set) var subject: AuditRecord.Subject?
 
     init(_ route: AdminRoute) {
@@ -94,7 +94,7 @@ struct StateHashHandler: RequestHandler {
     }
 }
 
-/// `GET /cluster/backup`, whose answer comes part by part.
+/// `GET /cluster/backup`, whose response is streamed.
 struct BackupHandler: RequestHandler {
     let parameters: ReadParameters
 

@@ -1,7 +1,7 @@
 import VikWire
 
-/// One kind of request that VikDB serves: a path with its methods, and whatever is decided about such requests before
-/// their bodies are read. ``EndpointTable`` has all of them.
+/// One kind of request that VikDB serves: a path, its methods, and the rules that apply before the body is read.
+/// ``EndpointTable`` lists all endpoints.
 final class Endpoint: Sendable {
     enum Kind {
         case read
@@ -11,48 +11,48 @@ final class Endpoint: Sendable {
         case administration
         /// Maintains this node.
         case maintenance
-        /// What monitoring asks. The node has a reserve of connections for it.
+        /// A monitoring request. The node reserves connections for these.
         case probe
     }
 
     struct Traits: OptionSet {
         let rawValue: Int
 
-        /// The client may say how new the answer must be.
+        /// The client may specify how fresh the response must be.
         static let takesConsistency = Traits(rawValue: 1 << 0)
-        /// The node reads all its data for the answer.
+        /// The node reads all its data to produce the response.
         static let readsEverything = Traits(rawValue: 1 << 1)
-        /// The audit log has every such request.
+        /// Every such request is recorded in the audit log.
         static let isAudited = Traits(rawValue: 1 << 2)
         /// Only the body tells whether the request writes.
         static let mayOnlyRead = Traits(rawValue: 1 << 3)
-        /// A follower passes the request on unless the client says otherwise. Many clients send a value as a stream,
-        /// which they cannot repeat: behind a redirect they would send nothing, and that would be stored.
+        /// A follower forwards the request unless the client opts out. Many clients send a value as a stream that they
+        /// cannot replay: after a redirect they would send an empty body, which would then be stored.
         static let isForwarded = Traits(rawValue: 1 << 4)
-        /// The same, whatever the client says: leases are for programs that need no redirect.
+        /// A follower always forwards the request, so that programs using leases need not follow redirects.
         static let isNeverRedirected = Traits(rawValue: 1 << 6)
         /// A write that has parameters besides `forward`, and reads them itself.
         static let hasParameters = Traits(rawValue: 1 << 5)
     }
 
-    /// What becomes of `If-Match` and `If-None-Match`.
+    /// How `If-Match` and `If-None-Match` are handled.
     enum PreconditionRule {
-        /// The answer has no entity tag, and browsers and proxies may send the fields all the same.
+        /// The response has no entity tag, but browsers and proxies may send the headers anyway.
         case ignored
         case ofOneKey
         case refused
     }
 
     typealias BodyRule = @Sendable (GatewayLimits) -> BodyLimit
-    /// The answer to those who are no operators.
+    /// The response for clients that are not operators.
     typealias Refusal = @Sendable (AdminAccess, _ knowsLeader: Bool) -> HTTPFailure
-    /// Reads what the target says. `name` is the part of the path that `:key` or `:id` stands for.
+    /// Parses the target. `name` is the part of the path that matches `:key` or `:id`.
     ///
     /// - Throws: a 400 or 413 for a name or a parameter that is malformed, unknown or too large.
     typealias Parser =
         @Sendable (_ name: Span<UInt8>, _ query: Span<UInt8>, GatewayLimits) throws(HTTPFailure) -> any RequestHandler
 
-    /// As docs/http-api.md writes it. `:key` stands for the rest of a path, `:id` for one part of it.
+    /// The route as written in docs/http-api.md. `:key` matches the rest of the path, and `:id` one segment.
     let path: String
     let methods: [RequestMethod]
     let kind: Kind
@@ -82,27 +82,27 @@ final class Endpoint: Sendable {
     var isWrite: Bool { kind == .write }
     var isProbe: Bool { kind == .probe }
     var isForOperators: Bool { kind == .administration || kind == .maintenance }
-    /// Whether this node may pass the request on to the leader.
+    /// Whether this node may forward the request to the leader.
     var mayBeForwarded: Bool { isWrite || kind == .administration }
 }
 
-/// The largest body that an endpoint takes, in bytes, and the limit that it follows from.
+/// The largest body that an endpoint accepts, in bytes, and the limit it is derived from.
 struct BodyLimit {
     var bytes: Int
     var cause: GatewayLimits.Limit
     var isJSON = true
 
-    /// The answer to a larger body, which is not read to its end, so the connection closes.
+    /// The response to an oversized body. The rest of the body is not read, so the connection closes.
     var failure: HTTPFailure {
         guard isJSON else {
-            var failure = HTTPFailure.tooLarge("the value is larger than it may be", cause)
+            var failure = HTTPFailure.tooLarge("the value is too large", cause)
             failure.closes = true
             return failure
         }
         return HTTPFailure(
             .tooLarge,
-            "the body has more than \(bytes) bytes, which is more than the limit of \(cause.value) (\(cause.flag)) can "
-                + "need",
+            "the body has more than \(bytes) bytes, more than is needed for the limit of \(cause.value) "
+                + "(\(cause.flag))",
             closes: true)
     }
 }

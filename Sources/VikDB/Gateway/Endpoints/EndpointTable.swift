@@ -1,10 +1,10 @@
 import VikWire
 
-/// Everything that VikDB serves. A new endpoint is a row here, and its ``RequestHandler``.
+/// All endpoints that VikDB serves. A new endpoint needs a row here and a ``RequestHandler``.
 enum EndpointTable {
     private static let reading: [RequestMethod] = [.get, .head]
 
-    /// Those without a variable part come first, because `:key` stands for anything.
+    /// Literal paths come first, because `:key` matches anything.
     private static let keys = [
         Endpoint("/kv/range", reading, .read, .takesConsistency, preconditions: .refused) {
             _, query, limits throws(HTTPFailure) in RangeHandler(try RangeRequest(query: query, limits))
@@ -77,7 +77,7 @@ enum EndpointTable {
     private static let node =
         [
             Endpoint("/health", reading, .probe) { _, _, _ in StatusHandler { .health($0.status) } },
-            // The status as it was published: its age is what the probe is about.
+            // Uses the status exactly as published, because the probe checks its age.
             Endpoint("/livez", reading, .probe) { _, _, _ in StatusHandler { .live($0.service.status) } },
             Endpoint("/readyz", reading, .probe) { _, _, _ in StatusHandler { .ready($0.status) } },
             Endpoint("/metrics", reading, .probe) { _, _, _ in StatusHandler { .metrics(of: $0) } },
@@ -126,20 +126,20 @@ enum EndpointTable {
         BodyLimit(bytes: GatewayLimits.adminBody.value, cause: GatewayLimits.adminBody)
     }
 
-    /// A browser asks whether a page of another origin may send a request (CORS). It may ask that of any path.
+    /// A CORS preflight, in which a browser asks whether a cross-origin page may send a request. Valid for any path.
     static let preflight = Endpoint("*", [.other]) { _, _, _ in StatusHandler { _ in Response(.noContent) } }
 
-    /// Each path with its endpoints. The first one that matches counts.
+    /// Each path with its endpoints. The first match wins.
     private static let resources: [Resource] = {
         let all = keys + leases + node + cluster
         let paths = all.map(\.path).reduce(into: [String]()) { if !$0.contains($1) { $0.append($1) } }
         return paths.map { path in Resource(path, all.filter { $0.path == path }) }
     }()
 
-    /// Finds the endpoint of a request, and lets it read the target.
+    /// Finds the endpoint for a request and has it parse the target.
     ///
     /// - Parameter target: in origin form, `/path?query`.
-    /// - Throws: a 404 for an unknown path, a 405 for another method, and what ``Endpoint/parse`` throws.
+    /// - Throws: a 404 for an unknown path, a 405 for an unsupported method, or any error from ``Endpoint/parse``.
     static func find(
         _ method: RequestMethod, _ target: String, _ limits: GatewayLimits
     ) throws(HTTPFailure) -> (endpoint: Endpoint, handler: any RequestHandler) {
@@ -166,7 +166,7 @@ enum EndpointTable {
             "no such path, expected \(paths.dropLast().joined(separator: ", ")) or \(paths[paths.count - 1])")
     }
 
-    /// The parameter of a write may be a condition that a later version supports, so it is never ignored.
+    /// An unknown parameter on a write may be a condition that a later version supports, so it is never ignored.
     private static func check(_ query: Span<UInt8>, for endpoint: Endpoint) throws(HTTPFailure) {
         let changes = endpoint.isWrite || endpoint.isForOperators
         guard !query.isEmpty, changes, !endpoint.traits.contains(.hasParameters) else { return }
@@ -183,15 +183,15 @@ enum EndpointTable {
     }
 }
 
-/// What stands at one path.
+/// The endpoints that share a path.
 private struct Resource {
     let path: String
     let endpoints: [Endpoint]
-    /// What surrounds the variable part; without one, all of the path.
+    /// The text before and after the variable part. For a literal path, `start` is the whole path.
     private let start: [UInt8]
     private let end: [UInt8]
     private let isVariable: Bool
-    /// `:id` stands for one part of the path, not for the rest of it.
+    /// `:id` matches one segment rather than the rest of the path.
     private let isPart: Bool
 
     init(_ path: String, _ endpoints: [Endpoint]) {
@@ -204,7 +204,7 @@ private struct Resource {
         isPart = isVariable && parts[1].prefix { $0 != "/" } == "id"
     }
 
-    /// Where the variable part stands in `path`; nil: this is another path.
+    /// The range of the variable part in `path`, or nil if the path does not match.
     func match(_ path: Span<UInt8>) -> Range<Int>? {
         let length = start.count + end.count
         guard isVariable ? path.count >= length : path.count == length, path.hasPrefix(start) else { return nil }

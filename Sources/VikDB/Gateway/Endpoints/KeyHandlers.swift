@@ -6,7 +6,7 @@ struct PutHandler: RequestHandler {
     let key: [UInt8]
     /// Whether the body is the value itself.
     let isRaw: Bool
-    /// What the target says. Otherwise it is in the body.
+    /// The lifetime given in the query of a raw PUT. Other PUTs give it in the body.
     private var lifetime = Lifetime.unlimited
 
     init(key: [UInt8]) {
@@ -14,7 +14,7 @@ struct PutHandler: RequestHandler {
         isRaw = false
     }
 
-    /// A value as it is.
+    /// Creates a handler for a raw value.
     init(key: [UInt8], query: Span<UInt8>) throws(HTTPFailure) {
         self.key = key
         isRaw = true
@@ -78,9 +78,9 @@ struct DeleteHandler: RequestHandler {
 struct GetHandler: RequestHandler {
     let key: [UInt8]
     private var parameters = ReadParameters()
-    /// Whether the answer is the value itself.
+    /// Whether the response is the value itself.
     let isRaw: Bool
-    /// Seconds for which the client waits for another value than it has.
+    /// How many seconds the client waits for the value to change.
     private var wait: UInt16 = 0
 
     init(key: [UInt8], query: Span<UInt8>, isRaw: Bool) throws(HTTPFailure) {
@@ -104,7 +104,7 @@ struct GetHandler: RequestHandler {
         return nil
     }
 
-    /// Something was written to the key, or the time is over: what the client gets now is final.
+    /// The key was written or the wait timed out. Either way, the result of this read is final.
     mutating func answer(
         to changes: WatchAnswer, _ context: inout RequestContext
     ) throws(HTTPFailure) -> Response? {
@@ -139,7 +139,7 @@ struct GetHandler: RequestHandler {
 }
 
 extension Preconditions {
-    /// The version that a write of one key has given it.
+    /// The version produced by a single-key write.
     ///
     /// - Throws: a 412 if the precondition did not hold.
     fileprivate func version(of outcome: Reply.Outcome) throws(HTTPFailure) -> LogIndex {
@@ -157,7 +157,7 @@ extension Preconditions {
 /// `POST /kv/batch`.
 struct BatchHandler: RequestHandler {
     private var count = 0
-    /// Nil until the body is read, and without an audit log that has writes.
+    /// Set once the body has been read, and only if writes are audited.
     private(set) var subject: AuditRecord.Subject?
 
     mutating func serve(_ body: ByteBuffer, _ context: inout RequestContext) throws(HTTPFailure) -> Response? {
@@ -170,7 +170,7 @@ struct BatchHandler: RequestHandler {
         }
         let transaction = Transaction.encoded(if: [], batch.command, batch.lifetime)
         guard transaction.readableBytes <= WireLimits.maxEntryPayloadBytes else {
-            throw .tooLarge("with \"ttl\" the batch has more bytes than it may", context.limits.batch)
+            throw .tooLarge("with \"ttl\" the batch is too large", context.limits.batch)
         }
         try context.write(Proposal(.transaction, transaction))
         return nil

@@ -109,7 +109,7 @@ struct LeaseHandler: RequestHandler {
         return response
     }
 
-    /// A client should renew after this part of the time to live, so that it has time for another try.
+    /// The TTL is divided by this to give the renewal interval, which leaves the client time to retry.
     private static let renewalPart: UInt64 = 3
 }
 

@@ -3,17 +3,17 @@ import VikWire
 
 /// `GET /kv/range` and `POST /kv/range`.
 struct RangeHandler: RequestHandler {
-    /// Without bounds until the body is read, if they stand there.
+    /// If the bounds are in the body, they are unset until it has been read.
     private(set) var range: RangeRequest
     private let isInBody: Bool
 
-    /// - Parameter range: what the target says.
+    /// - Parameter range: the range parsed from the target.
     init(_ range: RangeRequest) {
         self.range = range
         isInBody = false
     }
 
-    /// - Parameter parameters: what the target says. The range is in the body.
+    /// - Parameter parameters: the parameters parsed from the target. The range is in the body.
     init(inBody parameters: ReadParameters) {
         range = RangeRequest()
         range.parameters = parameters
@@ -27,7 +27,7 @@ struct RangeHandler: RequestHandler {
     ) throws(HTTPFailure) -> Response? {
         if isInBody { range = try RequestBody.range(body, context.limits, range.parameters) }
         let query = range.query(context.limits)
-        // A state that is kept needs no majority.
+        // Reading a pinned state does not need a majority.
         if range.pin == nil { context.read(query, range.parameters) } else { context.read(query, .stale) }
         return nil
     }
@@ -46,9 +46,9 @@ struct RangeHandler: RequestHandler {
 /// `DELETE /kv/range`.
 struct RangeDeletionHandler: RequestHandler {
     private let range: RangeRequest
-    /// What is left for another request.
+    /// The start of the keys left for a later request.
     private var rest: [UInt8]?
-    /// Where there is a key now.
+    /// The first key currently in the range.
     private var first: [UInt8]?
 
     init(_ range: RangeRequest) {
@@ -57,8 +57,8 @@ struct RangeDeletionHandler: RequestHandler {
 
     var subject: AuditRecord.Subject? { .range(KeyRange(start: range.start, end: range.end)) }
 
-    /// First this node looks how far the keys to delete reach, so that no node has to look further when it applies the
-    /// entry. What it sees need not be the newest state, because the entry says how many keys to delete.
+    /// This node first finds where the keys to delete end, so that no node has to scan further when it applies the
+    /// entry. The scan may be stale, because the entry limits the number of keys to delete.
     func serve(_ body: ByteBuffer, _ context: inout RequestContext) throws(HTTPFailure) -> Response? {
         let keys = RangeQuery(
             start: range.start, end: range.end, limit: range.deletionLimit, maxBytes: .max, content: .keys)
@@ -79,7 +79,8 @@ struct RangeDeletionHandler: RequestHandler {
         case .written(let version, .decided(let decision, _)):
             if let refusal = HTTPFailure.refusal(decision) { throw refusal }
             guard let deletion = decision.deletions.first else { throw .tooManyDeletedKeys }
-            // Nobody remembers what the first run has left to look at. There is no more than there is now.
+            // The point where the original request stopped is not recorded, so a replay resumes at the first remaining
+            // key.
             let rest = decision.firstRun == 0 ? rest : first
             return .rangeDeleted(count: deletion.count, next: deletion.next ?? rest, of: range, version: version)
         default: preconditionFailure("the node replied to another kind of request")

@@ -1,43 +1,43 @@
 import NIOCore
 import VikWire
 
-/// What one request does: made from its target, served with its body, then told what the node has replied.
+/// The logic of one request. A handler is created from the target, then given the body, then the node's reply.
 ///
-/// Who may send the request is no concern of its handler: ``Endpoint`` says that, and ``ClientRequest`` sees to it.
+/// Handlers do no access control: ``Endpoint`` defines the rules, and ``ClientRequest`` enforces them.
 protocol RequestHandler {
-    /// What the audit log says that the request is about.
+    /// The request's subject in the audit log.
     var subject: AuditRecord.Subject? { get }
-    /// Which node keeps the state that the client wants to read; nil: any node serves it.
+    /// Identifies the node that holds the pinned state to read; nil if any node can serve the request.
     var pin: PinToken? { get }
 
-    /// Why the limits of this node forbid the request. Not asked before a redirect, because the leader may have other
-    /// limits.
+    /// Returns an error if the request exceeds this node's limits. Not called before a redirect, because the leader may
+    /// have different limits.
     func refusal(_ limits: GatewayLimits) -> HTTPFailure?
 
-    /// Answers the request, or asks the node.
+    /// Responds to the request, or hands it to the node.
     ///
-    /// - Returns: the answer; nil: the node was asked.
-    /// - Throws: the answer if the body is not what the endpoint takes.
+    /// - Returns: the response, or nil if the request was handed to the node.
+    /// - Throws: an error response if the body is invalid for the endpoint.
     mutating func serve(_ body: ByteBuffer, _ context: inout RequestContext) throws(HTTPFailure) -> Response?
 
-    /// The answer that the node's reply amounts to. Refusals that mean the same for every request do not come here.
+    /// Converts the node's reply into a response. Refusals common to all requests are handled by the caller.
     ///
-    /// - Returns: nil if the node was asked for more.
-    /// - Throws: the answer if it is anything but a 200.
+    /// - Returns: nil if a follow-up request was sent to the node.
+    /// - Throws: the response, if it is not a 200.
     mutating func answer(
         to outcome: Reply.Outcome, _ context: inout RequestContext
     ) throws(HTTPFailure) -> Response?
 
-    /// The answer once something has changed that ``RequestContext/watch(_:)`` has asked for, or the time is over.
+    /// The response once a change awaited with ``RequestContext/watch(_:)`` has occurred or the wait has timed out.
     mutating func answer(
         to changes: WatchAnswer, _ context: inout RequestContext
     ) throws(HTTPFailure) -> Response?
 
-    /// The head of an answer that comes part by part, of the state at `index`.
+    /// The head of a streamed response for the state at `index`.
     func head(at index: LogIndex) -> Response
 
-    /// The answer without the values that the client wanted to read, if they are too many for now, and the request has
-    /// taken effect.
+    /// A fallback response that omits the values read. Used if the request has taken effect but there is currently no
+    /// room for the values.
     var answerWithoutValues: Response? { get }
 }
 
@@ -58,13 +58,13 @@ extension RequestHandler {
         preconditionFailure("it has not asked for changes")
     }
 
-    func head(at index: LogIndex) -> Response { preconditionFailure("the answer comes at once") }
+    func head(at index: LogIndex) -> Response { preconditionFailure("the response is not streamed") }
 }
 
-/// What a request may use of the event loop that its connection belongs to.
+/// The services that a connection's event loop provides to a request.
 protocol RequestHost: AnyObject {
     var service: any KeyValueService { get }
-    /// The node's status, as clients may be told it (invariant 36).
+    /// The node's status as it may be reported to clients (invariant 36).
     var status: NodeStatus { get }
     var options: GatewayOptions { get }
     var redirect: LeaderRedirect { get }
@@ -79,27 +79,27 @@ protocol RequestHost: AnyObject {
     func warn(ofLeaderAt address: String)
 }
 
-/// What a handler knows of its request besides target and body, and its way to the node. Bound to the loop of the
-/// connection.
+/// Gives a handler the request's details other than target and body, and access to the node. Bound to the connection's
+/// loop.
 struct RequestContext {
     let host: any RequestHost
     let origin: LeaderRedirect.Request
     let preconditions: Preconditions
-    /// Whether the client may send the write again, which is carried out once.
+    /// Whether the client can retry the write without it being applied twice.
     var isIdempotent: Bool { !idempotency.isEmpty }
     private let idempotency: IdempotencyFields
     /// See ``RequestFields``.
     let acceptsEvents: Bool
     let lastEventID: String?
-    /// The node may pass the request on to the leader instead of redirecting the client.
+    /// The node may forward the request to the leader instead of redirecting the client.
     let mayBeForwarded: Bool
-    /// As its body is a value as it is, which the client may not have a second time; or by the contract.
+    /// Set if the body is a raw value, which the client may be unable to resend, or if the endpoint never redirects.
     private let isNeverRedirected: Bool
     /// Where replies go.
     var slot: Int?
-    /// What was proposed, if it may be proposed again, and how often it has been: for a second and a half at most.
+    /// The proposal, if it may be retried, and the retries so far. Retries last at most about 1.5 seconds.
     private var proposed: (proposal: Proposal, repetitions: Int)?
-    /// Why nobody knows what became of an earlier one.
+    /// Why the outcome of an earlier attempt is unknown.
     private var lost: UnknownReason?
 
     private static let maxRepetitions = 5
@@ -146,13 +146,12 @@ struct RequestContext {
         host.ask(subject, of: nodeName, slot: replySlot)
     }
 
-    /// Waits for changes, or begins a stream of them.
+    /// Waits for changes, or starts streaming them.
     func watch(_ request: WatchRequest) throws(HTTPFailure) {
         try host.watch(request, slot: replySlot)
     }
 
-    /// Proposes the command, if the request has no preconditions and the key does not end by itself, or else a
-    /// transaction.
+    /// Proposes the command, wrapped in a transaction if the request has preconditions or sets a lifetime.
     mutating func write(
         _ command: ByteBuffer, to key: [UInt8], _ lifetime: Lifetime = .unlimited
     ) throws(HTTPFailure) {
@@ -161,21 +160,21 @@ struct RequestContext {
         try write(Proposal(.transaction, Transaction.encoded(if: conditions, command, lifetime)))
     }
 
-    /// - Parameter request: what the client asks for, if the proposal depends on more than that.
-    /// - Throws: the answer if an idempotency key is malformed, or leaves no room.
+    /// - Parameter request: the client's original request, if the proposal also depends on other state.
+    /// - Throws: an error response if the idempotency key is malformed or makes the entry too large.
     mutating func write(_ proposal: Proposal, for request: Transaction? = nil) throws(HTTPFailure) {
         var proposal = proposal
-        // Leases are no worse for being renewed or ended twice.
+        // Renewing or ending a lease twice is harmless.
         if isIdempotent, proposal.kind != .lease { proposal = try idempotency.marking(proposal, for: request, limits) }
         proposal.mayBeForwarded = mayBeForwarded
         if mayBeForwarded || isIdempotent { proposed = (proposal, 0) }
         host.write(proposal, slot: replySlot)
     }
 
-    /// Passes a write on once more: the leader has changed, or large values that are passed on fill their room. It was
-    /// refused, so it cannot take effect twice.
+    /// Forwards a write again after the leader has changed or there was no room to forward a large value. The write was
+    /// rejected, so it cannot take effect twice.
     ///
-    /// - Returns: false if it may not be passed on, has been refused too often, or would not fare better.
+    /// - Returns: false if the write may not be forwarded, has run out of retries, or would only fail again.
     mutating func repeatWrite(after refusal: Refusal) -> Bool {
         guard mayBeForwarded, let proposal = proposed?.proposal else { return false }
         switch refusal {
@@ -187,8 +186,7 @@ struct RequestContext {
         return repeatWrite()
     }
 
-    /// Proposes a write once more of which nobody knows what became. Its idempotency key keeps it from taking effect
-    /// twice.
+    /// Retries a write whose outcome is unknown. Its idempotency key prevents it from taking effect twice.
     mutating func repeatWrite(after reason: UnknownReason) -> Bool {
         guard reason == .leadershipLost || reason == .connectionLost, let proposal = proposed?.proposal,
             proposal.level >= .idempotencyKeys, repeatWrite()
@@ -197,14 +195,14 @@ struct RequestContext {
         return true
     }
 
-    /// After a pause that doubles each time.
+    /// Retries with exponential backoff.
     private mutating func repeatWrite() -> Bool {
         guard let (proposal, repetitions) = proposed, repetitions < Self.maxRepetitions else { return false }
         proposed = (proposal, repetitions + 1)
         return host.repeatWrite(proposal, slot: replySlot, in: Self.firstPause * (1 << repetitions))
     }
 
-    /// The answer to a write that was refused; but an earlier proposal of it may still take effect.
+    /// The response to a rejected write, allowing for an earlier attempt that may still take effect.
     func failure(of refusal: Refusal) -> HTTPFailure {
         var failure = HTTPFailure.write(refused: refusal, redirect: redirection)
         guard let lost else { return failure }
@@ -215,7 +213,8 @@ struct RequestContext {
 
     // MARK: Redirecting the client
 
-    /// - Throws: the answer to a write if another node leads, unless the write can be passed on; or if this one hangs.
+    /// - Throws: the response to a write if this node hangs, or if another node is the leader and the write cannot be
+    ///   forwarded.
     func redirectIfFollower(mayOnlyRead: Bool = false) throws(HTTPFailure) {
         let status = host.service.status
         let isForwarded = mayBeForwarded || mayOnlyRead
@@ -224,24 +223,24 @@ struct RequestContext {
         throw failure
     }
 
-    /// - Throws: the answer if another node keeps the state that the client reads, or none does.
+    /// - Throws: a redirect if another node holds the pinned state, or an error response if none does.
     func redirect(to pin: PinToken) throws(HTTPFailure) {
         let status = host.service.status
         guard pin.member != status.memberID else { return }
         guard let node = status.members.first(where: { $0.id == pin.member })?.apiAddress,
             let location = host.redirect.location(at: node, origin)
         else { throw .gone }
-        var failure = HTTPFailure(.otherNode, "another node keeps the state of the first page, redirecting to it")
+        var failure = HTTPFailure(.otherNode, "another node holds the snapshot for this range, redirecting to it")
         failure.location = location
         throw failure
     }
 
-    /// The answer to a write that `leader` must take.
+    /// The response to a write that must go to `leader`.
     func redirection(to leader: APIAddress?) -> HTTPFailure {
         if isNeverRedirected, mayBeForwarded, leader != nil {
             return .tryAgain(
                 .noLeader,
-                "this node could not pass the request on, because the leader changed or a member runs an older vikdb; "
+                "this node could not forward the request, because the leader changed or a member runs an older vikdb; "
                     + "try again, or send a value with forward=false to be redirected")
         }
         let failure = host.redirect.failure(leader: leader, named: host.service.status.leaderID, origin)

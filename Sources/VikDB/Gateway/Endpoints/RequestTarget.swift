@@ -1,9 +1,9 @@
 import VikWire
 
-/// What stands in the targets of requests: keys, names of nodes, and parameters.
+/// Parses keys, node names and parameters in request targets.
 package enum RequestTarget {
-    /// The origin form of a target. HTTP/1.1 servers accept the absolute form as well, whose authority then counts
-    /// instead of `Host` (RFC 9112, 3.2.2).
+    /// The origin form of a target. HTTP/1.1 servers also accept the absolute form, whose authority then overrides
+    /// `Host` (RFC 9112, 3.2.2).
     ///
     /// - Throws: a 400 for any other form, and for characters that must be percent-encoded.
     package static func originForm(
@@ -24,7 +24,7 @@ package enum RequestTarget {
 
     // MARK: Keys
 
-    /// - Parameter name: what follows `/kv/`.
+    /// - Parameter name: the path after `/kv/`.
     package static func key(inBase64 name: Span<UInt8>) throws(HTTPFailure) -> [UInt8] {
         guard name.firstOffset(of: UInt8(ascii: "/")) == nil else { throw notBase64("it has a \"/\"") }
         let key: [UInt8]
@@ -32,7 +32,7 @@ package enum RequestTarget {
             key = try decoded(name)
         } else {
             guard let text = PercentDecoding.decode(name) else {
-                throw notBase64("it has a \"%\" that two hexadecimal digits do not follow")
+                throw notBase64("it has a \"%\" that is not followed by two hexadecimal digits")
             }
             key = try decoded(text.span)
         }
@@ -43,18 +43,18 @@ package enum RequestTarget {
         return try checked(key)
     }
 
-    /// - Parameter name: what follows `/raw/`. The key is its bytes, percent-decoded.
+    /// - Parameter name: the path after `/raw/`. The key is its bytes, percent-decoded.
     static func key(asItIs name: Span<UInt8>) throws(HTTPFailure) -> [UInt8] {
         var start = 0
         while start <= name.count {
             let end = name.firstOffset(of: UInt8(ascii: "/"), from: start) ?? name.count
             guard let segment = PercentDecoding.decode(name.extracting(start..<end)) else {
-                throw .malformed("the key in the path has a \"%\" that two hexadecimal digits do not follow")
+                throw .malformed("the key in the path has a \"%\" that is not followed by two hexadecimal digits")
             }
-            // Clients and proxies rewrite such paths, so that another key would be meant.
+            // Clients and proxies normalize such paths, which would change the key.
             guard !segment.isEmpty, segment != Array(".".utf8), segment != Array("..".utf8) else {
                 throw .malformed(
-                    "the key in the path has an empty part, or one that is \".\" or \"..\"; write a slash of the key "
+                    "the key in the path has an empty, \".\" or \"..\" segment; write a slash in the key "
                         + "itself as %2F, or use /kv/ with Base64")
             }
             start = end + 1
@@ -83,11 +83,11 @@ package enum RequestTarget {
                 + "\"/\" as %2F; /raw/ takes keys and values as they are")
     }
 
-    /// Tells whoever takes the Base64 of a path for the key itself that there are two keys: "greeting" happens to be
-    /// Base64, of six bytes. Nil: the target, of `/kv/` or `/raw/`, hardly looks like that.
+    /// A hint for users who put a literal key where Base64 is expected: "greeting" happens to be valid Base64 for a
+    /// different, six-byte key. Returns nil if the `/kv/` or `/raw/` target does not suggest this mistake.
     static func hint(on target: String) -> String? {
         let name = target.utf8.dropFirst(target.utf8.starts(with: "/raw/".utf8) ? 5 : 4)
-        // What is meant as Base64 has capital letters or digits within a few characters, and mostly stands for text.
+        // Intentional Base64 has capitals or digits within a few characters, and usually decodes to text.
         let end = name.firstIndex { !isPartOfWord($0) } ?? name.endIndex
         guard end == name.endIndex || name[end] == UInt8(ascii: "?"), let word = String(name[..<end]),
             let key = try? Base64.decode(word.utf8.span, .either), String(validating: key, as: UTF8.self) == nil
@@ -104,14 +104,14 @@ package enum RequestTarget {
     static func lease(_ name: Span<UInt8>) throws(HTTPFailure) -> LogIndex {
         let digits = String(copying: name)
         guard let lease = LogIndex(digits), String(lease) == digits, 1...WireLimits.maxIndex ~= lease else {
-            throw .malformed("the lease in the path is not the \"id\" of one")
+            throw .malformed("the lease in the path is not a valid lease \"id\"")
         }
         return lease
     }
 
-    // MARK: Names of nodes
+    // MARK: Node names
 
-    /// The `-node-id` that a part of a path stands for.
+    /// Decodes a path segment into a `-node-id`.
     static func nodeName(_ name: Span<UInt8>) throws(HTTPFailure) -> String {
         guard let bytes = PercentDecoding.decode(name), let nodeName = String(validating: bytes, as: UTF8.self),
             (1...WireLimits.maxNodeNameBytes).contains(bytes.count), bytes.allSatisfy({ $0 >= 0x20 && $0 != 0x7F })
@@ -125,10 +125,10 @@ package enum RequestTarget {
 
     // MARK: Parameters
 
-    /// The parameter that may go with whatever the leader does.
+    /// The parameter accepted by every request that needs the leader.
     static let forward = "forward"
 
-    /// What the target of a request for the leader says about forwarding; nil: nothing.
+    /// The value of the target's `forward` parameter, or nil if it is absent.
     ///
     /// - Throws: a 400 unless it is true or false.
     static func asksToForward(_ target: String) throws(HTTPFailure) -> Bool? {

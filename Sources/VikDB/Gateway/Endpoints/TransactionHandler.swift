@@ -4,11 +4,11 @@ import VikWire
 /// `POST /kv/txn`.
 struct TransactionHandler: RequestHandler {
     private var request: TransactionRequest?
-    /// Ranges that it deletes, and that this node has not looked at yet.
+    /// The ranges to delete that this node has not scanned yet.
     private var unseenRanges: [KeyRange] = []
-    /// What it came to, once it has taken effect.
+    /// The transaction's result, once it has been applied.
     private var written: (decision: Decision, reads: Int, version: LogIndex)?
-    /// Nil until the body is read, and without an audit log that has writes.
+    /// Set once the body has been read, and only if writes are audited.
     private(set) var subject: AuditRecord.Subject?
 
     mutating func serve(_ body: ByteBuffer, _ context: inout RequestContext) throws(HTTPFailure) -> Response? {
@@ -25,8 +25,8 @@ struct TransactionHandler: RequestHandler {
         return nil
     }
 
-    /// Proposes the transaction once this node has looked at the ranges that it deletes: when the entry is applied,
-    /// every node has to step over whatever is deleted there already.
+    /// Proposes the transaction after scanning the ranges that it deletes. They are scanned first because every node
+    /// that applies the entry has to skip the tombstones already in them.
     private mutating func propose(
         _ request: TransactionRequest, _ context: inout RequestContext
     ) throws(HTTPFailure) {

@@ -1,7 +1,7 @@
 import NIOCore
 import VikWire
 
-/// `GET /kv/watch`: a stream of changes, or the next ones after a place in the log.
+/// `GET /kv/watch`: a stream of changes, or the next changes after a log position.
 struct WatchHandler: RequestHandler {
     private var request: WatchRequest
 
@@ -12,7 +12,7 @@ struct WatchHandler: RequestHandler {
     mutating func serve(_ body: ByteBuffer, _ context: inout RequestContext) throws(HTTPFailure) -> Response? {
         let events = ChangeLines.Format.events(cluster: context.host.status.clusterToken)
         request.filter.format = request.wait != nil ? .elements : context.acceptsEvents ? events : .objects
-        // A browser that connects anew repeats its first request.
+        // A reconnecting browser resends its original request.
         if let place = context.lastEventID.flatMap({ WatchPlace($0) }) { request.goOn(after: place) }
         try context.watch(request)
         return nil

@@ -82,7 +82,10 @@ def puts(cluster):
 
 def measure_idle(cluster, follower, count):
     puts(cluster)
-    before, rate = resident_mib(follower), puts(cluster)
+    rate = puts(cluster)
+    # After the puts have been applied, or the memtable would be charged to the watchers.
+    time.sleep(1)
+    before = resident_mib(follower)
     watchers = [Watcher(follower, "prefix=idle/") for _ in range(count)]
     time.sleep(1)
     grown = resident_mib(follower) - before
@@ -204,7 +207,8 @@ def main():
         wait_for("a follower", lambda: succeeds(follower), 30)
         measure_delay(leader, follower)
         measure_crowd(leader, follower, options.crowd)
-        measure_idle(cluster, follower, options.idle)
+        # The other follower has no freed memory of earlier watchers to reuse.
+        measure_idle(cluster, next(node for node in cluster.nodes if node not in (leader, follower)), options.idle)
 
 
 if __name__ == "__main__":

@@ -45,7 +45,8 @@ final class HTTPConnection: ChannelDuplexHandler {
         case feed
     }
 
-    private var queue = CircularBuffer<HTTPServerRequestPart>()
+    /// Starts small, because few clients pipeline requests.
+    private var queue = CircularBuffer<HTTPServerRequestPart>(initialCapacity: 1)
     /// Why the parser refused what follows.
     private var malformation: HTTPFailure?
     /// What the `Upgrade` of the request that is arriving means for the parser.

@@ -65,7 +65,7 @@ extension Engine {
             let memtable = Memtable(capacity: options.memtableMaxBytes)
             writer = Writer(
                 memtable: memtable, applied: position, sealedIndex: position.index, appliedBytes: writer.appliedBytes,
-                gaps: KeyGaps(minSteps: options.minGapSteps))
+                gaps: KeyGaps(minSteps: options.minGapSteps), endedKeys: writer.endedKeys)
             let previous = published.withLock { published in
                 let previous = published.state
                 published.state = ReadState(active: memtable, sealed: [], version: version)

@@ -44,17 +44,19 @@ package enum ClusterRecord: Equatable {
         switch self {
         case .configuration: Self.configurationKey
         case .deadline(let deadline): [Tag.deadline.rawValue] + deadline.bytes
-        case .leasedKey(let lease, let key): [Tag.leasedKey.rawValue] + Self.bytes(lease) + key
-        case .lease(let lease): [Tag.lease.rawValue] + Self.bytes(lease)
+        case .leasedKey(let lease, let key): Self.key(.leasedKey, lease) + key
+        case .lease(let lease): Self.key(.lease, lease)
         case .clock: [Tag.clock.rawValue]
         case .firstRun(let key): [Tag.firstRun.rawValue] + key
-        case .idempotencyKey(let index): [Tag.idempotencyKey.rawValue] + Self.bytes(index)
+        case .idempotencyKey(let index): Self.key(.idempotencyKey, index)
         case .idempotencyMemory: [Tag.idempotencyMemory.rawValue]
         }
     }
 
-    private static func bytes(_ index: LogIndex) -> [UInt8] {
-        withUnsafeBytes(of: index.bigEndian) { Array($0) }
+    private static func key(_ tag: Tag, _ number: UInt64) -> [UInt8] {
+        var key = [UInt8](repeating: tag.rawValue, count: 1 + 8)
+        key.withUnsafeMutableBytes { $0.storeBytes(of: number.bigEndian, toByteOffset: 1, as: UInt64.self) }
+        return key
     }
 
     /// Nil: no record that this build knows has this key.
@@ -107,7 +109,7 @@ package enum ClusterRecord: Equatable {
 
     /// What the keys of all deadlines have in common, and those from a time on are not before.
     static func deadlines(from time: UInt64 = 0) -> [UInt8] {
-        [Tag.deadline.rawValue] + withUnsafeBytes(of: time.bigEndian) { Array($0) }
+        key(.deadline, time)
     }
 
     /// What the keys of all leases have in common.
@@ -137,7 +139,7 @@ package struct ClusterClock: Equatable, Sendable {
     }
 
     var bytes: [UInt8] {
-        [time, term, served].flatMap { number in withUnsafeBytes(of: number.bigEndian) { Array($0) } }
+        [UInt8](bigEndian: time, term, served)
     }
 
     /// Nil: these are not its bytes.
@@ -185,25 +187,33 @@ package struct LeaseRecord: Equatable {
     }
 
     var bytes: [UInt8] {
-        [milliseconds, deadline, listedDeadline, keys, countedKeys, countedAt].flatMap { number in
-            withUnsafeBytes(of: number.bigEndian) { Array($0) }
-        }
+        [UInt8](bigEndian: milliseconds, deadline, listedDeadline, keys, countedKeys, countedAt)
     }
 
     /// Nil: these are not its bytes.
     package init?(_ bytes: some Collection<UInt8>) {
-        var buffer = ByteBuffer(bytes: bytes)
-        guard buffer.readableBytes == 48,
-            let (milliseconds, deadline, listedDeadline, keys, countedKeys, countedAt) = buffer.readMultipleIntegers(
-                as: (UInt64, UInt64, UInt64, UInt64, UInt64, LogIndex).self),
-            WireLimits.lifetimes.contains(milliseconds), max(deadline, listedDeadline) <= 2 * WireLimits.maxTime,
+        guard bytes.count == 48 else { return nil }
+        func number(_ place: Int) -> UInt64 { bytes.dropFirst(8 * place).prefix(8).reduce(0) { $0 << 8 | UInt64($1) } }
+        milliseconds = number(0)
+        deadline = number(1)
+        listedDeadline = number(2)
+        keys = number(3)
+        countedKeys = number(4)
+        countedAt = number(5)
+        guard WireLimits.lifetimes.contains(milliseconds), max(deadline, listedDeadline) <= 2 * WireLimits.maxTime,
             max(keys, countedKeys) <= Self.maxKeys, countedAt <= WireLimits.maxIndex
         else { return nil }
-        self.milliseconds = milliseconds
-        self.deadline = deadline
-        self.listedDeadline = listedDeadline
-        self.keys = keys
-        self.countedKeys = countedKeys
-        self.countedAt = countedAt
+    }
+}
+
+extension [UInt8] {
+    /// Encodes the fields of a record in one allocation, which matters because every renewal writes a record.
+    init(bigEndian numbers: UInt64...) {
+        self.init(repeating: 0, count: 8 * numbers.count)
+        withUnsafeMutableBytes { bytes in
+            for (place, number) in numbers.enumerated() {
+                bytes.storeBytes(of: number.bigEndian, toByteOffset: 8 * place, as: UInt64.self)
+            }
+        }
     }
 }

@@ -46,7 +46,7 @@ package struct RememberedKey: Equatable {
     }
 
     var bytes: [UInt8] {
-        [time, end].flatMap { number in withUnsafeBytes(of: number.bigEndian) { Array($0) } } + key
+        [UInt8](bigEndian: time, end) + key
     }
 
     /// Returns nil if `bytes` is not a valid encoding.
@@ -74,7 +74,7 @@ package struct IdempotencyMemory: Equatable, Sendable {
     init() {}
 
     var bytes: [UInt8] {
-        [count, forgotten, oldest, end].flatMap { number in withUnsafeBytes(of: number.bigEndian) { Array($0) } }
+        [UInt8](bigEndian: count, forgotten, oldest, end)
     }
 
     /// Returns nil if `bytes` is not a valid encoding.

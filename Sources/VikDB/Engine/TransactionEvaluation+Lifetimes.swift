@@ -113,6 +113,7 @@ extension TransactionEvaluation {
             return .granted
         case .renew(let ids):
             var (shortest, gone): (UInt64?, [LogIndex]) = (nil, [])
+            records.reserveCapacity(ids.count)
             for id in ids {
                 guard var lease = try lease(id) else {
                     gone.append(id)
@@ -164,6 +165,8 @@ extension TransactionEvaluation {
     /// - Returns: the keys whose time was over, and those whose lease was.
     mutating func end(_ due: [Deadline]) throws(StorageError) -> (expired: [[UInt8]], leased: [[UInt8]]) {
         var (expired, leased): ([[UInt8]], [[UInt8]]) = ([], [])
+        // A renewed lease changes three records: itself, its old deadline and its new one.
+        records.reserveCapacity(3 * due.count + 1)
         // A lease may have many keys. What is left is listed, and ends with the next entry.
         for deadline in due where deadline.time < time && expired.count + leased.count < level.maxDeletedKeys {
             switch deadline.subject {

@@ -28,6 +28,7 @@ let package = Package(
     products: [
         .executable(name: "vikdb", targets: ["VikDBMain"]),
         .executable(name: "vikbench", targets: ["VikBench"]),
+        .library(name: "VikClient", targets: ["VikClient"]),
     ],
     dependencies: [
         .package(url: "https://github.com/apple/swift-nio.git", exact: "2.101.2"),
@@ -52,12 +53,15 @@ let package = Package(
                 deque, atomics,
             ],
             swiftSettings: strict),
+        .target(name: "VikClient", dependencies: [nioCore, nioPosix, nioSSL, nioHTTP1], swiftSettings: strict),
         .executableTarget(
-            name: "VikDBMain", dependencies: ["VikDB", "VikWire", nioCore, nioPosix, logging, arguments],
+            name: "VikDBMain", dependencies: ["VikClient", "VikDB", "VikWire", nioCore, nioPosix, logging, arguments],
             path: "Sources/vikdb", swiftSettings: strict),
         .executableTarget(
             name: "VikBench",
-            dependencies: ["VikDB", "VikWire", nioCore, nioPosix, nioSSL, nioHTTP1, logging, arguments, histogram],
+            dependencies: [
+                "VikClient", "VikDB", "VikWire", nioCore, nioPosix, nioSSL, nioHTTP1, logging, arguments, histogram,
+            ],
             path: "Sources/vikbench", swiftSettings: strict),
         .target(
             name: "VikTestSupport", dependencies: ["VikDB", "VikWire", nioCore, logging],
@@ -78,10 +82,13 @@ let package = Package(
             ],
             swiftSettings: tests),
         .testTarget(
+            name: "VikClientTests", dependencies: ["VikClient", "VikTestSupport", nioCore, nioPosix, nioHTTP1],
+            swiftSettings: tests),
+        .testTarget(
             name: "SimulationTests",
             dependencies: ["VikDB", "VikWire", "VikTestSupport", nioCore, logging], swiftSettings: tests),
         .testTarget(
-            name: "ProcessTests", dependencies: ["VikTestSupport", "VikWire", nioCore, nioPosix],
+            name: "ProcessTests", dependencies: ["VikClient", "VikTestSupport", "VikWire", nioCore, nioPosix],
             exclude: ["Support/failing-calls.c", "Support/moved-clock.c", "Support/slow-disk.c"], swiftSettings: tests),
     ]
 )

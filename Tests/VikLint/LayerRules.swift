@@ -56,12 +56,6 @@ package struct LayerRules {
         Layer(
             "Restoration", imports: ["NIOCore", "VikWire"], uses: ["Storage", "Log", "Engine", "Node"]),
         Layer(
-            "Client",
-            imports: ["Dispatch", "Glibc", "NIOCore", "NIOHTTP1", "NIOPosix", "VikWire", "Synchronization"],
-            // Of the storage only its clock.
-            uses: ["Security", "Storage"], avoids: ["FileSystem", "PosixFileSystem", "StoreIdentity"],
-            usesEventLoops: true),
-        Layer(
             "Inspection", imports: ["NIOCore", "VikWire"], uses: ["Storage", "Log", "Engine", "Node", "Restoration"]),
         Layer(
             "Gateway",

@@ -60,7 +60,7 @@ package struct APIClientCredentials: Sendable {
     ///     `openssl rehash`; nil uses the system's CAs.
     ///   - client: a certificate and its key, in PEM, for nodes that ask for one.
     package init(
-        authorityFile file: String?, client: (certificate: String, key: String)?
+        authorityFile file: String?, client: (certificate: String, key: String)? = nil
     ) throws(CredentialFileError) {
         let folder = Self.isFolder(file) ? file : nil
         let authorities = try Self.contents(folder == nil ? file : nil)

@@ -1,5 +1,6 @@
 import Glibc
 import NIOCore
+import VikClient
 import VikDB
 
 /// Runs a benchmark step by step: start the nodes, warm up, measure, read back. Blocks, so call it on the main thread.

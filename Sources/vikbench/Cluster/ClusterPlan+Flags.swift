@@ -1,5 +1,6 @@
 import ArgumentParser
 import Glibc
+import VikClient
 import VikDB
 import VikWire
 
@@ -85,7 +86,7 @@ extension ClusterPlan.Subject {
             throw ValidationError("--target has \(urls.count) addresses, expected 1 to \(WireLimits.maxMembers)")
         }
         let targets = try urls.map { url in
-            do throws(WireError) {
+            do throws(ConnectionError) {
                 return try APITarget(url: url.hasSuffix("/") ? url.dropLast() : url)
             } catch {
                 throw ValidationError("--target has \"\(url)\", expected addresses like http://host:port")
@@ -95,6 +96,7 @@ extension ClusterPlan.Subject {
         guard isSecure || flags.tlsCaFile == nil else {
             throw ValidationError("--tls-ca-file is given, but no --target address begins with https://")
         }
-        return .targets(targets, isSecure ? try APITrust(authorityFile: flags.tlsCaFile) : nil)
+        return .targets(
+            targets, isSecure ? try APITrust(APIClientCredentials(authorityFile: flags.tlsCaFile).dialling) : nil)
     }
 }

@@ -1,3 +1,4 @@
+import VikClient
 import VikDB
 
 /// The settings of one benchmark, already validated.

@@ -2,6 +2,7 @@ import FoundationEssentials
 import NIOCore
 import NIOHTTP1
 import NIOPosix
+import VikClient
 import VikDB
 import VikWire
 
@@ -120,7 +121,7 @@ final class HTTPClients: SystemUnderTest {
                     try channel.pipeline.syncOperations.addHTTPClientHandlers()
                 }
             }
-            .connect(host: target.address.host, port: target.address.port)
+            .connect(host: target.host, port: target.port)
             .hop(to: eventLoop)
             .assumeIsolated()
             .whenComplete { [self] result in

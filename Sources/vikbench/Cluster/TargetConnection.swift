@@ -1,5 +1,6 @@
 import NIOCore
 import NIOHTTP1
+import VikClient
 import VikDB
 import VikWire
 
@@ -43,7 +44,7 @@ final class TargetConnection: ChannelInboundHandler {
         guard let context else { return }
         var head = HTTPRequestHead(version: .http1_1, method: method, uri: path)
         head.headers.reserveCapacity(3)
-        head.headers.add(name: "Host", value: target.address.description)
+        head.headers.add(name: "Host", value: target.address)
         if let body {
             head.headers.add(name: "Content-Type", value: "application/json")
             head.headers.add(name: "Content-Length", value: String(body.readableBytes))

@@ -1,6 +1,7 @@
 import FoundationEssentials
 import Glibc
 import NIOCore
+import VikClient
 import VikDB
 import VikWire
 
@@ -33,7 +34,7 @@ final class ServerCluster {
             let folder = "\(directory)/\(name)"
             try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: false)
             var flags = [
-                "-addr", ports.0.address.description, "-wal-path", "\(folder)/wal", "-sstable-dir",
+                "-addr", ports.0.address, "-wal-path", "\(folder)/wal", "-sstable-dir",
                 "\(folder)/sstables",
             ]
             if count > 1 {
@@ -120,7 +121,7 @@ extension APITarget {
     fileprivate func answer(to path: String) -> String? {
         guard let client = try? APIClient(to: self, nil) else { return nil }
         defer { client.close() }
-        guard let answer = try? client.send(APIClient.Request(.get, path)), answer.status == 200,
+        guard let answer = try? client.send(APIRequest(.get, path)), answer.status == 200,
             let body = try? client.body()
         else { return nil }
         return String(buffer: body)

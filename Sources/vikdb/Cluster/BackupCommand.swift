@@ -1,6 +1,7 @@
 import ArgumentParser
 import Glibc
 import NIOCore
+import VikClient
 import VikDB
 import VikWire
 
@@ -105,16 +106,16 @@ struct BackupCommand: Subcommand {
     ) throws(Trouble) -> String {
         let client: APIClient
         let refusal: ByteBuffer?
-        do throws(APIClientError) {
+        do throws(ConnectionError) {
             client = try APIClient(to: target, trust)
         } catch {
             throw .withNode(CommandFailure("\(error)", status: 2))
         }
         defer { client.close() }
-        do throws(APIClientError) {
+        do throws(ConnectionError) {
             if !hasTime { client.patienceMilliseconds = Self.patience.atFirst }
             let path = "/cluster/backup" + (stale ? "?consistency=stale" : "")
-            refusal = try client.send(APIClient.Request(.get, path)).status == 200 ? nil : try client.body()
+            refusal = try client.send(APIRequest(.get, path)).status == 200 ? nil : try client.body()
             if !hasTime { client.patienceMilliseconds = Self.patience.later }
         } catch {
             throw .withNode(CommandFailure("\(error)"))
@@ -127,7 +128,7 @@ struct BackupCommand: Subcommand {
         var trouble: Trouble?
         do throws(CommandFailure) {
             return try read { () throws(BackupError) in
-                do throws(APIClientError) {
+                do throws(ConnectionError) {
                     let piece = try client.nextPiece() ?? ByteBuffer()
                     do throws(CommandFailure) {
                         try write(piece)

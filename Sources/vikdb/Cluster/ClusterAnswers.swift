@@ -1,3 +1,4 @@
+import VikClient
 import VikDB
 
 /// The answer to `GET /cluster/status`.
@@ -78,10 +79,10 @@ extension ClusterAnswer {
     }
 }
 
-extension APIClient.Request {
+extension APIRequest {
     /// What a member says of itself. If it does not answer now, nobody waits for it.
-    static func about(_ member: ClusterAnswer.Member, _ what: String) -> APIClient.Request {
-        var request = APIClient.Request(.get, member.path + what)
+    static func about(_ member: ClusterAnswer.Member, _ what: String) -> APIRequest {
+        var request = APIRequest(.get, member.path + what)
         request.isPatient = false
         return request
     }
@@ -90,11 +91,11 @@ extension APIClient.Request {
 extension ClusterClient {
     /// The cluster as its leader sees it, or as the node does that serves the request if the leader does not answer.
     func clusterStatus() throws(CommandFailure) -> ClusterAnswer {
-        var own = try ask(APIClient.Request(.get, "/cluster/status"), for: ClusterAnswer.self)
+        var own = try ask(APIRequest(.get, "/cluster/status"), for: ClusterAnswer.self)
         // A node that is cut off or no member yet knows no leader, but the next endpoint may.
-        for _ in 1..<endpointCount where own.replication && own.leaderId == nil {
+        for _ in 1..<endpoints.count where own.replication && own.leaderId == nil {
             moveOn()
-            own = try ask(APIClient.Request(.get, "/cluster/status"), for: ClusterAnswer.self)
+            own = try ask(APIRequest(.get, "/cluster/status"), for: ClusterAnswer.self)
         }
         guard own.isLeader == false, let leader = own.members?.first(where: \.leads) else { return own }
         do throws(CommandFailure) {

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Glibc
+import VikClient
 import VikDB
 
 /// Which nodes a command talks to, and how.
@@ -79,9 +80,10 @@ struct ClusterFlags: ParsableArguments {
                 "-tls-cert-file and -tls-key-file need each other: only one of them is given", status: EX_USAGE)
         }
         do {
-            return try APITrust(
+            let credentials = try APIClientCredentials(
                 authorityFile: tlsCAFile ?? Self.environment("VIKDB_TLS_CA_FILE"),
                 client: certificate.flatMap { certificate in key.map { (certificate, $0) } })
+            return APITrust(credentials.dialling)
         } catch {
             throw CommandFailure("\(error)", status: EX_USAGE)
         }
@@ -90,16 +92,16 @@ struct ClusterFlags: ParsableArguments {
     /// For requests that any node may serve.
     func client() throws(CommandFailure) -> ClusterClient {
         let targets = try targets()
-        let client = ClusterClient(targets, try trust(for: targets), patienceMilliseconds: UInt64(timeout) * 1_000)
-        client.whenWaiting = { [unowned client] in WaitingNotice.note(client.sentence(after: $0)) }
-        return client
+        return ClusterClient(targets, try trust(for: targets), timeout: .seconds(timeout)) {
+            WaitingNotice.note(ClusterClient.sentence(after: $0, targets, hasConnected: $1))
+        }
     }
 
     /// A client for each node, which asks nobody else.
     func clientOfEach() throws(CommandFailure) -> [(target: APITarget, client: ClusterClient)] {
         let targets = try targets()
         let trust = try trust(for: targets)
-        return targets.map { ($0, ClusterClient([$0], trust, patienceMilliseconds: 0)) }
+        return targets.map { ($0, ClusterClient([$0], trust, timeout: .zero)) }
     }
 
     /// The nodes, and whom to trust, for answers that are read piece by piece.

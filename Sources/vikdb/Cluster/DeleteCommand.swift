@@ -1,6 +1,7 @@
 import ArgumentParser
 import FoundationEssentials
 import Glibc
+import VikClient
 import VikDB
 
 /// `vikdb delete`: deletes a key, or all that begin alike.
@@ -38,7 +39,7 @@ struct DeleteCommand: RemoteCommand {
 
     func run(_ client: ClusterClient) throws(CommandFailure) {
         if let prefix { return try deleteAll(beginningWith: prefix, client) }
-        var request = APIClient.Request(.delete, try keys.path(of: key!))
+        var request = APIRequest(.delete, try keys.path(of: key!))
         request.fields = condition.fields
         request.idempotencyKey = repetition.idempotencyKey
         _ = try client.ask(request)
@@ -52,7 +53,7 @@ struct DeleteCommand: RemoteCommand {
         var path: String? = "/kv/range?prefix=\(bytes.urlSafeBase64)&encoding=base64"
         var count = 0
         while let part = path {
-            let answer = try client.ask(APIClient.Request(.delete, part), for: Deleted.self)
+            let answer = try client.ask(APIRequest(.delete, part), for: Deleted.self)
             count += answer.deleted
             path = answer.nextPath
             StandardError.writeProgress("vikdb delete: \(count) keys")

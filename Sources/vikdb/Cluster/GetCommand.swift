@@ -2,6 +2,7 @@ import ArgumentParser
 import FoundationEssentials
 import Glibc
 import NIOCore
+import VikClient
 import VikDB
 
 /// `vikdb get`: prints the value of a key.
@@ -34,7 +35,7 @@ struct GetCommand: RemoteCommand {
 
     func run(_ client: ClusterClient) throws(CommandFailure) {
         let path = try keys.path(of: key) + (stale ? "?consistency=stale" : "")
-        let answer = try client.ask(APIClient.Request(.get, path))
+        let answer = try client.ask(APIRequest(.get, path))
         if output == .json { return try StandardOutput.write(line: String(buffer: answer)) }
         let value = try ClusterClient.decode(Found.self, from: answer).value
         switch output {

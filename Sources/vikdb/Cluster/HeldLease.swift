@@ -1,6 +1,7 @@
 import FoundationEssentials
 import Glibc
 import Synchronization
+import VikClient
 import VikDB
 
 /// A lease that a thread of its own renews until it is given back, or lost. Any thread.
@@ -37,7 +38,7 @@ final class HeldLease: Sendable {
 
     /// Asks for a lease, and begins to renew it.
     init(milliseconds: UInt64, _ client: ClusterClient, _ cluster: ClusterFlags) throws(CommandFailure) {
-        var request = APIClient.Request(.post, "/lease", json: Body(ttl: Double(milliseconds) / 1_000))
+        var request = APIRequest(.post, "/lease", json: Body(ttl: Double(milliseconds) / 1_000))
         // One that nobody knows of ends by itself.
         request.mayRepeat = true
         let sent = Self.now
@@ -46,10 +47,9 @@ final class HeldLease: Sendable {
         state = Mutex(State(end: sent + milliseconds - milliseconds / Self.marginPart))
         let (targets, trust) = try cluster.nodes()
         _ = DetachedThread.run { [self] in
-            let client = ClusterClient(targets, trust, patienceMilliseconds: milliseconds / 6)
-            // One node that hangs must not cost the lease.
-            client.maxAttempt = min(client.maxAttempt, milliseconds / 6)
-            renew(over: client)
+            // One hung node must not cost the lease.
+            let limit = Duration.milliseconds(milliseconds / 6)
+            renew(over: ClusterClient(targets, trust, timeout: limit, maxAttempt: limit))
         }
     }
 
@@ -85,7 +85,7 @@ final class HeldLease: Sendable {
     }
 
     private func renew(over client: ClusterClient) {
-        var request = APIClient.Request(.post, "/lease/renew", json: Renewal(ids: [id]))
+        var request = APIRequest(.post, "/lease/renew", json: Renewal(ids: [id]))
         request.mayRepeat = true
         while !isOver {
             // After a third of its time, so that there is time for another try.
@@ -114,7 +114,7 @@ final class HeldLease: Sendable {
             return state.trouble != nil
         }
         guard !isLost else { return }
-        var request = APIClient.Request(.delete, "/lease/\(id)")
+        var request = APIRequest(.delete, "/lease/\(id)")
         request.mayRepeat = true
         _ = try? client.send(request)
     }

@@ -1,5 +1,6 @@
 import ArgumentParser
 import NIOCore
+import VikClient
 import VikDB
 
 /// `vikdb import`: writes keys and values from lines of JSON to a running cluster.
@@ -85,7 +86,7 @@ struct ImportCommand: Subcommand {
     private func write(
         _ body: ByteBuffer, to path: String, over client: ClusterClient, after imported: Int
     ) throws(CommandFailure) {
-        var request = APIClient.Request(.post, path, body: body)
+        var request = APIRequest(.post, path, body: body)
         // To write a batch twice does no harm.
         request.mayRepeat = true
         do throws(CommandFailure) {

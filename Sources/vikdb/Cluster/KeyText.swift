@@ -3,6 +3,7 @@ import Dispatch
 import FoundationEssentials
 import Glibc
 import NIOCore
+import VikClient
 import VikDB
 
 /// How a command writes and reads bytes that are keys or values.
@@ -106,13 +107,6 @@ struct KeyFlags: ParsableArguments {
         let key = try keyEncoding.bytes(of: text)
         guard !key.isEmpty else { throw CommandFailure("the key is empty", status: EX_USAGE) }
         return "/kv/" + key.urlSafeBase64
-    }
-}
-
-extension Data {
-    /// In the alphabet that needs no escaping in a URL.
-    var urlSafeBase64: String {
-        base64EncodedString().replacing("+", with: "-").replacing("/", with: "_").replacing("=", with: "")
     }
 }
 

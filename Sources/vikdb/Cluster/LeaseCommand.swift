@@ -1,5 +1,6 @@
 import ArgumentParser
 import FoundationEssentials
+import VikClient
 import VikDB
 import VikWire
 
@@ -86,11 +87,11 @@ struct LeaseCommands: RemoteCommand {
                     "over: " + gone.map(String.init).joined(separator: ", "), status: ClusterStatus.notFound)
             }
         case .end:
-            for id in ids { _ = try client.ask(APIClient.Request(.delete, "/lease/\(id)")) }
+            for id in ids { _ = try client.ask(APIRequest(.delete, "/lease/\(id)")) }
         case .show where ids.isEmpty:
             var path: String? = "/lease"
             while let part = path {
-                let page = try client.ask(APIClient.Request(.get, part), for: Answer.self)
+                let page = try client.ask(APIRequest(.get, part), for: Answer.self)
                 for lease in page.leases ?? [] {
                     let ttl = Seconds.text(ofMilliseconds: UInt64(lease.ttl * 1_000))
                     try StandardOutput.write(line: "\(lease.id)\tends in \(lease.expiresIn) s of \(ttl) s")
@@ -99,16 +100,16 @@ struct LeaseCommands: RemoteCommand {
             }
         case .show:
             for id in ids {
-                let lease = try client.ask(APIClient.Request(.get, "/lease/\(id)"), for: Answer.self)
+                let lease = try client.ask(APIRequest(.get, "/lease/\(id)"), for: Answer.self)
                 for key in lease.keys ?? [] { try StandardOutput.write(line: keys.keyEncoding.text(of: key)) }
             }
         }
     }
 
     private func ask(
-        _ client: ClusterClient, _ method: APIClient.Request.Method, _ path: String, _ body: some Encodable
+        _ client: ClusterClient, _ method: APIRequest.Method, _ path: String, _ body: some Encodable
     ) throws(CommandFailure) -> Answer {
-        var request = APIClient.Request(method, path, json: body)
+        var request = APIRequest(method, path, json: body)
         // To renew twice does no harm, and a lease that nobody knows of ends by itself.
         request.mayRepeat = true
         return try client.ask(request, for: Answer.self)

@@ -2,6 +2,7 @@ import ArgumentParser
 import FoundationEssentials
 import Glibc
 import NIOCore
+import VikClient
 import VikDB
 import VikWire
 
@@ -68,12 +69,6 @@ struct LockCommand: Subcommand {
         var ttl: Double?
     }
 
-    /// What a node says to whoever comes second.
-    private struct Conflict: Decodable {
-        let version: UInt64?
-        let lease: UInt64?
-    }
-
     /// What stands for a lock.
     private struct Key: Decodable {
         let value: Data
@@ -104,13 +99,7 @@ struct LockCommand: Subcommand {
         return failure == 0 ? status : failure
     }
 
-    /// What others read who want to know who has the lock.
-    private static let holder: Data = {
-        var name = [CChar](repeating: 0, count: 256)
-        gethostname(&name, name.count - 1)
-        return Data(
-            "\(String(decoding: name.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)) \(getpid())".utf8)
-    }()
+    private static let holder = Data(VikClient.lockHolder.utf8)
 
     /// Waits until the lock is this command's.
     private func take(
@@ -121,11 +110,11 @@ struct LockCommand: Subcommand {
         var waiting = try KeyWait(cluster)
         var knowsHolder = false
         while true {
-            var request = APIClient.Request(.put, path, json: Body(value: Self.holder, lease: lease.id))
+            var request = APIRequest(.put, path, json: Body(value: Self.holder, lease: lease.id))
             request.fields = [("If-None-Match", "*")]
             // If it was done already, the lease tells.
             request.mayRepeat = true
-            let answer: ClusterClient.Answer
+            let answer: APIResponse
             do throws(CommandFailure) {
                 answer = try client.answer(to: request)
             } catch {
@@ -137,7 +126,7 @@ struct LockCommand: Subcommand {
             switch answer.status {
             case 200: version = try ClusterClient.decode(Written.self, from: answer.body).version
             case 412:
-                let conflict = try ClusterClient.decode(Conflict.self, from: answer.body)
+                let conflict = try ClusterClient.decode(APIResponse.Refusal.self, from: answer.body)
                 version = conflict.lease == lease.id ? conflict.version : nil
                 guard version == nil else { break }
                 let rest = end.map { $0 - min($0, MonotonicClock.milliseconds) }
@@ -169,7 +158,7 @@ struct LockCommand: Subcommand {
 
     /// Says who has the lock. A crontab would send that by mail, so elsewhere than at a terminal only trouble counts.
     private func nameHolder(_ path: String, _ client: ClusterClient, isAwaited: Bool) {
-        guard let answer = try? client.answer(to: APIClient.Request(.get, path)), answer.status == 200,
+        guard let answer = try? client.answer(to: APIRequest(.get, path)), answer.status == 200,
             let key = try? ClusterClient.decode(Key.self, from: answer.body)
         else { return }
         if key.lease == nil, key.expiresIn == nil {
@@ -215,7 +204,7 @@ struct LockCommand: Subcommand {
     ///
     /// - Returns: why it may not; nil if it does.
     private func hold(_ path: String, _ fence: UInt64, _ client: ClusterClient, for milliseconds: UInt64) -> String? {
-        var request = APIClient.Request(
+        var request = APIRequest(
             .put, path, json: Body(value: Self.holder, ttl: Double(milliseconds) / 1_000))
         request.fields = [("If-Match", "\"\(fence)\"")]
         request.mayRepeat = true
@@ -223,7 +212,7 @@ struct LockCommand: Subcommand {
             let answer = try client.answer(to: request)
             guard answer.status != 200 else { return nil }
             // It may have been done already.
-            let found = try client.answer(to: APIClient.Request(.get, path))
+            let found = try client.answer(to: APIRequest(.get, path))
             let key = found.status == 200 ? try ClusterClient.decode(Key.self, from: found.body) : nil
             if key?.value == Self.holder, key?.expiresIn != nil { return nil }
             throw ClusterClient.failure(of: answer, to: request)
@@ -255,9 +244,9 @@ private struct KeyWait {
         for path: String, toLeave version: UInt64, atMost milliseconds: UInt64?
     ) -> ByteBuffer? {
         let time = min(milliseconds ?? Self.longest, Self.longest)
-        var request = APIClient.Request(.get, path + "?consistency=linearizable&wait=\(max(time / 1_000, 1))")
+        var request = APIRequest(.get, path + "?consistency=linearizable&wait=\(max(time / 1_000, 1))")
         request.fields = [("If-None-Match", "\"\(version)\"")]
-        do throws(APIClientError) {
+        do throws(ConnectionError) {
             let client = try APIClient(to: targets[position], trust)
             defer { client.close() }
             client.patienceMilliseconds = time + 5_000

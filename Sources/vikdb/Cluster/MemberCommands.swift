@@ -1,5 +1,6 @@
 import ArgumentParser
 import NIOCore
+import VikClient
 import VikDB
 import VikWire
 
@@ -14,7 +15,7 @@ struct MembersCommand: RemoteCommand {
     @OptionGroup var cluster: ClusterFlags
 
     func run(_ client: ClusterClient) throws(CommandFailure) {
-        let answer = try client.ask(APIClient.Request(.get, "/cluster/members"))
+        let answer = try client.ask(APIRequest(.get, "/cluster/members"))
         if json { return try StandardOutput.write(line: String(buffer: answer)) }
         for member in try ClusterClient.decode(MembersAnswer.self, from: answer).members.sorted() {
             try StandardOutput.write(line: LogText.escaped(member.nodeId))
@@ -60,10 +61,10 @@ struct AddCommand: RemoteCommand {
     }
 
     func run(_ client: ClusterClient) throws(CommandFailure) {
-        let before = try client.ask(APIClient.Request(.get, "/cluster/members"), for: MembersAnswer.self)
+        let before = try client.ask(APIRequest(.get, "/cluster/members"), for: MembersAnswer.self)
             .members.first { $0.nodeId == nodeName }
         let body = Body(nodeId: nodeName, address: "\(address)", voter: !isLearner)
-        _ = try client.ask(APIClient.Request(.post, "/cluster/members?forward=true", json: body))
+        _ = try client.ask(APIRequest(.post, "/cluster/members?forward=true", json: body))
         if let before, !HostPort.areSame(before.address, "\(address)") {
             try StandardOutput.write(
                 line: "\(nodeName) was a member at \(LogText.escaped(before.address)), and now belongs at \(address)")
@@ -83,7 +84,7 @@ struct PromoteCommand: RemoteCommand {
 
     func run(_ client: ClusterClient) throws(CommandFailure) {
         _ = try client.ask(
-            APIClient.Request(.post, ClusterAnswer.Member.path(of: nodeName) + "/promote?forward=true"))
+            APIRequest(.post, ClusterAnswer.Member.path(of: nodeName) + "/promote?forward=true"))
     }
 }
 
@@ -99,7 +100,7 @@ struct RemoveCommand: RemoteCommand {
     @OptionGroup var cluster: ClusterFlags
 
     func run(_ client: ClusterClient) throws(CommandFailure) {
-        _ = try client.ask(APIClient.Request(.delete, ClusterAnswer.Member.path(of: nodeName) + "?forward=true"))
+        _ = try client.ask(APIRequest(.delete, ClusterAnswer.Member.path(of: nodeName) + "?forward=true"))
     }
 }
 
@@ -124,12 +125,12 @@ struct TransferCommand: RemoteCommand {
 
     func run(_ client: ClusterClient) throws(CommandFailure) {
         if isFromSelf {
-            let status = try client.ask(APIClient.Request(.get, "/cluster/status"), for: ClusterAnswer.self)
+            let status = try client.ask(APIRequest(.get, "/cluster/status"), for: ClusterAnswer.self)
             guard status.isLeader == true else { return }
         }
         let path = "/cluster/leader?forward=true"
         _ = try client.ask(
-            nodeName.map { APIClient.Request(.post, path, json: Body(nodeId: $0)) } ?? APIClient.Request(.post, path))
+            nodeName.map { APIRequest(.post, path, json: Body(nodeId: $0)) } ?? APIRequest(.post, path))
         try StandardOutput.write(line: LogText.escaped(try client.clusterStatus().leaderId ?? "no leader yet"))
     }
 }

@@ -2,6 +2,7 @@ import ArgumentParser
 import FoundationEssentials
 import Glibc
 import NIOCore
+import VikClient
 import VikDB
 import VikWire
 
@@ -69,7 +70,7 @@ struct PutCommand: RemoteCommand {
     }
 
     func run(_ client: ClusterClient) throws(CommandFailure) {
-        var request = APIClient.Request(
+        var request = APIRequest(
             .put, try keys.path(of: key),
             json: Body(
                 value: try content(), ttl: ttl.map { Double($0) / 1_000 }, lease: lease,

@@ -1,7 +1,7 @@
 import ArgumentParser
-import FoundationEssentials
 import Glibc
 import NIOCore
+import VikClient
 import VikDB
 
 /// A command that sends requests to a cluster.
@@ -39,22 +39,16 @@ enum ClusterStatus {
     }
 }
 
-/// What a node says of a request that it has not done.
-private struct Refusal: Decodable {
-    let error: String
-    let code: String
-    let outcome: String?
-
-    var status: Int32 {
-        switch code {
-        case "key_not_found", "lease_not_found", "member_not_found": ClusterStatus.notFound
-        case "precondition_failed": ClusterStatus.conditionFailed
-        case _ where outcome == "unknown": ClusterStatus.unknown
-        case "no_leader", "not_ready", "behind", "busy", "timed_out", "overloaded", "node_failed",
-            "too_many_connections", "leader_unreachable":
-            ClusterStatus.unavailable
-        default: ClusterStatus.refused
-        }
+extension CommandFailure {
+    init(_ error: VikError) {
+        let status =
+            switch error.code.rawValue {
+            case "key_not_found", "lease_not_found", "member_not_found": ClusterStatus.notFound
+            case "precondition_failed": ClusterStatus.conditionFailed
+            case _ where error.outcome == .unknown: ClusterStatus.unknown
+            default: error.code == .unavailable ? ClusterStatus.unavailable : ClusterStatus.refused
+            }
+        self.init(error.message, status: status)
     }
 }
 
@@ -63,7 +57,7 @@ extension ClusterClient {
     ///
     /// - Returns: the body of the answer.
     /// - Throws: ``CommandFailure`` if the cluster has not done it.
-    func ask(_ request: APIClient.Request) throws(CommandFailure) -> ByteBuffer {
+    func ask(_ request: APIRequest) throws(CommandFailure) -> ByteBuffer {
         let answer = try answer(to: request)
         if answer.status == 200 { return answer.body }
         throw Self.failure(of: answer, to: request)
@@ -72,37 +66,36 @@ extension ClusterClient {
     /// The same, whatever the answer is.
     ///
     /// - Throws: ``CommandFailure`` if there is none.
-    func answer(to request: APIClient.Request) throws(CommandFailure) -> Answer {
+    func answer(to request: APIRequest) throws(CommandFailure) -> APIResponse {
         if request.isPatient { WaitingNotice.begin() }
         defer { WaitingNotice.end() }
-        do throws(Failure) {
+        do throws(RoutingFailure) {
             return try send(request)
         } catch {
             switch error {
             case .unavailable(let why):
-                throw CommandFailure(sentence(after: why), status: ClusterStatus.unavailable)
+                throw CommandFailure(
+                    Self.sentence(after: why, endpoints, hasConnected: hasConnected), status: ClusterStatus.unavailable)
             case .unknown(let why): throw CommandFailure(why, status: ClusterStatus.unknown)
             }
         }
     }
 
     /// What happened at the last endpoint, with the names of all, and what to do if there is no node at any.
-    func sentence(after trouble: String) -> String {
+    static func sentence(after trouble: String, _ endpoints: [APITarget], hasConnected: Bool) -> String {
         let others = endpoints.map(\.description).filter { !trouble.contains($0) }
         return trouble + (others.isEmpty ? "" : "; tried \(others.joined(separator: ", ")) too")
             + (hasConnected
                 ? "" : ". Start a node with \"vikdb\", or name others in -endpoints or VIKDB_ENDPOINTS")
     }
 
-    static func failure(of answer: Answer, to request: APIClient.Request) -> CommandFailure {
-        if let refusal = try? JSONDecoder().decode(Refusal.self, from: answer.body.data) {
-            return CommandFailure(refusal.error, status: refusal.status)
-        }
+    static func failure(of answer: APIResponse, to request: APIRequest) -> CommandFailure {
+        if answer.refusal != nil { return CommandFailure(VikError(answer, toWrite: request.method != .get)) }
         let text = LogText.escaped(String(buffer: answer.body)).prefix(200)
         // A proxy gives up sooner than the node that it has passed the write to.
         let isUnknown = request.method != .get && answer.status >= 500
         return CommandFailure(
-            "the answer is no VikDB's (\(answer.status)): \(text)"
+            "not a VikDB response (\(answer.status)): \(text)"
                 + (isUnknown ? "; the write may have taken effect, or may still do so" : ""),
             status: isUnknown ? ClusterStatus.unknown : ClusterStatus.refused)
     }
@@ -112,12 +105,12 @@ extension ClusterClient {
 
     /// Why a node has not done a request, from the body of its answer.
     static func reason(in body: ByteBuffer) -> String {
-        (try? JSONDecoder().decode(Refusal.self, from: body.data))?.error ?? String(buffer: body)
+        body.decoded(as: APIResponse.Refusal.self)?.error ?? String(buffer: body)
     }
 
     /// Sends a request that is answered with a JSON object.
     func ask<Answer: Decodable>(
-        _ request: APIClient.Request, for type: Answer.Type
+        _ request: APIRequest, for type: Answer.Type
     ) throws(CommandFailure) -> Answer {
         try Self.decode(type, from: try ask(request))
     }
@@ -125,25 +118,7 @@ extension ClusterClient {
     static func decode<Answer: Decodable>(
         _ type: Answer.Type, from body: ByteBuffer
     ) throws(CommandFailure) -> Answer {
-        let decoder = JSONDecoder()
-        decoder.keyDecodingStrategy = .convertFromSnakeCase
-        do {
-            return try decoder.decode(type, from: body.data)
-        } catch {
-            throw unexpectedAnswer
-        }
-    }
-}
-
-extension ByteBuffer {
-    var data: Data { Data(readableBytesView) }
-}
-
-extension APIClient.Request {
-    /// A request with a JSON object as its body.
-    init(_ method: Method, _ path: String, json body: some Encodable) {
-        let encoder = JSONEncoder()
-        encoder.keyEncodingStrategy = .convertToSnakeCase
-        self.init(method, path, body: ByteBuffer(bytes: try! encoder.encode(body)))
+        guard let answer = body.decoded(as: type) else { throw unexpectedAnswer }
+        return answer
     }
 }

@@ -1,5 +1,6 @@
 import ArgumentParser
 import FoundationEssentials
+import VikClient
 import VikDB
 
 /// `vikdb scan`: prints keys in their order.
@@ -85,7 +86,7 @@ struct ScanCommand: RemoteCommand {
         var path: String? = try firstPath()
         var (found, counted) = (0, UInt64(0))
         while let part = path {
-            guard let page = RangeAnswer(try client.ask(APIClient.Request(.get, part))) else {
+            guard let page = RangeAnswer(try client.ask(APIRequest(.get, part))) else {
                 throw ClusterClient.unexpectedAnswer
             }
             let items = page.items.prefix((limit ?? .max) - found)

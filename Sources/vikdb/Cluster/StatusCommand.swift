@@ -1,5 +1,6 @@
 import ArgumentParser
 import NIOCore
+import VikClient
 import VikDB
 
 /// `vikdb status`: shows the cluster in a table.
@@ -18,7 +19,7 @@ struct StatusCommand: RemoteCommand {
 
     func run(_ client: ClusterClient) throws(CommandFailure) {
         if json {
-            let answer = try client.ask(APIClient.Request(.get, "/cluster/status"))
+            let answer = try client.ask(APIRequest(.get, "/cluster/status"))
             return try StandardOutput.write(line: String(buffer: answer))
         }
         let status = try client.clusterStatus()
@@ -66,8 +67,8 @@ struct HealthCommand: Subcommand {
 
     /// The checks that fail, if it is not ready.
     private static func health(of client: ClusterClient) -> (isReady: Bool, text: String) {
-        do throws(ClusterClient.Failure) {
-            let answer = try client.send(APIClient.Request(.get, "/readyz"))
+        do throws(RoutingFailure) {
+            let answer = try client.send(APIRequest(.get, "/readyz"))
             let lines = String(buffer: answer.body).split(separator: "\n")
             let failed = lines.filter { $0.hasPrefix("failed ") }.map { LogText.escaped(String($0.dropFirst(7))) }
             return (answer.status == 200, failed.joined(separator: "; "))

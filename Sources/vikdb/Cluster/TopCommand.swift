@@ -1,6 +1,7 @@
 import ArgumentParser
 import Glibc
 import NIOCore
+import VikClient
 import VikDB
 
 /// `vikdb top`: shows what each member does, anew every second.

@@ -2,6 +2,7 @@ import ArgumentParser
 import FoundationEssentials
 import Glibc
 import NIOCore
+import VikClient
 import VikDB
 import VikWire
 
@@ -64,7 +65,7 @@ struct TransactionCommand: RemoteCommand {
             throw CommandFailure(error.sentence, status: EX_USAGE)
         }
         let body = script.body
-        var request = APIClient.Request(.post, "/kv/txn", json: body)
+        var request = APIRequest(.post, "/kv/txn", json: body)
         request.idempotencyKey = repetition.idempotencyKey
         let answer = try client.ask(request)
         let outcome = try ClusterClient.decode(Answer.self, from: answer)

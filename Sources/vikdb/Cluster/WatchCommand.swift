@@ -2,6 +2,7 @@ import ArgumentParser
 import FoundationEssentials
 import Glibc
 import NIOCore
+import VikClient
 import VikDB
 
 /// `vikdb watch`: prints changes as they come, or runs a command for each.
@@ -69,10 +70,10 @@ struct WatchCommand: Subcommand {
         CommandFailure.report(as: "watch") { () throws(CommandFailure) in
             if command.isEmpty { StandardOutput.endWithReader() } else { Subprocess.endWithThis() }
             let (targets, trust) = try cluster.nodes()
-            var stream = WatchStream(
+            var stream = try WatchStream(
                 targets, trust, filter: try filter(), since: since, wantsState: initial,
                 isStateKept: !command.isEmpty,
-                patienceMilliseconds: UInt64(cluster.timeout) * 1_000)
+                timeout: .seconds(cluster.timeout))
             var count = 0
             while count < limit ?? .max {
                 let line = try stream.next()

@@ -9,9 +9,6 @@ import VikTestSupport
 @Suite(.ownThreads) struct CertificateVerificationTests {
     typealias Handlers = @Sendable () throws -> [any ChannelHandler]
 
-    /// Tells a client which address to look for.
-    private static let target = try! APITarget(url: "https://127.0.0.1:1")
-
     /// Lets a client speak to a server.
     ///
     /// - Returns: what went wrong at either side; empty if the client's word has arrived.
@@ -76,10 +73,10 @@ import VikTestSupport
         for (name, files) in [("ca", authorities), ("own", chain)] {
             try Data(Self.joined(files)).write(to: URL(filePath: "\(directory.path)/\(name)"))
         }
-        let client = try APITrust(
+        let client = try APIClientCredentials(
             authorityFile: directory.path + "/ca", client: (directory.path + "/own", Certificates.path("node.key")))
         #expect(
-            try await Self.errors(server: { server.accepting() }, client: { try client.dialling(Self.target) }) == [])
+            try await Self.errors(server: { server.accepting() }, client: { try client.dialling(name: nil) }) == [])
     }
 
     /// One side says what is wrong, in words.
@@ -136,17 +133,17 @@ import VikTestSupport
         let directory = TemporaryDirectory()
         defer { extendLifetime(directory) }
         try Data(Certificates.bytes("authority.pem")).write(to: URL(filePath: "\(directory.path)/d3008787.0"))
-        let (server, client) = (try APICredentials.test(), try APITrust(authorityFile: directory.path))
+        let (server, client) = (try APICredentials.test(), try APIClientCredentials(authorityFile: directory.path))
         #expect(
-            try await Self.errors(server: { server.accepting() }, client: { try client.dialling(Self.target) }) == [])
+            try await Self.errors(server: { server.accepting() }, client: { try client.dialling(name: nil) }) == [])
     }
 
     /// The address that was dialled must be in the certificate, whoever has signed it.
     @Test func clientsLookAtTheName() async throws {
         let server = try APICredentials.test("client.pem", key: "client.key")
-        let client = try APITrust(authorityFile: Certificates.path("authority.pem"))
+        let client = try APIClientCredentials(authorityFile: Certificates.path("authority.pem"))
         let errors = try await Self.errors(
-            server: { server.accepting() }, client: { try client.dialling(Self.target) })
+            server: { server.accepting() }, client: { try client.dialling(name: nil) })
         #expect(errors.contains { $0.contains("failedToValidateHostname") }, "\(errors)")
     }
 }

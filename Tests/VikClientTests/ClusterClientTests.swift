@@ -3,9 +3,8 @@ import NIOHTTP1
 import NIOPosix
 import Synchronization
 import Testing
-import VikDB
+import VikClient
 import VikTestSupport
-import VikWire
 
 /// What the client of the commands sends to which node, and what it sends again.
 @Suite(.ownThreads) struct ClusterClientTests {
@@ -14,18 +13,18 @@ import VikWire
     private static let put = request(.put, "/kv/YQ", mayRepeat: false)
 
     private static func request(
-        _ method: APIClient.Request.Method, _ path: String, mayRepeat: Bool
-    ) -> APIClient.Request {
-        var request = APIClient.Request(method, path, body: ByteBuffer(string: "{}"))
+        _ method: APIRequest.Method, _ path: String, mayRepeat: Bool
+    ) -> APIRequest {
+        var request = APIRequest(method, path, body: ByteBuffer(string: "{}"))
         request.mayRepeat = mayRepeat
         return request
     }
 
-    private static func passedOn(_ request: APIClient.Request) -> String { request.path + "?forward=true" }
-    private static func direct(_ request: APIClient.Request) -> String { request.path + "?forward=false" }
+    private static func passedOn(_ request: APIRequest) -> String { request.path + "?forward=true" }
+    private static func direct(_ request: APIRequest) -> String { request.path + "?forward=false" }
 
     private func client(_ nodes: PlayedNode..., patience: UInt64 = 5_000) -> ClusterClient {
-        ClusterClient(nodes.map(\.target), nil, patienceMilliseconds: patience)
+        ClusterClient(nodes.map(\.target), nil, timeout: .milliseconds(patience))
     }
 
     /// A node that is frozen with a batch in its buffers finds it when it goes on. By then the client has written it
@@ -67,14 +66,14 @@ import VikWire
         let target = stranger.target
         let follower = try PlayedNode { path, _ in path == Self.passedOn(Self.put) ? .ok : .redirect(target) }
         // Leads to this machine too, but does not say so.
-        let endpoint = try APITarget(url: "http://0.0.0.0:\(follower.target.address.port)")
-        let client = ClusterClient([endpoint, endpoint], nil, patienceMilliseconds: 5_000)
+        let endpoint = try APITarget(url: "http://0.0.0.0:\(follower.target.port)")
+        let client = ClusterClient([endpoint, endpoint], nil, timeout: .seconds(5))
         #expect(try client.send(Self.put).status == 200)
         #expect(stranger.targets.isEmpty)
     }
 
     /// A single endpoint may be a proxy. What it was sent and has not answered may still arrive somewhere.
-    @Test(arguments: [batch, put]) func silenceOfASingleEndpointIsFinal(request: APIClient.Request) throws {
+    @Test(arguments: [batch, put]) func silenceOfASingleEndpointIsFinal(request: APIRequest) throws {
         let proxy = try PlayedNode { _, _ in .hangUp }
         #expect(Self.isUnknown { try client(proxy).send(request) })
         #expect(proxy.targets == [Self.passedOn(request)])
@@ -90,12 +89,12 @@ import VikWire
         #expect(other.targets == [Self.direct(Self.put)])
     }
 
-    private static func isUnknown(_ send: () throws -> ClusterClient.Answer) -> Bool {
+    private static func isUnknown(_ send: () throws -> APIResponse) -> Bool {
         do {
             _ = try send()
             return false
         } catch {
-            if case .unknown? = error as? ClusterClient.Failure { return true }
+            if case .unknown? = error as? RoutingFailure { return true }
             return false
         }
     }
@@ -222,7 +221,7 @@ private final class PlayedConnection: ChannelInboundHandler {
             write(.temporaryRedirect, "", ["Location": "\(leader)\(target)"], to: context)
         case .refusal(let outcome, let code):
             let fields: HTTPHeaders = code == "no_leader" ? ["Retry-After": "1"] : [:]
-            write(.serviceUnavailable, #"{"code":"\#(code)","outcome":"\#(outcome)"}"#, fields, to: context)
+            write(.serviceUnavailable, #"{"error":"","code":"\#(code)","outcome":"\#(outcome)"}"#, fields, to: context)
         case .silence: break
         case .hangUp: context.close(promise: nil)
         }

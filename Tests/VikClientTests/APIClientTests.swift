@@ -1,9 +1,8 @@
 import NIOCore
 import NIOPosix
 import Testing
-import VikDB
+import VikClient
 import VikTestSupport
-import VikWire
 
 /// The client of the commands, against a server that sends whatever bytes a test wants, piece by piece.
 @Suite(.ownThreads) struct APIClientTests {
@@ -36,7 +35,7 @@ import VikWire
             .bind(host: "127.0.0.1", port: 0).wait()
         let client = try APIClient(to: APITarget(url: "127.0.0.1:\(server.localAddress!.port!)"), nil)
         defer { client.close() }
-        let answer = try client.send(APIClient.Request(.get, "/"))
+        let answer = try client.send(APIRequest(.get, "/"))
         return (answer.status, String(buffer: try client.body()))
     }
 
@@ -53,7 +52,7 @@ import VikWire
 
     @Test func answersThatEndEarly() throws {
         let head = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
-        #expect(throws: APIClientError.self) { try answer([head, "5\r\nhello\r\n"]) }
-        #expect(throws: APIClientError.self) { try answer([]) }
+        #expect(throws: ConnectionError.self) { try answer([head, "5\r\nhello\r\n"]) }
+        #expect(throws: ConnectionError.self) { try answer([]) }
     }
 }

@@ -1,7 +1,7 @@
 /// What a node answered to `/metrics` at one moment: values by name with labels.
 package struct MetricsSample {
     private var values: [Substring: Double] = [:]
-    private let time = MonotonicClock.nanoseconds
+    private let time = Instant.now
 
     package init(_ text: String) {
         for line in text.split(separator: "\n") where !line.hasPrefix("#") {
@@ -18,7 +18,7 @@ package struct MetricsSample {
     /// How much a counter has grown a second.
     package func rate(of name: String, since earlier: MetricsSample) -> Double? {
         guard let now = self[name], let then = earlier[name], now >= then, time > earlier.time else { return nil }
-        return (now - then) / (Double(time - earlier.time) / 1e9)
+        return (now - then) / ((time - earlier.time) / .seconds(1))
     }
 
     /// The quantile `part` of what a histogram has observed in between, within its bucket by interpolation, as

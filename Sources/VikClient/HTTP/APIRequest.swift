@@ -1,0 +1,84 @@
+import FoundationEssentials
+import NIOCore
+import NIOHTTP1
+
+/// A request to the HTTP API, and the rules for retrying it.
+package struct APIRequest: Sendable {
+    package enum Method: String, Sendable {
+        case get = "GET"
+        case put = "PUT"
+        case post = "POST"
+        case delete = "DELETE"
+    }
+
+    package var method: Method
+    /// Includes the query.
+    package var path: String
+    package var fields: [(name: String, value: String)] = []
+    /// JSON.
+    package var body: ByteBuffer?
+    /// Whether applying it twice in a row is harmless.
+    package var mayRepeat: Bool
+    /// For writes of keys. If nil, the client chooses one.
+    package var idempotencyKey: String?
+    /// Whether to retry until the timeout. Otherwise each endpoint is tried once.
+    package var isPatient = true
+    var isWrite: Bool
+
+    package init(_ method: Method, _ path: String, body: ByteBuffer? = nil) {
+        self.method = method
+        self.path = path
+        self.body = body
+        mayRepeat = method == .get
+        isWrite = method != .get
+    }
+
+    /// - Parameter body: must not contain infinite numbers, which JSON cannot express.
+    package init(_ method: Method, _ path: String, json body: some Encodable) {
+        let encoder = JSONEncoder()
+        encoder.keyEncodingStrategy = .convertToSnakeCase
+        encoder.outputFormatting = .withoutEscapingSlashes
+        self.init(method, path, body: ByteBuffer(bytes: try! encoder.encode(body)))
+    }
+}
+
+package struct APIResponse: Sendable {
+    /// The body of a node's error response.
+    package struct Refusal: Decodable {
+        package let error: String
+        package let code: String
+        package let outcome: String?
+        /// The version and lease of the key, if a condition failed.
+        package let version: UInt64?
+        package let lease: UInt64?
+    }
+
+    package let status: Int
+    let headers: HTTPHeaders
+    /// Empty if the caller reads the body piece by piece.
+    package var body = ByteBuffer()
+
+    /// Nil for a success, and for an error that did not come from a node.
+    package var refusal: Refusal? { status == 200 ? nil : body.decoded() }
+
+    var endsConnection: Bool { headers.first(name: "Connection")?.lowercased() == "close" }
+
+    /// The node that a redirect points to.
+    var redirection: APITarget? {
+        guard status == 307, let location = headers.first(name: "Location"), let scheme = location.firstRange(of: "://")
+        else { return nil }
+        let authority = location[scheme.upperBound...].prefix { $0 != "/" }
+        return try? APITarget(url: location[..<scheme.upperBound] + authority)
+    }
+}
+
+extension ByteBuffer {
+    package var data: Data { withUnsafeReadableBytes { Data($0) } }
+
+    /// Decodes JSON as nodes write it; nil if it has another shape.
+    package func decoded<Value: Decodable>(as type: Value.Type = Value.self) -> Value? {
+        let decoder = JSONDecoder()
+        decoder.keyDecodingStrategy = .convertFromSnakeCase
+        return try? decoder.decode(type, from: data)
+    }
+}

@@ -1,0 +1,72 @@
+import Glibc
+import NIOCore
+
+/// The address of a node's HTTP API.
+package struct APITarget: Equatable, Sendable, CustomStringConvertible {
+    /// A name or an IP address, without brackets.
+    package let host: String
+    package let port: Int
+    package let isSecure: Bool
+
+    /// The longest name in DNS (RFC 1035).
+    private static let maxHostBytes = 253
+
+    /// Parses `http://host:port` or `https://host:port`. The scheme defaults to HTTP.
+    ///
+    /// - Parameter requiresPort: if false, the port defaults to that of the scheme.
+    package init(url: some StringProtocol, requiresPort: Bool = true) throws(ConnectionError) {
+        isSecure = url.hasPrefix("https://")
+        var rest = String(url).trimmingPrefix(isSecure ? "https://" : "http://")
+        var port = requiresPort ? nil : isSecure ? 443 : 80
+        if let colon = rest.lastIndex(of: ":"), !rest.hasSuffix("]") {
+            let digits = rest[colon...].dropFirst()
+            port = digits.allSatisfy(\.isNumber) ? Int(digits) : nil
+            rest = rest[..<colon]
+        }
+        let isIPv6 = rest.hasPrefix("[") && rest.hasSuffix("]")
+        host = String(isIPv6 ? rest.dropFirst().dropLast() : rest)
+        // The host is copied into a header, so only characters that are valid there may pass.
+        let isHost =
+            isIPv6
+            ? host.count { $0 == ":" } >= 2 && host.allSatisfy { $0.isHexDigit || ":.".contains($0) }
+            : host.allSatisfy { $0.isLetter || $0.isNumber || ".-_".contains($0) } && host.first?.isPunctuation == false
+        guard isHost, host.allSatisfy(\.isASCII), host.count <= Self.maxHostBytes, let port, 1...65_535 ~= port else {
+            throw ConnectionError("expected http://host:port or https://host:port")
+        }
+        self.port = port
+    }
+
+    /// `host:port`.
+    package var address: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
+    package var description: String { (isSecure ? "https://" : "http://") + address }
+
+    /// The host in canonical notation; nil if it is a name.
+    fileprivate var ipAddress: String? {
+        var address = sockaddr_in()
+        address.sin_family = sa_family_t(AF_INET)
+        // The resolver also accepts short forms such as 127.1.
+        if inet_aton(host, &address.sin_addr) != 0 { return SocketAddress(address).ipAddress }
+        return (try? SocketAddress(ipAddress: host, port: port))?.ipAddress
+    }
+
+    var isLoopback: Bool {
+        guard let ipAddress else { return ["localhost", "localhost."].contains(host.lowercased()) }
+        return ipAddress == "::1" || ipAddress.trimmingPrefix("::ffff:").hasPrefix("127.")
+    }
+}
+
+/// Sets up TLS on connections to HTTPS targets.
+package struct APITrust: Sendable {
+    private let handlers: @Sendable (String?) throws -> [any ChannelHandler]
+
+    /// - Parameter handlers: makes the TLS handlers for a server name. If the name is nil, the certificate must list
+    ///   the socket's IP address.
+    package init(_ handlers: @escaping @Sendable (_ serverName: String?) throws -> [any ChannelHandler]) {
+        self.handlers = handlers
+    }
+
+    /// The first handlers of a connection to `target`.
+    package func dialling(_ target: APITarget) throws -> [any ChannelHandler] {
+        try handlers(target.ipAddress == nil ? target.host : nil)
+    }
+}

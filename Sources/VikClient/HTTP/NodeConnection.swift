@@ -1,0 +1,232 @@
+import Glibc
+import NIOCore
+import NIOHTTP1
+import NIOPosix
+import Synchronization
+
+/// Why a request got no response.
+package struct ConnectionError: Error, CustomStringConvertible {
+    package let description: String
+
+    init(_ description: String) {
+        self.description = description
+    }
+}
+
+/// How long to wait for a node.
+struct WaitLimit {
+    /// How long the node may send nothing.
+    var silence: Duration
+    /// When to give up even if it is still sending.
+    var deadline: Instant?
+
+    fileprivate var end: Instant {
+        let end = Instant.now + silence
+        return min(end, deadline ?? end)
+    }
+}
+
+/// Everything needed to open a connection, except its target.
+struct Dialer: Sendable {
+    let group: any EventLoopGroup
+    let trust: APITrust?
+    var token: String?
+}
+
+/// One HTTP connection to a node, for one task at a time. It closes when the last reference goes, and must not be
+/// reused after an error.
+///
+/// The socket is read no faster than the caller consumes the response.
+final class NodeConnection: Sendable {
+    /// Larger than any line of a watch, and any response except a backup.
+    static let maxBodyBytes = 64 << 20
+
+    let target: APITarget
+    private let token: String?
+    private let channel: any Channel
+    private let inbox: Inbox
+
+    init(to target: APITarget, _ dialer: Dialer, _ limit: WaitLimit) async throws(ConnectionError) {
+        guard !target.isSecure || dialer.trust != nil else { throw ConnectionError("\(target) needs TLS settings") }
+        let inbox = Inbox(on: dialer.group.next())
+        let end = limit.end
+        let connecting = ClientBootstrap(group: inbox.wakeup.eventLoop)
+            .connectTimeout(TimeAmount(limit.silence))
+            .channelOption(.autoRead, value: false)
+            .connect(host: target.host, port: target.port)
+            // Not in the channel initializer, which also runs for the addresses of a name that fail to connect.
+            .flatMapThrowing { channel in
+                let pipeline = channel.pipeline.syncOperations
+                do {
+                    try pipeline.addHTTPClientHandlers()
+                    try pipeline.addHandler(InboxHandler(inbox))
+                    if target.isSecure, let trust = dialer.trust {
+                        try pipeline.addHandlers(trust.dialling(target), position: .first)
+                    }
+                } catch {
+                    channel.close(promise: nil)
+                    throw error
+                }
+                return channel
+            }
+        connecting.whenComplete { inbox.connected($0) }
+        while inbox.channel == nil, inbox.failure == nil, await inbox.wakeup.wait(until: end) {}
+        guard let channel = inbox.channel else {
+            connecting.whenSuccess { $0.close(promise: nil) }
+            throw ConnectionError("cannot connect to \(target): \(inbox.failure ?? "timed out")")
+        }
+        self.target = target
+        self.channel = channel
+        self.inbox = inbox
+        token = dialer.token
+    }
+
+    deinit {
+        close()
+    }
+
+    /// False once the node is known to have closed it.
+    var isOpen: Bool { channel.isActive && inbox.failure == nil }
+
+    func close() {
+        if channel.isActive { channel.close(promise: nil) }
+    }
+
+    /// Sends a request and reads the whole response.
+    func exchange(_ request: APIRequest, _ limit: WaitLimit) async throws(ConnectionError) -> APIResponse {
+        var response = try await send(request, limit)
+        response.body = try await body(limit)
+        return response
+    }
+
+    /// Sends a request and waits for the head of the response. The previous body must have been read.
+    func send(_ request: APIRequest, _ limit: WaitLimit) async throws(ConnectionError) -> APIResponse {
+        var head = HTTPRequestHead(
+            version: .http1_1, method: HTTPMethod(rawValue: request.method.rawValue), uri: request.path)
+        head.headers.add(name: "Host", value: target.address)
+        if let token { head.headers.add(name: "Authorization", value: "Bearer \(token)") }
+        for (name, value) in request.fields { head.headers.add(name: name, value: value) }
+        if let body = request.body {
+            head.headers.add(name: "Content-Type", value: "application/json")
+            head.headers.add(name: "Content-Length", value: String(body.readableBytes))
+        }
+        channel.eventLoop.execute { [channel, head] in
+            channel.write(HTTPClientRequestPart.head(head), promise: nil)
+            if let body = request.body { channel.write(HTTPClientRequestPart.body(.byteBuffer(body)), promise: nil) }
+            channel.writeAndFlush(HTTPClientRequestPart.end(nil), promise: nil)
+        }
+        while true {
+            if case .head(let head) = try await next(limit) {
+                return APIResponse(status: Int(head.status.code), headers: head.headers)
+            }
+        }
+    }
+
+    /// The next piece of the response body; nil after the last.
+    func nextPiece(_ limit: WaitLimit) async throws(ConnectionError) -> ByteBuffer? {
+        if case .body(let bytes) = try await next(limit) { bytes } else { nil }
+    }
+
+    /// The rest of the response body.
+    func body(_ limit: WaitLimit) async throws(ConnectionError) -> ByteBuffer {
+        var body = ByteBuffer()
+        while var piece = try await nextPiece(limit) {
+            guard body.readableBytes + piece.readableBytes <= Self.maxBodyBytes else {
+                throw ConnectionError("\(target) sent a larger response than any VikDB node would")
+            }
+            body.writeBuffer(&piece)
+        }
+        return body
+    }
+
+    private func next(_ limit: WaitLimit) async throws(ConnectionError) -> HTTPClientResponsePart {
+        let end = limit.end
+        while true {
+            // In this order, so that parts that arrive just before the connection ends are not missed.
+            let failure = inbox.failure
+            if let part = inbox.take() { return part }
+            if let failure { throw ConnectionError("\(target): \(failure)") }
+            channel.read()
+            guard await inbox.wakeup.wait(until: end) else {
+                // At once, because a node does not forward writes whose connection it finds closed.
+                close()
+                throw ConnectionError("\(target) does not answer")
+            }
+        }
+    }
+}
+
+/// Passes a connection's events from its event loop to its task. Thread-safe.
+private final class Inbox: Sendable {
+    private struct State {
+        var channel: (any Channel)?
+        var parts = CircularBuffer<HTTPClientResponsePart>()
+        var failure: String?
+    }
+
+    private let state = Mutex(State())
+    let wakeup: Wakeup
+
+    init(on eventLoop: any EventLoop) {
+        wakeup = Wakeup(on: eventLoop)
+    }
+
+    var channel: (any Channel)? { state.withLock { $0.channel } }
+    var failure: String? { state.withLock { $0.failure } }
+
+    func take() -> HTTPClientResponsePart? { state.withLock { $0.parts.popFirst() } }
+    func put(_ part: HTTPClientResponsePart) { state.withLock { $0.parts.append(part) } }
+
+    func connected(_ result: Result<any Channel, any Error>) {
+        switch result {
+        case .success(let channel):
+            state.withLock { $0.channel = channel }
+            wakeup.signal()
+        case .failure(let error): end(Self.text(of: error))
+        }
+    }
+
+    func end(_ reason: String) {
+        state.withLock { $0.failure = $0.failure ?? reason }
+        wakeup.signal()
+    }
+
+    static func text(of error: any Error) -> String {
+        switch error {
+        case let error as NIOConnectionError:
+            error.connectionErrors.last.map { text(of: $0.error) } ?? "the name cannot be resolved"
+        case let error as IOError: String(cString: strerror(error.errnoCode))
+        case ChannelError.connectTimeout: "timed out"
+        default: VikClient.TLS.explanation(of: error) ?? "\(error)"
+        }
+    }
+}
+
+/// The last handler of the connection.
+private final class InboxHandler: ChannelInboundHandler {
+    typealias InboundIn = HTTPClientResponsePart
+
+    private let inbox: Inbox
+
+    init(_ inbox: Inbox) {
+        self.inbox = inbox
+    }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        inbox.put(unwrapInboundIn(data))
+    }
+
+    /// Also after a read that completed no part: the task must ask for the next read.
+    func channelReadComplete(context: ChannelHandlerContext) {
+        inbox.wakeup.signal()
+    }
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        inbox.end(Inbox.text(of: error))
+        context.close(promise: nil)
+    }
+
+    func channelInactive(context: ChannelHandlerContext) {
+        inbox.end("the connection ended early")
+    }
+}

@@ -1,0 +1,64 @@
+import NIOCore
+import Synchronization
+
+/// Keeps running while the machine sleeps, as the cluster's clock does on other machines.
+typealias Instant = ContinuousClock.Instant
+
+/// Lets one task wait for a signal, a deadline or its own cancellation. Thread-safe.
+///
+/// As with a condition variable, a wait may end early, so callers check their condition in a loop.
+final class Wakeup: Sendable {
+    private struct State {
+        var isSignalled = false
+        var waiter: CheckedContinuation<Void, Never>?
+    }
+
+    private let state = Mutex(State())
+    let eventLoop: any EventLoop
+
+    init(on eventLoop: any EventLoop) {
+        self.eventLoop = eventLoop
+    }
+
+    /// Ends the current wait or, if there is none, the next one.
+    func signal() {
+        let waiter = state.withLock { state in
+            state.isSignalled = state.waiter == nil
+            return state.waiter.take()
+        }
+        waiter?.resume()
+    }
+
+    /// - Returns: false, without waiting, if the deadline has passed or the task is cancelled.
+    func wait(until deadline: Instant) async -> Bool {
+        let remaining = deadline - .now
+        guard remaining > .zero, !Task.isCancelled else { return false }
+        let timer = eventLoop.scheduleTask(in: TimeAmount(remaining)) { self.signal() }
+        defer { timer.cancel() }
+        await withTaskCancellationHandler {
+            await withCheckedContinuation { continuation in
+                let isSignalled = state.withLock { state in
+                    if !state.isSignalled { state.waiter = continuation }
+                    return exchange(&state.isSignalled, with: false)
+                }
+                if isSignalled { continuation.resume() }
+            }
+        } onCancel: {
+            signal()
+        }
+        return true
+    }
+}
+
+/// Growing pauses between retries, with jitter so that clients do not all return at once.
+struct Backoff {
+    private static let maxPause = Duration.seconds(1)
+    private var next = Duration.milliseconds(50)
+
+    /// Returns early if the task is cancelled.
+    mutating func pause(notBeyond deadline: Instant? = nil) async {
+        let end = Instant.now + next * Double.random(in: 0.75...1)
+        try? await Task.sleep(until: min(end, deadline ?? end))
+        next = min(next * 2, Self.maxPause)
+    }
+}

@@ -1,0 +1,283 @@
+import NIOHTTP1
+
+/// Why no node gave a final response. The text describes the last attempt.
+package enum RoutingFailure: Error, Equatable {
+    /// The request had no effect.
+    case unavailable(String)
+    /// The write may have taken effect, or may still do so.
+    case unknown(String)
+
+    fileprivate static func lost(_ trouble: String) -> Self {
+        .unknown("\(trouble); the write may have taken effect, or may still do so")
+    }
+}
+
+/// Sends one request at a time to whichever node of a cluster can serve it. Copies share a connection, so only one copy
+/// may be in use.
+///
+/// It follows redirects, and moves to the next endpoint when a node is silent or busy. A write that must not be applied
+/// twice gets an idempotency key, so it can be retried until its outcome is known. Without a key, a write is retried
+/// only if the node says that it was not applied, or under the rule of ``RoutedRequest``.
+struct RequestRouter: Sendable {
+    /// What a client has learned about where to send requests.
+    struct Route: Equatable {
+        /// The endpoint to try first.
+        var position = 0
+        /// The node that this endpoint last redirected to.
+        var shortcut: APITarget?
+        /// Whether followers forward writes instead of redirecting them.
+        var forwards: Bool
+    }
+
+    /// The connect timeout after a redirect. It is short because advertised addresses, such as those of containers, may
+    /// be unreachable from here; the follower can then forward the write.
+    private static let maxDetour = Duration.milliseconds(400)
+    /// How long a connection may be idle before a write needs another probe.
+    private static let maxIdle = Duration.seconds(1)
+    /// A node that was silent this long before a cancellation is not tried first next time. Otherwise a caller with a
+    /// short timeout of its own would never get past a hung node.
+    private static let suspiciousSilence = Duration.milliseconds(100)
+    /// How long to send no idempotency keys after the cluster had no room for one.
+    private static let keylessTime = Duration.seconds(60)
+    /// Nodes redirect at most twice: to the leader, and from a node that has just lost leadership.
+    private static let maxRedirects = 5
+    /// The lowest `Vik-Level` with idempotency keys.
+    private static let idempotencyLevel = 4
+
+    let endpoints: [APITarget]
+    let dialer: Dialer
+    var route: Route
+    /// How long one node may be silent while there are others to try.
+    var maxAttempt = Duration.seconds(3)
+    var choosesIdempotencyKeys = true
+    /// Called before a pause, with the reason and ``hasConnected``.
+    var whenWaiting: @Sendable (String, Bool) -> Void = { _, _ in }
+    /// Whether any node has ever accepted a connection.
+    private(set) var hasConnected = false
+
+    private var connection: NodeConnection?
+    private var lastResponse = Instant.now
+    /// Nil until a probe has told.
+    private var clusterHasIdempotencyKeys: Bool?
+    private var keylessUntil = Instant.now
+
+    /// The state of the request in progress.
+    private struct Call {
+        /// Nil: none is sent.
+        var idempotencyKey: String?
+        /// Nil if attempts may run beyond the timeout.
+        let deadline: Instant?
+        /// Whether an earlier attempt may have been applied.
+        var isLost = false
+        /// How long the node of this attempt may be silent.
+        var remaining = Duration.zero
+        /// Whether this attempt may use all of that time, even if the request could be retried elsewhere.
+        var isLast = false
+        /// Whether more time has passed than an election takes.
+        var isLate = false
+
+        var isOver: Bool { Task.isCancelled || deadline.map { $0 <= .now } ?? false }
+
+        func limit(_ silence: Duration) -> WaitLimit { WaitLimit(silence: silence, deadline: deadline) }
+    }
+
+    private enum Attempt {
+        case answered(APIResponse)
+        /// The same request may succeed in a moment, or elsewhere.
+        case busy(APIResponse)
+        /// Nothing was sent, or the request can safely be retried.
+        case failed(String)
+        /// The same, after a redirect.
+        case misdirected(String)
+    }
+
+    /// - Parameter endpoints: at least one, in the order in which to try them.
+    init(_ endpoints: [APITarget], _ dialer: Dialer) {
+        self.endpoints = endpoints
+        self.dialer = dialer
+        // A single endpoint may be a proxy, and a token must not follow redirects to unknown hosts.
+        route = Route(forwards: endpoints.count == 1 || dialer.token != nil)
+    }
+
+    /// Makes the next endpoint the first to try.
+    mutating func moveOn() {
+        route.position = (route.position + 1) % endpoints.count
+        route.shortcut = nil
+    }
+
+    /// Retries a request until a node gives a final response, the deadline passes or the task is cancelled.
+    ///
+    /// - Parameter isStrict: if false, every endpoint gets a full attempt even after the deadline.
+    mutating func send(
+        _ request: APIRequest, until deadline: Instant, isStrict: Bool = true
+    ) async throws(RoutingFailure) -> APIResponse {
+        let start = Instant.now
+        var call = Call(idempotencyKey: request.idempotencyKey, deadline: isStrict ? deadline : nil)
+        if call.idempotencyKey == nil, request.isRoutedByClient, choosesIdempotencyKeys, start >= keylessUntil {
+            call.idempotencyKey = (0..<2).map { _ in String(UInt64.random(in: 0 ... .max), radix: 36) }.joined()
+        }
+        var backoff = Backoff()
+        // A node's own explanation is more useful than the news that another node is down.
+        var busy: APIResponse?
+        var trouble = "timed out before the request was sent"
+        var attempts = 0
+        while !call.isOver {
+            attempts += 1
+            let now = Instant.now
+            let hasTriedAll = attempts >= endpoints.count
+            call.remaining = max(deadline - now, maxAttempt)
+            call.isLast = isStrict ? endpoints.count == 1 || attempts > 2 * endpoints.count : hasTriedAll
+            call.isLate = hasTriedAll && now - start >= min((deadline - start) / 2, maxAttempt)
+            switch try await attempt(request, &call) {
+            case .answered(let response):
+                // These refusals say nothing about earlier attempts.
+                if call.isLost, response.status >= 500 || [401, 403, 408, 429].contains(response.status) {
+                    throw .lost("\(endpoint) rejected the retry")
+                }
+                return response
+            case .busy(let response):
+                if !request.isPatient { return response }
+                busy = response
+                call.isLost = call.isLost || request.isWrite && response.leavesOutcomeOpen
+                trouble = "\(endpoint) cannot serve it yet"
+            case .failed(let why), .misdirected(let why):
+                // An attempt that the deadline cut short says less than the one before it.
+                if attempts == 1 || !call.isOver { trouble = why }
+            }
+            if !Task.isCancelled || .now - now >= Self.suspiciousSilence { moveOn() }
+            guard hasTriedAll else { continue }
+            guard .now < deadline, request.isPatient else { break }
+            guard attempts % endpoints.count == 0 else { continue }
+            whenWaiting(trouble, hasConnected)
+            await backoff.pause(notBeyond: deadline)
+        }
+        if call.isLost { throw .lost(trouble) }
+        guard let busy else { throw .unavailable(trouble) }
+        return busy
+    }
+
+    private var endpoint: APITarget { endpoints[route.position] }
+
+    /// Tries the current endpoint and the nodes that it redirects to.
+    private mutating func attempt(_ request: APIRequest, _ call: inout Call) async throws(RoutingFailure) -> Attempt {
+        let routed = RoutedRequest(request, forwarded: route.forwards)
+        if let shortcut = route.shortcut {
+            let outcome = try await follow(routed, from: shortcut, &call)
+            switch outcome {
+            case .answered, .busy: return outcome
+            case _ where call.isOver: return outcome
+            case .failed, .misdirected: route.shortcut = nil
+            }
+        }
+        let outcome = try await follow(routed, from: endpoint, &call)
+        // During an election a redirect may point to the dead leader. A forwarded write cannot be retried after
+        // silence, so writes that otherwise could be wait for the election before they fall back to forwarding.
+        guard case .misdirected = outcome, request.isRoutedByClient, !route.forwards, !call.isOver,
+            call.isLate || !request.mayRepeat
+        else { return outcome }
+        route.forwards = true
+        return try await follow(RoutedRequest(request, forwarded: true), from: endpoint, &call)
+    }
+
+    private mutating func follow(
+        _ routed: RoutedRequest, from first: APITarget, _ call: inout Call
+    ) async throws(RoutingFailure) -> Attempt {
+        var target = first
+        let canForward = routed.request.isRoutedByClient && !route.forwards
+        for _ in 0...Self.maxRedirects {
+            let response: APIResponse
+            switch try await exchange(routed, with: target, &call) {
+            case .success(let received): response = received
+            case .failure(let error): return target == first ? .failed("\(error)") : .misdirected("\(error)")
+            }
+            guard let next = response.redirection else {
+                let code = response.refusal?.code
+                if canForward, code == "leader_unreachable" {
+                    return .misdirected("\(target) cannot redirect to the leader")
+                }
+                if target != first { route.shortcut = target }
+                if code == "too_many_idempotency_keys", routed.request.idempotencyKey == nil, !call.isLost {
+                    (call.idempotencyKey, keylessUntil) = (nil, .now + Self.keylessTime)
+                    return .busy(response)
+                }
+                return routed.maySucceedLater(response, hasKey: idempotencyKey(routed, call) != nil)
+                    ? .busy(response) : .answered(response)
+            }
+            guard next.isSecure == target.isSecure else {
+                return .misdirected("\(target) redirects to \(next): all nodes must use the same scheme")
+            }
+            guard dialer.token == nil || endpoints.contains(next) else {
+                return .misdirected("\(target) redirects to \(next), which is not an endpoint and gets no token")
+            }
+            // A remote node's localhost is not this machine, where another cluster may be running.
+            if next.isLoopback, !target.isLoopback, canForward {
+                return .misdirected("\(target) redirects to \(next): start each node with its own -advertise-addr")
+            }
+            target = next
+        }
+        return .misdirected("nodes redirect in circles: start each with its own -advertise-addr")
+    }
+
+    /// - Returns: a failure if the request can safely be retried.
+    private mutating func exchange(
+        _ routed: RoutedRequest, with target: APITarget, _ call: inout Call
+    ) async throws(RoutingFailure) -> Result<APIResponse, ConnectionError> {
+        var request = routed.request
+        let connection: NodeConnection
+        do throws(ConnectionError) {
+            connection = try await connect(to: target, probes: request.isWrite, call)
+        } catch {
+            return .failure(error)
+        }
+        let key = idempotencyKey(routed, call)
+        guard request.idempotencyKey == nil || key != nil else {
+            throw .unavailable("not every member of the cluster supports idempotency keys yet")
+        }
+        if let key { request.fields.append((name: "Idempotency-Key", value: key)) }
+        let canRetry = routed.mayRepeat || key != nil
+        do throws(ConnectionError) {
+            let response = try await connection.exchange(
+                request, call.limit(canRetry && !call.isLast ? maxAttempt : call.remaining))
+            lastResponse = .now
+            if !response.endsConnection { self.connection = connection }
+            return .success(response)
+        } catch {
+            guard canRetry else {
+                moveOn()
+                throw .lost("\(error)")
+            }
+            call.isLost = call.isLost || request.isWrite
+            return .failure(error)
+        }
+    }
+
+    /// Nil if the request needs none, or the cluster would not honor it.
+    private func idempotencyKey(_ routed: RoutedRequest, _ call: Call) -> String? {
+        guard clusterHasIdempotencyKeys == true, routed.request.isRoutedByClient else { return nil }
+        return routed.request.idempotencyKey != nil || !routed.mayRepeat ? call.idempotencyKey : nil
+    }
+
+    /// Takes the idle connection, or opens one.
+    ///
+    /// - Parameter probes: whether the node must have responded very recently. A write sent to a hung node may take
+    ///   effect later, so its outcome would be unknown.
+    private mutating func connect(
+        to target: APITarget, probes: Bool, _ call: Call
+    ) async throws(ConnectionError) -> NodeConnection {
+        let connection: NodeConnection
+        if let idle = self.connection.take(), idle.target == target, idle.isOpen {
+            if clusterHasIdempotencyKeys != nil, .now - lastResponse < Self.maxIdle { return idle }
+            connection = idle
+        } else {
+            let timeout = target == endpoint ? maxAttempt : min(maxAttempt, Self.maxDetour)
+            connection = try await NodeConnection(to: target, dialer, call.limit(timeout))
+            hasConnected = true
+        }
+        guard probes else { return connection }
+        let response = try await connection.exchange(APIRequest(.get, "/livez"), call.limit(maxAttempt))
+        let level = response.headers.first(name: "Vik-Level").flatMap { Int($0) } ?? 0
+        clusterHasIdempotencyKeys = clusterHasIdempotencyKeys == true || level >= Self.idempotencyLevel
+        // The node is stopping, or a proxy does not keep connections. Another request on this one would be lost.
+        return response.endsConnection ? try await connect(to: target, probes: false, call) : connection
+    }
+}

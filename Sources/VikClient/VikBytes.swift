@@ -1,0 +1,55 @@
+import FoundationEssentials
+
+/// A type that can be used as a key or a value. Strings are stored as UTF-8, without normalization.
+public protocol VikBytesConvertible {
+    var vikBytes: VikBytes { get }
+}
+
+/// A key or a value: a sequence of bytes that prints as text and can be compared with a string literal.
+public struct VikBytes: Hashable, Sendable, ExpressibleByStringInterpolation, CustomStringConvertible {
+    public var data: Data
+
+    public init(_ bytes: some Sequence<UInt8>) { data = Data(bytes) }
+    public init(stringLiteral text: String) { self.init(text.utf8) }
+
+    /// Nil if the bytes are not valid UTF-8.
+    public var string: String? { String(validating: data, as: UTF8.self) }
+
+    /// The bytes as text, with invalid UTF-8 replaced by `�`.
+    public var description: String { String(decoding: data, as: UTF8.self) }
+}
+
+extension VikBytes: VikBytesConvertible {
+    public var vikBytes: VikBytes { self }
+}
+
+extension String: VikBytesConvertible {
+    public var vikBytes: VikBytes { VikBytes(utf8) }
+}
+
+extension Substring: VikBytesConvertible {
+    public var vikBytes: VikBytes { VikBytes(utf8) }
+}
+
+extension [UInt8]: VikBytesConvertible {
+    public var vikBytes: VikBytes { VikBytes(self) }
+}
+
+extension Data: VikBytesConvertible {
+    public var vikBytes: VikBytes { VikBytes(self) }
+}
+
+extension VikBytesConvertible {
+    /// Base64 that needs no escaping in a path or a query.
+    package var urlSafeBase64: String {
+        let digits = vikBytes.data.base64EncodedData().compactMap { digit -> UInt8? in
+            switch Unicode.Scalar(digit) {
+            case "+": UInt8(ascii: "-")
+            case "/": UInt8(ascii: "_")
+            case "=": nil
+            default: digit
+            }
+        }
+        return String(decoding: digits, as: UTF8.self)
+    }
+}

@@ -1,0 +1,81 @@
+import FoundationEssentials
+import Glibc
+import NIOSSL
+
+extension VikClient {
+    /// The CAs to trust for `https` endpoints, and the certificate to present to nodes that require one.
+    public struct TLS: Sendable {
+        let trust: APITrust
+
+        /// Reads PEM files, once. Create a new client after they change.
+        ///
+        /// - Parameters:
+        ///   - caFile: The root CAs to trust; by default the system's.
+        ///   - certificateFile: The client's certificate, followed by any intermediates.
+        ///   - keyFile: The unencrypted private key of that certificate.
+        public init(caFile: String? = nil, certificateFile: String? = nil, keyFile: String? = nil) throws(VikError) {
+            guard (certificateFile == nil) == (keyFile == nil) else {
+                throw VikError(.invalidConfiguration, "certificateFile and keyFile must be given together")
+            }
+            var configuration = TLSConfiguration.makeClientConfiguration()
+            configuration.minimumTLSVersion = .tlsv12
+            if let caFile { configuration.trustRoots = .certificates(try Self.certificates(in: caFile)) }
+            if let certificateFile, let keyFile {
+                configuration.certificateChain = try Self.certificates(in: certificateFile).map { .certificate($0) }
+                let text = try Self.pem(in: keyFile)
+                guard let key = try? NIOSSLPrivateKey(bytes: text, format: .pem) else {
+                    throw VikError(.invalidConfiguration, "\(keyFile) contains no unencrypted PEM private key")
+                }
+                configuration.privateKey = .privateKey(key)
+            }
+            try self.init(configuration)
+        }
+
+        /// Uses a configuration of swift-nio-ssl as it is.
+        public init(_ configuration: TLSConfiguration) throws(VikError) {
+            do {
+                let context = try NIOSSLContext(configuration: configuration)
+                trust = APITrust { [try NIOSSLClientHandler(context: context, serverHostname: $0)] }
+            } catch NIOSSLError.failedToLoadPrivateKey {
+                throw VikError(.invalidConfiguration, "the private key does not match the certificate")
+            } catch {
+                throw VikError(.invalidConfiguration, "invalid TLS configuration: \(error)")
+            }
+        }
+
+        private static func certificates(in path: String) throws(VikError) -> [NIOSSLCertificate] {
+            let text = try pem(in: path)
+            guard let certificates = try? NIOSSLCertificate.fromPEMBytes(text), !certificates.isEmpty else {
+                throw VikError(.invalidConfiguration, "\(path) contains no PEM certificate, or a damaged one")
+            }
+            return certificates
+        }
+
+        /// PEM is ASCII, so dropping all other bytes undoes byte order marks and UTF-16. Indentation goes too.
+        private static func pem(in path: String) throws(VikError) -> [UInt8] {
+            guard let contents = FileManager.default.contents(atPath: path) else {
+                let cause = access(path, R_OK) == 0 ? "not a regular file" : String(cString: strerror(errno))
+                throw VikError(.invalidConfiguration, "cannot read \(path): \(cause)")
+            }
+            let text = String(decoding: contents.filter { 1...0x7F ~= $0 }, as: UTF8.self)
+            // Files without a final newline may have been concatenated.
+            let lines = text.replacing("-----BEGIN", with: "\n-----BEGIN").split(whereSeparator: \.isNewline)
+            return Array((lines.map { $0.drop(while: \.isWhitespace) }.joined(separator: "\n") + "\n").utf8)
+        }
+
+        /// What to do about a common handshake error; nil for other errors.
+        static func explanation(of error: any Error) -> String? {
+            guard error is NIOSSLError || error is NIOSSLExtraError || error is BoringSSLError else { return nil }
+            let explanations = [
+                ("CERTIFICATE_VERIFY_FAILED", "the node's certificate is expired or not from a trusted CA: see caFile"),
+                ("failedToValidateHostname", "the node's certificate does not list this host name or address"),
+                ("CERTIFICATE_REQUIRED", "the node requires a client certificate: set certificateFile and keyFile"),
+                ("ALERT_CERTIFICATE", "the node rejected the client certificate"),
+                ("WRONG_VERSION_NUMBER", "the port does not speak TLS: try http://"),
+                ("uncleanShutdown", "the connection ended early"),
+            ]
+            let text = "\(error)"
+            return explanations.first { text.contains($0.0) }?.1
+        }
+    }
+}

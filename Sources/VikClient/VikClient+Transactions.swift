@@ -1,0 +1,154 @@
+import FoundationEssentials
+
+extension VikClient {
+    /// A test of one key in a transaction.
+    public struct Condition: Sendable {
+        public enum Comparison: String, Sendable {
+            case equal = "=="
+            case notEqual = "!="
+            case less = "<"
+            case greater = ">"
+        }
+
+        fileprivate let body: ConditionBody
+
+        private init(_ key: some VikBytesConvertible, _ op: Comparison, _ operand: ConditionBody.Operand) {
+            body = ConditionBody(key: key.vikBytes.data, target: operand.target, op: op.rawValue, value: operand)
+        }
+
+        public static func exists(_ key: some VikBytesConvertible) -> Condition { version(of: key, .notEqual, 0) }
+        public static func absent(_ key: some VikBytesConvertible) -> Condition { version(of: key, .equal, 0) }
+
+        /// A missing key has version 0.
+        public static func version(
+            of key: some VikBytesConvertible, _ comparison: Comparison, _ version: UInt64
+        ) -> Condition {
+            Condition(key, comparison, .version(version))
+        }
+
+        /// Compares bytes. No comparison holds for a missing key.
+        public static func value(
+            of key: some VikBytesConvertible, _ comparison: Comparison, _ value: some VikBytesConvertible
+        ) -> Condition {
+            Condition(key, comparison, .value(value.vikBytes.data))
+        }
+    }
+
+    /// Builds one branch of a transaction. Each operation sees the effects of those before it.
+    public struct Operations: Sendable {
+        fileprivate var list: [OperationBody] = []
+
+        public mutating func get(_ key: some VikBytesConvertible) {
+            list.append(OperationBody(op: "get", key: key.vikBytes.data))
+        }
+
+        public mutating func put(
+            _ key: some VikBytesConvertible, _ value: some VikBytesConvertible, expires expiry: Expiry = .never
+        ) {
+            list.append(OperationBody(op: "put", key: key.vikBytes.data, value: value.vikBytes.data).expiring(expiry))
+        }
+
+        public mutating func delete(_ key: some VikBytesConvertible) {
+            list.append(OperationBody(op: "delete", key: key.vikBytes.data))
+        }
+
+        /// The transaction fails with ``VikError/Code/tooLarge`` if it would delete more than 1,000 keys this way.
+        public mutating func delete(prefix: some VikBytesConvertible) {
+            list.append(OperationBody(op: "delete_range", prefix: prefix.vikBytes.data))
+        }
+    }
+
+    public enum OperationResult: Hashable, Sendable {
+        /// A put or a delete was applied.
+        case done
+        /// This many keys with a prefix were deleted.
+        case deleted(Int)
+        case found(Entry)
+        case missing
+        /// A get has no result, because the results were too large, or because a retry was answered from the record of
+        /// the first attempt, which keeps no values. The transaction's writes were applied.
+        case omitted
+    }
+
+    public struct TransactionResult: Hashable, Sendable {
+        /// Whether all conditions held, so that `then` ran rather than `else`.
+        public let succeeded: Bool
+        /// The version of the keys that it wrote or, if it is read-only, of the state that it read.
+        public let version: UInt64
+        /// One for each operation of the branch that ran.
+        public let results: [OperationResult]
+    }
+
+    /// Atomically checks the conditions, and runs `then` if all of them hold, or `else` if not.
+    ///
+    /// ```swift
+    /// let result = try await db.transaction(if: [.exists("todo/1")]) {
+    ///     $0.delete("todo/1")
+    ///     $0.put("doing/1", "worker-7")
+    /// } else: {
+    ///     $0.get("doing/1")
+    /// }
+    /// ```
+    ///
+    /// Both closures are called once, before anything is sent. A condition that does not hold is not an error: check
+    /// ``TransactionResult/succeeded``.
+    public nonisolated(nonsending) func transaction(
+        if conditions: [Condition] = [], then buildThen: (inout Operations) throws -> Void,
+        else buildElse: (inout Operations) throws -> Void = { _ in }
+    ) async throws -> TransactionResult {
+        var (then, otherwise) = (Operations(), Operations())
+        try buildThen(&then)
+        try buildElse(&otherwise)
+        let body = TransactionBody(if: conditions.map(\.body), then: then.list, else: otherwise.list)
+        var request = APIRequest(.post, "/kv/txn", json: body)
+        request.isWrite = (body.then + body.else).contains { $0.op != "get" }
+        request.mayRepeat = !request.isWrite
+        let response = try await send(request, for: TransactionResponse.self)
+        let operations = response.succeeded ? body.then : body.else
+        guard let version = response.version ?? response.index, response.results.count == operations.count,
+            let results = try? zip(operations, response.results).map(Self.result)
+        else { throw VikError.unexpectedResponse(toWrite: request.isWrite) }
+        return TransactionResult(succeeded: response.succeeded, version: version, results: results)
+    }
+
+    private static func result(of operation: OperationBody, _ body: EntryBody) throws -> OperationResult {
+        guard operation.op == "get" else { return body.deleted.map { .deleted($0) } ?? .done }
+        if body.omitted == true { return .omitted }
+        return body.value == nil ? .missing : .found(try body.entry(key: operation.key?.vikBytes))
+    }
+}
+
+private struct ConditionBody: Encodable {
+    enum Operand: Encodable {
+        case version(UInt64)
+        case value(Data)
+
+        var target: String { if case .version = self { "version" } else { "value" } }
+
+        func encode(to encoder: any Encoder) throws {
+            var container = encoder.singleValueContainer()
+            switch self {
+            case .version(let version): try container.encode(version)
+            case .value(let value): try container.encode(value)
+            }
+        }
+    }
+
+    let key: Data
+    let target: String
+    let op: String
+    let value: Operand
+}
+
+private struct TransactionBody: Encodable {
+    let `if`: [ConditionBody]
+    let then: [OperationBody]
+    let `else`: [OperationBody]
+}
+
+private struct TransactionResponse: Decodable {
+    let succeeded: Bool
+    let version: UInt64?
+    let index: UInt64?
+    let results: [EntryBody]
+}

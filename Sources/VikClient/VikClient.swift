@@ -1,0 +1,131 @@
+import NIOCore
+import NIOPosix
+
+/// A client for a VikDB cluster. Create one and share it among tasks.
+///
+/// It connects on first use, follows the leader, and retries at other nodes until ``timeout``. Its connections close
+/// when the last copy is released.
+///
+/// Methods throw ``VikError``, or `CancellationError` if their task is cancelled. A cancelled write may still take
+/// effect.
+public struct VikClient: Sendable {
+    public struct Configuration: Sendable {
+        /// For `https` endpoints. By default the system's CAs are trusted.
+        public var tls: TLS?
+        /// Sent as `Authorization: Bearer`, for an authenticating proxy. It goes to the configured endpoints only.
+        public var token: String?
+        /// How many requests may be in flight; others wait their turn. Watches, locks and held leases have connections
+        /// of their own.
+        public var maxConnections: Int
+        /// Whether writes carry an idempotency key, which lets the client retry them when a node fails. Without one,
+        /// writes are cheaper for the cluster, but those in flight during a failure end with an unknown outcome.
+        public var usesIdempotencyKeys: Bool
+        /// Must outlive the client. By default NIO's shared group is used.
+        public var eventLoopGroup: MultiThreadedEventLoopGroup?
+
+        public init(tls: TLS? = nil, token: String? = nil, maxConnections: Int = 64, usesIdempotencyKeys: Bool = true) {
+            self.tls = tls
+            self.token = token
+            self.maxConnections = maxConnections
+            self.usesIdempotencyKeys = usesIdempotencyKeys
+        }
+    }
+
+    /// The cluster remembers an idempotency key for at least this long, so no retry may come later.
+    private static let maxTimeout = Duration.seconds(600)
+    /// A node resets the connection beyond this, which would hide its error response.
+    private static let maxRequestBytes = 32 << 20
+
+    /// The limit for each request, including retries. At most ten minutes.
+    public let timeout: Duration
+    let pool: Result<RouterPool, VikError>
+
+    /// Creates a client without connecting. If an argument is invalid, every request fails with
+    /// ``VikError/Code/invalidConfiguration``.
+    ///
+    /// - Parameters:
+    ///   - endpoints: URLs such as `http://node1:8080`. List every node, or one load balancer: the client does not
+    ///     discover others.
+    ///   - timeout: The limit for each request, including retries.
+    ///   - configuration: TLS, a token and limits.
+    public init(_ endpoints: [String], timeout: Duration = .seconds(10), configuration: Configuration = .init()) {
+        self.init(pool: Result { () throws(VikError) in try Self.makePool(endpoints, configuration) }, timeout: timeout)
+    }
+
+    private init(pool: Result<RouterPool, VikError>, timeout: Duration) {
+        self.pool = pool
+        self.timeout = min(max(timeout, .zero), Self.maxTimeout)
+    }
+
+    /// A client with another timeout that shares this one's connections.
+    public func withTimeout(_ timeout: Duration) -> VikClient {
+        VikClient(pool: pool, timeout: timeout)
+    }
+
+    private static func makePool(_ urls: [String], _ configuration: Configuration) throws(VikError) -> RouterPool {
+        guard !urls.isEmpty else { throw VikError(.invalidConfiguration, "at least one endpoint is required") }
+        guard configuration.maxConnections > 0 else {
+            throw VikError(.invalidConfiguration, "maxConnections must be at least 1")
+        }
+        let endpoints = try urls.map { url throws(VikError) in try endpoint(url) }
+        let token = configuration.token.map(trimmed)
+        if let token, token.isEmpty || !token.utf8.allSatisfy({ 0x21...0x7E ~= $0 }) {
+            throw VikError(.invalidConfiguration, "the token must be printable ASCII without spaces, and not empty")
+        }
+        var tls = configuration.tls
+        if tls != nil, let plain = endpoints.first(where: { !$0.isSecure }) {
+            throw VikError(.invalidConfiguration, "TLS is configured, but \(plain) would not use it: write https://")
+        }
+        if tls == nil, endpoints.contains(where: \.isSecure) { tls = try TLS() }
+        let group = configuration.eventLoopGroup ?? .singleton
+        var router = RequestRouter(endpoints, Dialer(group: group, trust: tls?.trust, token: token))
+        router.choosesIdempotencyKeys = configuration.usesIdempotencyKeys
+        return RouterPool(router, size: configuration.maxConnections)
+    }
+
+    private static func endpoint(_ url: String) throws(VikError) -> APITarget {
+        guard !url.contains("@") else {
+            throw VikError(.invalidConfiguration, "an endpoint must not contain a user name or password")
+        }
+        let text = trimmed(url).lowercased()
+        do throws(ConnectionError) {
+            return try APITarget(
+                url: text.dropLast(text.hasSuffix("/") ? 1 : 0), requiresPort: !text.contains("://"))
+        } catch {
+            throw VikError(.invalidConfiguration, "invalid endpoint \(url.debugDescription): \(error)")
+        }
+    }
+
+    /// Text read from a file often has a line ending or a byte order mark.
+    private static func trimmed(_ text: String) -> String {
+        var text = text.drop { $0.isWhitespace || $0 == "\u{FEFF}" }
+        while text.last?.isWhitespace == true { text.removeLast() }
+        return String(text)
+    }
+
+    /// Sends a request over a pooled connection, and decodes the response.
+    func send<Body: Decodable>(_ request: APIRequest, for type: Body.Type) async throws -> Body {
+        guard request.body?.readableBytes ?? 0 <= Self.maxRequestBytes else {
+            throw VikError(.tooLarge, "the request is larger than \(Self.maxRequestBytes >> 20) MiB")
+        }
+        do {
+            return try await pool.get().send(request, until: .now + timeout).decoded(type, answering: request)
+        } catch {
+            throw Self.publicError(error)
+        }
+    }
+
+    /// The lower layers treat cancellation as a deadline that has passed.
+    static func publicError(_ error: any Error) -> any Error {
+        let error = (error as? RoutingFailure).map { VikError($0) } ?? error
+        return Task.isCancelled && (error as? VikError)?.code == .unavailable ? CancellationError() : error
+    }
+}
+
+extension APIResponse {
+    func decoded<Body: Decodable>(_ type: Body.Type, answering request: APIRequest) throws(VikError) -> Body {
+        guard status == 200 else { throw VikError(self, toWrite: request.isWrite) }
+        guard let body = body.decoded(as: type) else { throw .unexpectedResponse(toWrite: request.isWrite) }
+        return body
+    }
+}

@@ -1,0 +1,98 @@
+import NIOCore
+
+/// An error from the cluster, or a failure to reach it.
+///
+/// After a failed write, check ``outcome`` before you assume that nothing happened.
+public struct VikError: Error, Hashable, CustomStringConvertible {
+    /// Whether a failed request had an effect.
+    public enum Outcome: Sendable {
+        /// It had no effect and never will.
+        case notApplied
+        /// It may have taken effect, or may still do so.
+        case unknown
+    }
+
+    /// The cause of an error. Besides the constants here, it can be any `code` of the HTTP API.
+    public struct Code: RawRepresentable, Hashable, Sendable, CustomStringConvertible {
+        public let rawValue: String
+
+        public init(rawValue: String) { self.rawValue = rawValue }
+
+        public var description: String { rawValue }
+
+        /// No node served the request before the timeout: they were down, overloaded or without a majority.
+        public static let unavailable = Code(rawValue: "unavailable")
+        /// The precondition of a write did not hold. See ``VikError/currentVersion``.
+        public static let preconditionFailed = Code(rawValue: "precondition_failed")
+        /// An argument is invalid, such as an empty key.
+        public static let badRequest = Code(rawValue: "bad_request")
+        /// A key, value or transaction exceeds a limit.
+        public static let tooLarge = Code(rawValue: "too_large")
+        /// The leader's disk is full. Deletes still work.
+        public static let diskFull = Code(rawValue: "disk_full")
+        /// The cluster no longer has the changes that a watch needs, or the snapshot of a scan.
+        public static let gone = Code(rawValue: "gone")
+        /// The lease has expired or was revoked.
+        public static let leaseNotFound = Code(rawValue: "lease_not_found")
+        /// The lease of `withLease` was lost while its body ran.
+        public static let leaseLost = Code(rawValue: "lease_lost")
+        /// The lock was still held by someone else when the wait ended.
+        public static let lockHeld = Code(rawValue: "lock_held")
+        /// The lock of `withLock` was lost while its body ran.
+        public static let lockLost = Code(rawValue: "lock_lost")
+        /// The endpoints or the configuration of the client are invalid.
+        public static let invalidConfiguration = Code(rawValue: "invalid_configuration")
+        /// The response did not come from a VikDB node.
+        public static let unexpectedResponse = Code(rawValue: "unexpected_response")
+    }
+
+    public let code: Code
+    /// For people; the wording may change.
+    public let message: String
+    public internal(set) var outcome: Outcome
+    /// The version of the key when a precondition failed; nil if it did not exist.
+    public private(set) var currentVersion: UInt64?
+    private(set) var currentLease: UInt64?
+
+    public init(_ code: Code, _ message: String, outcome: Outcome = .notApplied) {
+        self.code = code
+        self.message = message
+        self.outcome = outcome
+    }
+
+    public var description: String { "\(message) (\(code)\(outcome == .unknown ? ", outcome unknown" : ""))" }
+}
+
+extension VikError {
+    /// How much of a foreign response to quote.
+    private static let quotedBytes = 200
+    private static let transientCodes: Set = [
+        "no_leader", "not_ready", "behind", "busy", "timed_out", "overloaded", "node_failed", "too_many_connections",
+        "leader_unreachable", "outcome_unknown",
+    ]
+
+    package init(_ response: APIResponse, toWrite isWrite: Bool) {
+        let outcome: Outcome = isWrite && response.leavesOutcomeOpen ? .unknown : .notApplied
+        guard let refusal = response.refusal else {
+            let text = String(decoding: response.body.readableBytesView.prefix(Self.quotedBytes), as: UTF8.self)
+            self.init(
+                [429, 502, 503, 504].contains(response.status) ? .unavailable : .unexpectedResponse,
+                "not a VikDB response (\(response.status)): \(text.debugDescription)", outcome: outcome)
+            return
+        }
+        let code = Self.transientCodes.contains(refusal.code) ? .unavailable : Code(rawValue: refusal.code)
+        self.init(code, refusal.error, outcome: outcome)
+        (currentVersion, currentLease) = (refusal.version, refusal.lease)
+    }
+
+    init(_ failure: RoutingFailure) {
+        switch failure {
+        case .unavailable(let why): self.init(.unavailable, why)
+        case .unknown(let why): self.init(.unavailable, why, outcome: .unknown)
+        }
+    }
+
+    static func unexpectedResponse(toWrite isWrite: Bool = false) -> VikError {
+        VikError(.unexpectedResponse, "not a VikDB response", outcome: isWrite ? .unknown : .notApplied)
+    }
+}

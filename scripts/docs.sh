@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Builds the API documentation of VikDB and VikWire, internal types included, as a web site in .build-docs/site.
+# Builds the API documentation as a web site in .build-docs/site: the public API of VikClient, and all types of VikDB
+# and VikWire.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -13,6 +14,9 @@ mkdir -p "$symbols"
 "$swift" build --scratch-path "$build" --target VikDB \
     -Xswiftc -emit-symbol-graph -Xswiftc -emit-symbol-graph-dir -Xswiftc "$symbols" \
     -Xswiftc -symbol-graph-minimum-access-level -Xswiftc internal \
+    -Xswiftc -symbol-graph-skip-synthesized-members
+"$swift" build --scratch-path "$build" --target VikClient \
+    -Xswiftc -emit-symbol-graph -Xswiftc -emit-symbol-graph-dir -Xswiftc "$symbols" \
     -Xswiftc -symbol-graph-skip-synthesized-members
 
 # docc must be that of the compiler.
@@ -28,10 +32,12 @@ render() {
         --output-path "$build/$module.doccarchive" --enable-experimental-external-link-support \
         --disable-parameters-and-returns-validation "$@"
 }
+render VikClient --warnings-as-errors
 render VikWire
 render VikDB --dependency "$build/VikWire.doccarchive"
 rm -rf "$build/site"
-docc merge "$build"/{VikDB,VikWire}.doccarchive --synthesized-landing-page-name VikDB --output-path "$build/site"
+docc merge "$build"/{VikClient,VikDB,VikWire}.doccarchive --synthesized-landing-page-name VikDB \
+    --output-path "$build/site"
 
 echo
 echo "To read it, run    python3 -m http.server --bind localhost --directory $build/site 8000"

@@ -31,12 +31,13 @@ extension VikClient {
     public enum Precondition: Hashable, Sendable {
         case exists
         case absent
+        /// A missing key has version 0.
         case version(UInt64)
 
         fileprivate var field: (name: String, value: String) {
             switch self {
             case .exists: ("If-Match", "*")
-            case .absent: ("If-None-Match", "*")
+            case .absent, .version(0): ("If-None-Match", "*")
             case .version(let version): ("If-Match", "\"\(version)\"")
             }
         }

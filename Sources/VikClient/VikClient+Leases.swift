@@ -87,7 +87,6 @@ final class LeaseKeeper: Sendable {
         // In a task of its own, which the caller's cancellation does not reach.
         await Task {
             var router = pool.dedicatedRouter()
-            router.maxAttempt = Self.revocationTime / 3
             _ = try? await router.send(.revoke(lease), until: .now + Self.revocationTime)
         }.value
         return try result.get()
@@ -99,44 +98,45 @@ final class LeaseKeeper: Sendable {
         // One hung node must not cost the lease.
         router.maxAttempt = min(router.maxAttempt, ttl / 10)
         let request = APIRequest.renew(lease)
-        var backoff = Backoff()
+        var backoff = Backoff(router.dialer)
         while true {
-            try? await Task.sleep(until: time(at: 1 / 3))
+            await router.dialer.sleep(until: time(at: 1 / 3))
             // Clocks may differ by a hundredth. A body that is still running also needs time to stop.
             let (sent, deadline) = (Instant.now, time(at: Task.isCancelled ? 0.99 : 0.79))
             guard sent < deadline else { return "the lease could not be renewed in time" }
             if Task.isCancelled { return nil }
-            let response = try? await router.send(request, until: min(deadline, sent + ttl / 6))
+            let response = try? await router.send(request, until: deadline)
             guard let renewal = try? response?.decoded(RenewalResponse.self, answering: request) else {
+                router.moveOn()
                 await backoff.pause(notBeyond: deadline)
                 continue
             }
             guard renewal.gone.isEmpty else { return "the lease was revoked" }
             renewedAt.withLock { $0 = sent }
-            backoff = Backoff()
+            backoff = Backoff(router.dialer)
         }
     }
-}
 
-/// Runs `body`, and cancels it if `monitor` returns a reason. Both have finished when this returns.
-///
-/// They are not child tasks, because the monitor must keep running while a cancelled body cleans up.
-func supervise<Value: Sendable>(
-    _ body: @escaping @Sendable () async throws -> Value, orThrow code: VikError.Code,
-    monitor: @escaping @Sendable () async -> String?
-) async -> Result<Value, any Error> {
-    let work = Task { try await body() }
-    let monitoring = Task {
-        defer { work.cancel() }
-        return await monitor()
+    /// Runs `body`, and cancels it if `monitor` returns a reason. Both have finished when this returns.
+    ///
+    /// They are not child tasks, because the monitor must keep running while a cancelled body cleans up.
+    func supervise<Value: Sendable>(
+        _ body: @escaping @Sendable () async throws -> Value, orThrow code: VikError.Code,
+        monitor: @escaping @Sendable () async -> String?
+    ) async -> Result<Value, any Error> {
+        let work = Task { try await body() }
+        let monitoring = Task(executorPreference: EventLoopTaskExecutor(pool.dedicatedRouter().dialer)) {
+            defer { work.cancel() }
+            return await monitor()
+        }
+        let result = await withTaskCancellationHandler {
+            await work.result
+        } onCancel: {
+            work.cancel()
+        }
+        monitoring.cancel()
+        return await monitoring.value.map { .failure(VikError(code, $0, outcome: .unknown)) } ?? result
     }
-    let result = await withTaskCancellationHandler {
-        await work.result
-    } onCancel: {
-        work.cancel()
-    }
-    monitoring.cancel()
-    return await monitoring.value.map { .failure(VikError(code, $0, outcome: .unknown)) } ?? result
 }
 
 private struct RenewalResponse: Decodable {

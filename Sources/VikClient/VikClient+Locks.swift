@@ -16,7 +16,8 @@ extension VikClient {
     /// Runs `body` while holding a cluster-wide lock, the same one that `vikdb lock` takes.
     ///
     /// If the lock's lease cannot be renewed or someone changes its key, `body` is cancelled, and the call throws
-    /// ``VikError/Code/lockLost`` once `body` has returned. The lock is neither reentrant nor fair.
+    /// ``VikError/Code/lockLost`` once `body` has returned. The lock is neither reentrant nor fair. Each
+    /// call uses two connections of its own, even while it waits.
     ///
     /// A paused process can outlive its lock without noticing, so guard writes with the fencing token: by the condition
     /// `.version(of: name, .equal, fence)` in a transaction, or by a resource that rejects older tokens.
@@ -33,7 +34,7 @@ extension VikClient {
     ) async throws -> Value {
         let key = name.vikBytes
         let attempt = LockAttempt(key: key, path: try Self.path(of: key), deadline: wait.map { .now + $0 })
-        var backoff = Backoff()
+        var backoff = Backoff(try pool.get().dedicatedRouter().dialer)
         var hasReachedCluster = false
         while true {
             do {
@@ -44,7 +45,7 @@ extension VikClient {
                     try Task.checkCancellation()
                     guard keeper.isFresh else { throw VikError(.unavailable, "the lock's lease could not be renewed") }
                     attempt.hasRun.store(true, ordering: .releasing)
-                    return try await supervise({ try await body(fence) }, orThrow: .lockLost) {
+                    return try await keeper.supervise({ try await body(fence) }, orThrow: .lockLost) {
                         await waitForChange(of: attempt.path, from: fence) ? "the lock's key was changed" : nil
                     }.get()
                 }
@@ -77,12 +78,12 @@ extension VikClient {
     /// - Returns: true once the key no longer has this version; false at the deadline, or on cancellation.
     private func waitForChange(of path: String, from version: UInt64, until deadline: Instant? = nil) async -> Bool {
         guard var router = try? pool.get().dedicatedRouter() else { return false }
-        router.maxAttempt += .seconds(Self.pollSeconds)
         var request = APIRequest(.get, "\(path)?consistency=linearizable&wait=\(Self.pollSeconds)")
+        request.pollTime = .seconds(Self.pollSeconds)
         request.fields = [("If-None-Match", "\"\(version)\"")]
-        var backoff = Backoff()
+        var backoff = Backoff(router.dialer)
         while !Task.isCancelled, deadline.map({ .now < $0 }) ?? true {
-            let end = Instant.now + router.maxAttempt
+            let end = Instant.now + request.pollTime + router.maxAttempt
             let response = try? await router.send(request, until: min(end, deadline ?? end))
             if response?.status == 304 { continue }
             if response?.refusal?.code == "key_not_found" { return true }

@@ -24,6 +24,8 @@ package struct APIRequest: Sendable {
     /// Whether to retry until the timeout. Otherwise each endpoint is tried once.
     package var isPatient = true
     var isWrite: Bool
+    /// How long the node is asked to hold back its response.
+    var pollTime = Duration.zero
 
     package init(_ method: Method, _ path: String, body: ByteBuffer? = nil) {
         self.method = method
@@ -48,6 +50,7 @@ package struct APIResponse: Sendable {
         package let error: String
         package let code: String
         package let outcome: String?
+        let replayed: Bool?
         /// The version and lease of the key, if a condition failed.
         package let version: UInt64?
         package let lease: UInt64?

@@ -27,6 +27,8 @@ struct RequestRouter: Sendable {
         var shortcut: APITarget?
         /// Whether followers forward writes instead of redirecting them.
         var forwards: Bool
+        /// When to try redirects again, if forwarding was only a fallback.
+        var forwardsUntil: Instant?
     }
 
     /// The connect timeout after a redirect. It is short because advertised addresses, such as those of containers, may
@@ -37,8 +39,10 @@ struct RequestRouter: Sendable {
     /// A node that was silent this long before a cancellation is not tried first next time. Otherwise a caller with a
     /// short timeout of its own would never get past a hung node.
     private static let suspiciousSilence = Duration.milliseconds(100)
-    /// How long to send no idempotency keys after the cluster had no room for one.
-    private static let keylessTime = Duration.seconds(60)
+    /// How long a fallback lasts: to forwarding, or to writes without idempotency keys.
+    private static let fallbackTime = Duration.seconds(60)
+    /// However short the timeout, a node is not given up for another sooner than this.
+    private static let minAttempt = Duration.milliseconds(500)
     /// Nodes redirect at most twice: to the leader, and from a node that has just lost leadership.
     private static let maxRedirects = 5
     /// The lowest `Vik-Level` with idempotency keys.
@@ -67,15 +71,18 @@ struct RequestRouter: Sendable {
         var idempotencyKey: String?
         /// Nil if attempts may run beyond the timeout.
         let deadline: Instant?
+        /// How long a node may be silent if the request can be retried elsewhere.
+        var silence: Duration
         /// Whether an earlier attempt may have been applied.
         var isLost = false
-        /// How long the node of this attempt may be silent.
+        /// How long a node may be silent otherwise.
         var remaining = Duration.zero
         /// Whether this attempt may use all of that time, even if the request could be retried elsewhere.
         var isLast = false
         /// Whether more time has passed than an election takes.
         var isLate = false
 
+        var isStrict: Bool { deadline != nil }
         var isOver: Bool { Task.isCancelled || deadline.map { $0 <= .now } ?? false }
 
         func limit(_ silence: Duration) -> WaitLimit { WaitLimit(silence: silence, deadline: deadline) }
@@ -105,6 +112,9 @@ struct RequestRouter: Sendable {
         route.shortcut = nil
     }
 
+    /// How long the first node may be silent, so that there is time left for others.
+    func firstAttempt(within timeout: Duration) -> Duration { min(maxAttempt, max(timeout / 4, Self.minAttempt)) }
+
     /// Retries a request until a node gives a final response, the deadline passes or the task is cancelled.
     ///
     /// - Parameter isStrict: if false, every endpoint gets a full attempt even after the deadline.
@@ -112,11 +122,14 @@ struct RequestRouter: Sendable {
         _ request: APIRequest, until deadline: Instant, isStrict: Bool = true
     ) async throws(RoutingFailure) -> APIResponse {
         let start = Instant.now
-        var call = Call(idempotencyKey: request.idempotencyKey, deadline: isStrict ? deadline : nil)
+        var call = Call(
+            idempotencyKey: request.idempotencyKey, deadline: isStrict ? deadline : nil,
+            silence: isStrict ? firstAttempt(within: deadline - start) : maxAttempt)
+        if let end = route.forwardsUntil, end <= start { route = Route(position: route.position, forwards: false) }
         if call.idempotencyKey == nil, request.isRoutedByClient, choosesIdempotencyKeys, start >= keylessUntil {
             call.idempotencyKey = (0..<2).map { _ in String(UInt64.random(in: 0 ... .max), radix: 36) }.joined()
         }
-        var backoff = Backoff()
+        var backoff = Backoff(dialer)
         // A node's own explanation is more useful than the news that another node is down.
         var busy: APIResponse?
         var trouble = "timed out before the request was sent"
@@ -126,13 +139,13 @@ struct RequestRouter: Sendable {
             let now = Instant.now
             let hasTriedAll = attempts >= endpoints.count
             call.remaining = max(deadline - now, maxAttempt)
-            call.isLast = isStrict ? endpoints.count == 1 || attempts > 2 * endpoints.count : hasTriedAll
+            call.isLast = hasTriedAll && !isStrict
             call.isLate = hasTriedAll && now - start >= min((deadline - start) / 2, maxAttempt)
             switch try await attempt(request, &call) {
             case .answered(let response):
-                // These refusals say nothing about earlier attempts.
-                if call.isLost, response.status >= 500 || [401, 403, 408, 429].contains(response.status) {
-                    throw .lost("\(endpoint) rejected the retry")
+                if response.status >= 500, isStrict { moveOn() }
+                guard !call.isLost || response.settlesEarlierAttempts(of: request) else {
+                    throw .lost("a retry was rejected with status \(response.status)")
                 }
                 return response
             case .busy(let response):
@@ -144,6 +157,8 @@ struct RequestRouter: Sendable {
                 // An attempt that the deadline cut short says less than the one before it.
                 if attempts == 1 || !call.isOver { trouble = why }
             }
+            // The request itself may be slow, wherever it goes.
+            if isStrict, .now - now >= call.silence { call.silence *= 2 }
             if !Task.isCancelled || .now - now >= Self.suspiciousSilence { moveOn() }
             guard hasTriedAll else { continue }
             guard .now < deadline, request.isPatient else { break }
@@ -176,6 +191,7 @@ struct RequestRouter: Sendable {
             call.isLate || !request.mayRepeat
         else { return outcome }
         route.forwards = true
+        if call.isStrict { route.forwardsUntil = .now + Self.fallbackTime }
         return try await follow(RoutedRequest(request, forwarded: true), from: endpoint, &call)
     }
 
@@ -195,9 +211,9 @@ struct RequestRouter: Sendable {
                 if canForward, code == "leader_unreachable" {
                     return .misdirected("\(target) cannot redirect to the leader")
                 }
-                if target != first { route.shortcut = target }
+                if target != first, routed.request.isWrite { route.shortcut = target }
                 if code == "too_many_idempotency_keys", routed.request.idempotencyKey == nil, !call.isLost {
-                    (call.idempotencyKey, keylessUntil) = (nil, .now + Self.keylessTime)
+                    (call.idempotencyKey, keylessUntil) = (nil, .now + Self.fallbackTime)
                     return .busy(response)
                 }
                 return routed.maySucceedLater(response, hasKey: idempotencyKey(routed, call) != nil)
@@ -210,7 +226,7 @@ struct RequestRouter: Sendable {
                 return .misdirected("\(target) redirects to \(next), which is not an endpoint and gets no token")
             }
             // A remote node's localhost is not this machine, where another cluster may be running.
-            if next.isLoopback, !target.isLoopback, canForward {
+            if next.isLoopback, !target.isLoopback, canForward || call.isStrict {
                 return .misdirected("\(target) redirects to \(next): start each node with its own -advertise-addr")
             }
             target = next
@@ -237,7 +253,7 @@ struct RequestRouter: Sendable {
         let canRetry = routed.mayRepeat || key != nil
         do throws(ConnectionError) {
             let response = try await connection.exchange(
-                request, call.limit(canRetry && !call.isLast ? maxAttempt : call.remaining))
+                request, call.limit(canRetry && !call.isLast ? call.silence + request.pollTime : call.remaining))
             lastResponse = .now
             if !response.endsConnection { self.connection = connection }
             return .success(response)
@@ -269,13 +285,17 @@ struct RequestRouter: Sendable {
             if clusterHasIdempotencyKeys != nil, .now - lastResponse < Self.maxIdle { return idle }
             connection = idle
         } else {
-            let timeout = target == endpoint ? maxAttempt : min(maxAttempt, Self.maxDetour)
+            let timeout = target == endpoint ? call.silence : min(call.silence, Self.maxDetour)
             connection = try await NodeConnection(to: target, dialer, call.limit(timeout))
             hasConnected = true
         }
         guard probes else { return connection }
-        let response = try await connection.exchange(APIRequest(.get, "/livez"), call.limit(maxAttempt))
+        let response = try await connection.exchange(APIRequest(.get, "/livez"), call.limit(call.silence))
         let level = response.headers.first(name: "Vik-Level").flatMap { Int($0) } ?? 0
+        // A proxy whose node is down.
+        if level == 0, response.status >= 500, call.isStrict {
+            throw ConnectionError("\(target) responds with status \(response.status)")
+        }
         clusterHasIdempotencyKeys = clusterHasIdempotencyKeys == true || level >= Self.idempotencyLevel
         // The node is stopping, or a proxy does not keep connections. Another request on this one would be lost.
         return response.endsConnection ? try await connect(to: target, probes: false, call) : connection

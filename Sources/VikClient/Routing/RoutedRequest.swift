@@ -44,5 +44,13 @@ extension APIRequest {
 
 extension APIResponse {
     /// Whether a write that got this error may have been applied. A proxy can give up before the node does.
-    package var leavesOutcomeOpen: Bool { refusal.map { $0.outcome == "unknown" } ?? (status >= 500) }
+    var leavesOutcomeOpen: Bool { refusal.map { $0.outcome == "unknown" } ?? (status >= 500) }
+
+    /// Whether this response to a retry also tells what became of earlier attempts. Only a verdict from the log does:
+    /// a proxy, or a node with lower limits, can reject a write that another node has applied.
+    func settlesEarlierAttempts(of request: APIRequest) -> Bool {
+        guard let refusal else { return status == 200 }
+        guard request.isRoutedByClient else { return status < 500 }
+        return refusal.replayed == true || ["precondition_failed", "lease_not_found"].contains(refusal.code)
+    }
 }

@@ -43,6 +43,7 @@ package enum WatchWait {
 /// Reads a watch without gaps or duplicates: when a stream ends, it resumes at the next endpoint.
 struct WatchReader: Sendable {
     private static let maxRetryMilliseconds: UInt64 = 10_000
+    private static let laterAttempt = Duration.seconds(6)
     /// A healthy node sends a line at least every ten seconds.
     private static let silence = WaitLimit(silence: .seconds(15))
 
@@ -62,7 +63,7 @@ struct WatchReader: Sendable {
     /// The cluster of the current stream, which may differ from that of ``position`` until a reset.
     private var cluster: String?
     private var hasBegun = false
-    private var backoff = Backoff()
+    private var backoff: Backoff
     private var received = ByteBuffer()
     /// How many bytes of ``received`` are known to contain no newline.
     private var searched = 0
@@ -76,7 +77,9 @@ struct WatchReader: Sendable {
     ) {
         (endpoints, dialer, current) = (router.endpoints, router.dialer, router.route.position)
         (self.query, self.position, self.wantsState) = (query, position, wantsState)
-        (self.timeout, self.isStrict, maxAttempt) = (timeout, isStrict, router.maxAttempt)
+        (self.timeout, self.isStrict) = (timeout, isStrict)
+        maxAttempt = isStrict ? router.firstAttempt(within: timeout) : router.maxAttempt
+        backoff = Backoff(router.dialer)
     }
 
     /// - Throws: if the watch cannot continue, or the task is cancelled.
@@ -89,7 +92,7 @@ struct WatchReader: Sendable {
         case "created" where wantsState: break
         case "created", "synced", "change", "progress":
             if let id = line.content.id { position = VikClient.Position(version: id, cluster: cluster) }
-            if line.content.type != "created" { backoff = Backoff() }
+            if line.content.type != "created" { backoff = Backoff(dialer) }
         default: break
         }
         return line
@@ -143,7 +146,9 @@ struct WatchReader: Sendable {
         var attempts = 0
         while !Task.isCancelled {
             attempts += 1
-            let limit = WaitLimit(silence: maxAttempt, deadline: isStrict && !hasBegun ? deadline : nil)
+            // Later rounds allow for a slow network.
+            let silence = attempts > endpoints.count ? max(maxAttempt, Self.laterAttempt) : maxAttempt
+            let limit = WaitLimit(silence: silence, deadline: isStrict && !hasBegun ? deadline : nil)
             var refusal: VikError?
             do throws(ConnectionError) {
                 guard let response = try await open(limit) else { return }
@@ -156,7 +161,7 @@ struct WatchReader: Sendable {
             }
             if let refusal { throw refusal }
             let isLate = .now >= deadline
-            if gone.count == endpoints.count || isStrict && isLate && !gone.isEmpty {
+            if gone.count == endpoints.count || isStrict && isLate && !gone.isEmpty && attempts >= endpoints.count {
                 throw VikError(.gone, "the changes after entry \(position?.version ?? 0) are gone")
             }
             current = (current + 1) % endpoints.count

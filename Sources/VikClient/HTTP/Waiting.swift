@@ -50,15 +50,42 @@ final class Wakeup: Sendable {
     }
 }
 
+extension Dialer {
+    /// Returns early if the task is cancelled. Unlike `Task.sleep`, it needs no free thread in the cooperative pool.
+    func sleep(until end: Instant) async {
+        let wakeup = Wakeup(on: group.next())
+        while await wakeup.wait(until: end) {}
+    }
+}
+
+/// Runs a task on an event loop, where the application's busy tasks cannot starve it.
+final class EventLoopTaskExecutor: TaskExecutor {
+    private let eventLoop: any EventLoop
+
+    init(_ dialer: Dialer) {
+        eventLoop = dialer.group.next()
+    }
+
+    func enqueue(_ job: consuming ExecutorJob) {
+        let job = UnownedJob(job)
+        eventLoop.execute { job.runSynchronously(on: self.asUnownedTaskExecutor()) }
+    }
+}
+
 /// Growing pauses between retries, with jitter so that clients do not all return at once.
 struct Backoff {
     private static let maxPause = Duration.seconds(1)
     private var next = Duration.milliseconds(50)
+    private let dialer: Dialer
+
+    init(_ dialer: Dialer) {
+        self.dialer = dialer
+    }
 
     /// Returns early if the task is cancelled.
     mutating func pause(notBeyond deadline: Instant? = nil) async {
         let end = Instant.now + next * Double.random(in: 0.75...1)
-        try? await Task.sleep(until: min(end, deadline ?? end))
+        await dialer.sleep(until: min(end, deadline ?? end))
         next = min(next * 2, Self.maxPause)
     }
 }

@@ -1,0 +1,248 @@
+import Glibc
+import Testing
+import VikClient
+import VikTestSupport
+
+extension ProcessTests {
+    /// `VikClient` against real nodes.
+    @Suite(.ownThreads) struct SwiftClientTests {
+        private func withCluster(_ body: (ClusterProcess, VikClient) async throws -> Void) async throws {
+            let cluster = ClusterProcess()
+            defer { extendLifetime(cluster) }
+            try cluster.start()
+            let urls = cluster.nodes.map { "http://127.0.0.1:\($0.apiPort)" }
+            try await body(cluster, VikClient(urls, timeout: .seconds(30)))
+        }
+
+        /// Keys consist of bytes that are special in URLs, JSON, Base64 or UTF-8.
+        @Test func randomOperationsMatchADictionary() async throws {
+            var random = Seeds.announced()
+            let alphabet = Array("/+% \"".utf8) + [0, 0xFB, 0xFF]
+            func bytes(_ counts: ClosedRange<Int>) -> [UInt8] {
+                (0..<Int.random(in: counts, using: &random)).map { _ in alphabet.randomElement(using: &random)! }
+            }
+            try await withCluster { _, db in
+                var model: [[UInt8]: VikClient.Entry] = [:]
+                for _ in 0..<600 {
+                    let (key, value) = (bytes(1...2), bytes(0...5))
+                    let matches = model.keys.filter { $0.starts(with: key) }.sorted { $0.lexicographicallyPrecedes($1) }
+                    func stored(_ version: UInt64) {
+                        model[key] = VikClient.Entry(key: key.vikBytes, value: value.vikBytes, version: version)
+                    }
+                    switch Int.random(in: 0..<10, using: &random) {
+                    case 0:
+                        try await db.delete(key)
+                        model[key] = nil
+                    case 1:
+                        #expect(try await db.delete(prefix: key) == matches.count)
+                        for match in matches { model[match] = nil }
+                    case 2:
+                        let (scan, expected) = (db.scan(prefix: key).pageSize(2), matches.compactMap { model[$0] })
+                        #expect(try await scan.all() == expected)
+                        #expect(try await scan.descending().all() == expected.reversed())
+                    case 3:
+                        let error = await #expect(throws: VikError.self) {
+                            try await db.put(key, value, if: model[key] == nil ? .exists : .absent)
+                        }
+                        #expect(error?.code == .preconditionFailed && error?.currentVersion == model[key]?.version)
+                    case 4:
+                        let result = try await db.transaction(if: [.absent(key)]) {
+                            $0.get(key)
+                            $0.put(key, value)
+                        } else: {
+                            $0.get(key)
+                        }
+                        #expect(result.results == model[key].map { [.found($0)] } ?? [.missing, .done])
+                        if result.succeeded { stored(result.version) }
+                    case 5:
+                        let result = try await db.transaction(if: [.value(of: key, .equal, model[key]?.value ?? "")]) {
+                            $0.get(key)
+                        }
+                        #expect(result.succeeded == (model[key] != nil))
+                    default: stored(try await db.put(key, value))
+                    }
+                    #expect(try await db.get(key) == model[key])
+                }
+                #expect(Set(try await db.scan().snapshot().pageSize(3).all()) == Set(model.values))
+            }
+        }
+
+        /// Every acknowledged put appears exactly once in a watch, although leaders are killed and frozen.
+        @Test func writesAndWatchesSurviveFailovers() async throws {
+            try await withCluster { cluster, db in
+                let start = VikClient.Position(version: try await db.put("start", ""))
+                let watched = Task {
+                    try await db.watch(prefix: "k/", after: start).prefix { $0.key != "k/end" }.map { $0.version }.all()
+                }
+                let isDone = Shared(false)
+                let writers = (0..<8).map { number in
+                    Task {
+                        var versions: [UInt64] = []
+                        while !isDone.value { versions.append(try await db.put("k/\(number)", "")) }
+                        return versions
+                    }
+                }
+                defer { isDone.change { $0 = true } }
+                try await failLeaders(of: cluster, times: 4)
+                isDone.change { $0 = true }
+                var acknowledged: [UInt64] = []
+                for writer in writers { acknowledged += try await writer.value }
+                try await db.put("k/end", "")
+                let seen = try await watched.value
+                let areEqual = seen == acknowledged.sorted()
+                #expect(areEqual && seen.count > 100, "\(acknowledged.count) acknowledged, \(seen.count) seen")
+            }
+        }
+
+        private func failLeaders(of cluster: ClusterProcess, times: Int) async throws {
+            for round in 0..<times {
+                try await Task.sleep(for: .milliseconds(500))
+                let leader = try cluster.waitForLeader()
+                if round == 1 { leader.signal(SIGSTOP) } else { leader.kill() }
+                try await Task.sleep(for: round == 1 ? .seconds(4) : .milliseconds(300))
+                if round == 1 { leader.signal(SIGCONT) } else { try leader.start() }
+                try leader.waitUntilReady()
+            }
+        }
+
+        @Test func aLockHasOneHolderThroughFailovers() async throws {
+            try await withCluster { cluster, db in
+                let (lastFence, isDone) = (Shared<UInt64>(0), Shared(false))
+                let contenders = (0..<4).map { _ in
+                    Task {
+                        var turns = 0
+                        while !isDone.value {
+                            turns += try await db.withLock("lock") { fence in
+                                #expect(fence > lastFence.value)
+                                lastFence.change { $0 = fence }
+                                try await Task.sleep(for: .milliseconds(20))
+                                #expect(fence == lastFence.value)
+                                return 1
+                            }
+                        }
+                        return turns
+                    }
+                }
+                defer { isDone.change { $0 = true } }
+                try await failLeaders(of: cluster, times: 3)
+                isDone.change { $0 = true }
+                for contender in contenders { #expect(try await contender.value > 0) }
+            }
+        }
+
+        @Test func aLockIsRenewedAndReleased() async throws {
+            try await withCluster { cluster, db in
+                let isHeld = Shared(false)
+                let holder = Task {
+                    try await db.withLock("lock", ttl: .seconds(3)) { _ in
+                        isHeld.change { $0 = true }
+                        try await Task.sleep(for: .seconds(100))
+                    }
+                }
+                try poll(within: 20, for: "the lock") { isHeld.value ? () : nil }
+                let error = await #expect(throws: VikError.self) {
+                    try await db.withLock("lock", wait: .seconds(4)) { _ in }
+                }
+                #expect(error?.code == .lockHeld)
+                let endpoint = "http://127.0.0.1:\(cluster.nodes[0].apiPort)"
+                let command = ["lock", "lock", "-wait", "0", "-endpoints", endpoint, "--", "true"]
+                #expect(try Finished(Program.vikdb, command).exit == .code(2))
+                holder.cancel()
+                await #expect(throws: CancellationError.self) { try await holder.value }
+                #expect(try await db.get("lock") == nil)
+
+                // An error of the body is passed on, even one that the lock itself would retry.
+                let own = VikError(.unavailable, "from the body")
+                await #expect(throws: own) { try await db.withLock("lock", wait: .zero) { _ in throw own } }
+            }
+        }
+
+        @Test(arguments: [true, false]) func aLostLockCancelsItsBodyInTime(isDeleted: Bool) async throws {
+            try await withCluster { cluster, db in
+                let error = await #expect(throws: VikError.self) {
+                    try await db.withLock("lock", ttl: .seconds(5)) { _ in
+                        if isDeleted { _ = try? await db.delete("lock") }
+                        for node in cluster.nodes where !isDeleted { node.signal(SIGSTOP) }
+                        try await Task.sleep(for: .seconds(4.9))
+                        Issue.record("the body outlived its lease")
+                    }
+                }
+                #expect(error?.code == .lockLost)
+            }
+        }
+
+        @Test func aLockSurvivesAProgramThatBlocksEveryThread() async throws {
+            try await withCluster { _, db in
+                let isHeld = try await db.withLock("lock", ttl: .seconds(3)) { fence in
+                    let end = ContinuousClock.now + .seconds(5)
+                    await withDiscardingTaskGroup { group in
+                        for _ in 0..<256 { group.addTask { while .now < end {} } }
+                    }
+                    return try await db.get("lock")?.version == fence
+                }
+                #expect(isHeld)
+            }
+        }
+
+        @Test func leasesAndExpiry() async throws {
+            try await withCluster { _, db in
+                let start = VikClient.Position(version: try await db.put("a", "", expires: .after(.seconds(100))))
+                try await db.put("a", "new", expires: .unchanged)
+                #expect(try await db.get("a")?.expiresIn ?? .zero > .seconds(60))
+                let lease = try await db.withLease { lease in
+                    try await db.put("b", "", expires: .with(lease))
+                    try await db.renew(lease)
+                    #expect(try await db.get("b")?.lease == lease)
+                    return lease
+                }
+                let error = await #expect(throws: VikError.self) { try await db.renew(lease) }
+                #expect(error?.code == .leaseNotFound)
+                try await db.revoke(lease)
+                try await db.put("b", "", expires: .after(.seconds(1)))
+                let changes = try await db.watch(key: "b", after: start).prefix(4).all()
+                #expect(changes.map(\.kind) == [.put, .leaseEnded, .put, .expired])
+
+                let foreign = db.watch(key: "a", after: VikClient.Position("1@1234"))
+                let gone = await #expect(throws: VikError.self) { try await foreign.prefix(1).all() }
+                #expect(gone?.code == .gone)
+                let state = try await foreign.events(initialState: true).prefix(2).all()
+                let version = try #require(try await db.get("a")).version
+                #expect(state == [.reset, .item(VikClient.Entry(key: "a", value: "new", version: version))])
+            }
+        }
+
+        @Test func mutualTLS() async throws {
+            let directory = TemporaryDirectory()
+            defer { extendLifetime(directory) }
+            let (key, ca) = (directory.path + "/node.key", directory.path + "/ca.pem")
+            TextFile.write(TextFile.read(Certificates.path("node.key")), to: key)
+            // As saved on Windows.
+            TextFile.write(
+                "\u{FEFF}" + TextFile.read(Certificates.path("authority.pem")).replacing("\n", with: "\r\n"), to: ca)
+            let node = NodeProcess(
+                nodeName: "node", apiPort: Ports.take(), directory: directory.path + "/node",
+                flags: [
+                    "-tls-cert-file", Certificates.path("node.pem"), "-tls-key-file", key, "-tls-client-ca-file", ca,
+                ])
+            defer { node.kill() }
+            try node.start()
+            func client(trusting ca: String) throws -> VikClient {
+                let tls = try VikClient.TLS(
+                    caFile: ca, certificateFile: Certificates.path("client.pem"),
+                    keyFile: Certificates.path("client.key"))
+                return VikClient(["https://127.0.0.1:\(node.apiPort)"], configuration: .init(tls: tls))
+            }
+            let value = [UInt8](repeating: 7, count: 1 << 20)
+            try await client(trusting: ca).put("a", value)
+            let isSame = try await client(trusting: ca).get("a")?.value == value.vikBytes
+            #expect(isSame)
+            let distrustful = try client(trusting: Certificates.path("other-authority.pem")).withTimeout(.seconds(1))
+            let error = await #expect(throws: VikError.self) { try await distrustful.put("a", "") }
+            #expect(error?.outcome == .notApplied && error?.message.contains("trusted CA") == true)
+        }
+    }
+}
+
+extension AsyncSequence {
+    fileprivate func all() async throws -> [Element] { try await reduce(into: []) { $0.append($1) } }
+}

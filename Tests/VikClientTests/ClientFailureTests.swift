@@ -1,0 +1,172 @@
+import NIOHTTP1
+import Testing
+import VikClient
+import VikTestSupport
+
+/// The public client against nodes and proxies that misbehave.
+@Suite(.timeLimit(.minutes(1))) struct ClientFailureTests {
+    private static let noLeader = PlayedNode.Reply.refusal("not_applied", code: "no_leader")
+
+    private func wait(until condition: () -> Bool) async throws {
+        while !condition() { try await Task.sleep(for: .milliseconds(5)) }
+    }
+
+    @Test func retriesCarryTheSameIdempotencyKey() async throws {
+        let node = try PlayedNode(level: 4) { _, number in number == 0 ? .hangUp : .ok }
+        let db = VikClient([node.url])
+        for _ in 0..<2 { #expect(try await db.put("a", "b") == 7) }
+        let keys = node.values(of: "Idempotency-Key").compactMap(\.self)
+        try #require(keys.count == 3)
+        #expect(keys[0] == keys[1] && keys[1] != keys[2])
+    }
+
+    @Test(arguments: [(3, true), (4, false)])
+    func aWriteWithoutAKeyIsSentOnce(level: Int, usesKeys: Bool) async throws {
+        let node = try PlayedNode(level: level) { _, _ in .hangUp }
+        let db = VikClient([node.url, node.url], configuration: .init(usesIdempotencyKeys: usesKeys))
+        let error = await #expect(throws: VikError.self) { try await db.put("a", "b") }
+        #expect(error?.outcome == .unknown && node.values(of: "Idempotency-Key") == [nil])
+    }
+
+    /// Once an attempt may have been applied, no later refusal can prove otherwise.
+    @Test(
+        arguments: [
+            PlayedNode.Reply.hangUp, .refusal("unknown", code: "outcome_unknown"), .text(.serviceUnavailable, "<html>"),
+            .text(.gatewayTimeout, "<html>"),
+        ], [noLeader, .text(.forbidden, "<html>"), .text(.notFound, "<html>")])
+    func anUnknownOutcomeStaysUnknown(first: PlayedNode.Reply, later: PlayedNode.Reply) async throws {
+        let node = try PlayedNode(level: 4) { _, number in number == 0 ? first : later }
+        let error = await #expect(throws: VikError.self) {
+            try await VikClient([node.url], timeout: .seconds(1)).put("a", "b")
+        }
+        #expect(error?.outcome == .unknown && node.targets.count > 1)
+    }
+
+    @Test func refusedAndUnsentWritesAreNotApplied() async throws {
+        let node = try PlayedNode(level: 4) { _, _ in Self.noLeader }
+        for url in [node.url, "http://127.0.0.1:\(Ports.take())"] {
+            let error = await #expect(throws: VikError.self) {
+                try await VikClient([url], timeout: .seconds(1)).put("a", "b")
+            }
+            #expect(error?.code == .unavailable && error?.outcome == .notApplied)
+        }
+        #expect(2...10 ~= node.targets.count)
+    }
+
+    @Test func aProxysNotFoundIsNotAMissingKey() async throws {
+        let proxy = try PlayedNode { _, _ in .text(.notFound, "<html>") }
+        let error = await #expect(throws: VikError.self) { try await VikClient([proxy.url]).get("a") }
+        #expect(error?.code == .unexpectedResponse && proxy.targets.count == 1)
+    }
+
+    @Test func theTimeoutCoversAllEndpoints() async throws {
+        let node = try PlayedNode { _, _ in .silence }
+        let db = VikClient([node.url, node.url, node.url], timeout: .milliseconds(300))
+        let time = await ContinuousClock().measure {
+            await #expect(throws: VikError.self) { try await db.get("a") }
+        }
+        #expect(time >= .milliseconds(250) && time < .seconds(2))
+        try await wait { node.openConnections == 0 }
+    }
+
+    @Test func aHungNodeIsNotTriedFirstAgain() async throws {
+        let (hung, healthy) = (try PlayedNode { _, _ in .silence }, try PlayedNode { _, _ in .ok })
+        let db = VikClient([hung.url, healthy.url], timeout: .seconds(2))
+        for _ in 0..<3 { #expect(try await db.get("a")?.version == 7) }
+        #expect(hung.targets.count == 1 && healthy.targets.count == 3)
+    }
+
+    /// A single endpoint may be a load balancer with one hung backend.
+    @Test func aSingleEndpointIsRetriedAfterSilence() async throws {
+        let proxy = try PlayedNode(level: 4) { _, number in number == 0 ? .silence : .ok }
+        #expect(try await VikClient([proxy.url], timeout: .seconds(2)).put("a", "b") == 7)
+    }
+
+    @Test func aProxyWithoutItsNodeGetsNoWrite() async throws {
+        let proxy = try PlayedNode(level: 0) { _, _ in .text(.badGateway, "<html>") }
+        let node = try PlayedNode(level: 4) { _, _ in .ok }
+        #expect(try await VikClient([proxy.url, node.url]).put("a", "b") == 7)
+        #expect(proxy.targets.isEmpty)
+    }
+
+    /// Whether a request is in flight or queued, cancelling it frees its place.
+    @Test func cancellation() async throws {
+        let node = try PlayedNode { path, _ in path.hasPrefix("/kv/Yg") ? .ok : .silence }
+        let db = VikClient([node.url], timeout: .seconds(600), configuration: .init(maxConnections: 2))
+        var tasks = (0..<10).map { _ in Task { _ = try await db.get("a") } }
+        tasks.append(Task { for try await _ in db.watch(prefix: "a") {} })
+        try await wait { node.targets.count >= 3 }
+        let queued = await #expect(throws: VikError.self) { try await db.withTimeout(.milliseconds(100)).put("b", "") }
+        #expect(queued?.outcome == .notApplied && node.targets.count == 3)
+        for task in tasks { task.cancel() }
+        for task in tasks { await #expect(throws: CancellationError.self) { try await task.value } }
+        try await wait { node.openConnections == 0 }
+        #expect(try await db.get("b") != nil)
+    }
+
+    @Test func tasksShareConnectionsThatCloseWithTheClient() async throws {
+        let node = try PlayedNode { _, _ in .ok }
+        do {
+            let db = VikClient([node.url], configuration: .init(maxConnections: 4))
+            try await withThrowingDiscardingTaskGroup { group in
+                for _ in 0..<1_000 { group.addTask { try await db.put("a", "b") } }
+            }
+            #expect(node.targets.count == 1_000 && 1...4 ~= node.openConnections)
+            extendLifetime(db)
+        }
+        try await wait { node.openConnections == 0 }
+    }
+
+    @Test func aTokenGoesToEndpointsOnly() async throws {
+        let stranger = try PlayedNode { _, _ in .ok }
+        let node = try PlayedNode { [target = stranger.target] _, number in number == 0 ? .redirect(target) : .ok }
+        try await VikClient([node.url, node.url], configuration: .init(token: "app.secret\r\n")).put("a", "b")
+        #expect(node.values(of: "Authorization") == ["Bearer app.secret", "Bearer app.secret"])
+        #expect(stranger.targets.isEmpty && node.targets.allSatisfy { $0.hasSuffix("forward=true") })
+    }
+
+    @Test(arguments: [
+        [], [""], ["localhost"], ["ftp://localhost:1"], ["http://localhost:1/kv"], ["http://localhost:99999"],
+        ["http://::1:1"], ["http://localhost:1,http://localhost:2"], ["http://me:secret@localhost:1"],
+    ])
+    func invalidEndpoints(urls: [String]) async {
+        let error = await #expect(throws: VikError.self) { try await VikClient(urls).get("a") }
+        #expect(error?.code == .invalidConfiguration && error?.message.contains("secret") == false)
+    }
+
+    @Test func endpointsAsPeopleTypeThem() async throws {
+        let node = try PlayedNode { _, _ in .ok }
+        let urls = [" \(node.url)/\r\n", node.url.uppercased(), "localhost:\(node.target.port)", "\u{FEFF}" + node.url]
+        for url in urls { _ = try await VikClient([url]).get("a") }
+        #expect(node.targets.count == urls.count)
+    }
+
+    /// A watch resumes after its last whole line, never inside the initial state, and never with the id of one cluster
+    /// and the name of another.
+    @Test func whereAWatchResumes() async throws {
+        let streams = [
+            [#"{"type":"created","id":5,"cluster":"a"}"#, #"{"type":"reset"}"#, ""],
+            [
+                #"{"type":"created","id":6,"cluster":"a"}"#, #"{"type":"reset"}"#, #"{"type":"synced","id":6}"#,
+                #"{"type":"change","id":8,"changes":[]}"#, #"{"type":"change","id":9,"#,
+            ],
+            [#"{"type":"created","id":90,"cluster":"b"}"#, ""],
+            [#"{"type":"created","id":8,"cluster":"a"}"#, #"{"type":"future"}"#, #"{"type":"progress","id":9}"#, ""],
+        ]
+        let node = try PlayedNode { _, number in .text(.ok, streams[min(number, 3)].joined(separator: "\n")) }
+        var events: [VikClient.Event] = []
+        for try await event in VikClient([node.url]).watch(prefix: "").events(initialState: true).prefix(5) {
+            events.append(event)
+        }
+        let positions = ["6@a", "8@a", "9@a"].compactMap { VikClient.Position($0) }
+        #expect(events == [.reset, .reset, .synced(positions[0]), .changes([], positions[1]), .progress(positions[2])])
+        #expect(node.targets.map { $0.firstMatch(of: /since=([^&]*)/)?.1 } == [nil, nil, "8@a", "8@a"])
+    }
+
+    @Test func aScanContinuesAfterAnEmptyPage() async throws {
+        let pages = [#"{"items":[],"next_path":"/next"}"#, #"{"items":[{"key":"YQ==","value":"","version":1}]}"#]
+        let node = try PlayedNode { _, number in .text(.ok, pages[number]) }
+        let keys: [VikBytes] = try await VikClient([node.url]).scan().reduce(into: []) { $0.append($1.key) }
+        #expect(keys == ["a"] && node.targets.last == "/next")
+    }
+}

@@ -2,8 +2,8 @@
 
 export SWIFT ?= swift
 
-.PHONY: build run test lint api-check monitoring-check ui-check dist deb deb-check upgrade-check \
-	coverage sanitize bench docs format clean
+.PHONY: build run test lint api-check monitoring-check ui-check dist deb deb-check install-check \
+	upgrade-check coverage sanitize bench docs format clean
 
 build:
 	@scripts/prerequisites.sh build
@@ -56,6 +56,11 @@ deb: dist
 deb-check:
 	@scripts/prerequisites.sh deb-check
 	@scripts/deb-check.sh
+
+# Starts a cluster from each way of installing, and runs the first page of VikClient's documentation.
+install-check: build
+	@scripts/prerequisites.sh install-check
+	@scripts/install-check.sh
 
 # A cluster of an earlier commit, upgraded to this build: make upgrade-check COMMIT=v0.1.0
 upgrade-check:

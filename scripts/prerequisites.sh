@@ -36,6 +36,7 @@ case $task in
         command -v dh >/dev/null || packages+=(debhelper)
         command -v lintian >/dev/null || packages+=(lintian)
         ;;
+    install-check) command -v git >/dev/null || packages+=(git) ;;
     deb-check)
         PATH=$PATH:/usr/sbin command -v debootstrap >/dev/null || packages+=(debootstrap)
         command -v python3 >/dev/null || packages+=(python3)

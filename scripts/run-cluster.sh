@@ -51,7 +51,7 @@ check_ports() {
         echo "If your cluster runs in another terminal, use it, or stop it there with Ctrl-C (after Ctrl-Z: fg first)."
         echo "To stop these nodes from here: kill$nodes"
     fi
-    echo "To take other ports: make run VIKDB_PORT=$((port < 60000 ? port + 1000 : 9080))"
+    echo "To use other ports: make run VIKDB_PORT=$((port < 60000 ? port + 1000 : 9080))"
     return 1
 } >&2
 
@@ -138,7 +138,7 @@ leader() {
 give_up() {
     echo "$1" >&2
     tail -n 3 "${@:2}" >&2
-    echo "To begin anew, move ./$data away." >&2
+    echo "To start from scratch, move ./$data away." >&2
     exit 1
 }
 
@@ -168,7 +168,7 @@ In a browser: http://localhost:$port/ui
 
 END
 
-# Reads a key for a moment, if somebody sits here. In the background a read would stop this script.
+# Reads a key for a moment, if there is a terminal. In the background a read would stop this script.
 read_key() {
     local stat fields
     key=
@@ -182,9 +182,9 @@ read_key() {
 }
 
 if [ -t 0 ]; then
-    echo "To see the others go on without it, press 1, 2 or 3 here: that kills a node, or starts it again."
+    echo "Press 1, 2 or 3 to kill or restart a node, and watch the others carry on."
 else
-    echo "If you kill a node, the others go on, and the command that starts it again appears here."
+    echo "If you kill a node, the others carry on, and the command to restart it appears here."
 fi
 echo "Ctrl-C stops all three nodes."
 while true; do

@@ -1,0 +1,81 @@
+#!/usr/bin/env bash
+# Installs VikDB outside the checkout in each documented way, and starts a cluster from each. Also builds the examples
+# on the first page of VikClient's documentation, in a package that depends on this one by a git URL, and runs them.
+# Everything is installed into a temporary directory. Needs `make build`.
+#
+#     scripts/install-check.sh
+#     VIKDB_PORT=9080 scripts/install-check.sh      uses the six ports from 9080 on
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+readonly swift=${SWIFT:-swift} page=$PWD/Sources/VikClient/VikClient.docc/VikClient.md
+export VIKDB_PORT=${VIKDB_PORT:-21280}
+work=$(mktemp -d)
+readonly work repository=$work/VikDB app=$work/app
+cluster=
+
+stop_cluster() {
+    [ -n "$cluster" ] || return 0
+    kill -TERM "$cluster" 2>/dev/null || true
+    wait "$cluster" || true
+    cluster=
+}
+trap 'stop_cluster; rm -rf "$work"' EXIT
+
+step() { printf '\n== %s\n' "$*"; }
+
+# Starts three nodes of the given program, writes at one and reads at another. The nodes keep running.
+start_cluster() {
+    stop_cluster
+    rm -rf "$repository/data"
+    ln -sfn "$1" "$repository/vikdb"
+    : >"$work/cluster.log"
+    "$repository/scripts/run-cluster.sh" </dev/null >"$work/cluster.log" &
+    cluster=$!
+    # That script has a time limit, and reports its own errors.
+    until grep -o "The cluster is ready" "$work/cluster.log"; do
+        kill -0 "$cluster"
+        sleep 0.1
+    done
+    "$1" put installed "$1" -endpoints "http://localhost:$VIKDB_PORT" >/dev/null
+    diff <(echo "$1") <("$1" get installed -endpoints "http://localhost:$((VIKDB_PORT + 4))")
+}
+
+# Prints the page's code blocks in one language, from the given number to another, or to the last.
+blocks() {
+    awk -v fence="\`\`\`$1" -v first="$2" -v last="${3:-1000}" \
+        '/^```/ { inside = $0 == fence && ++count >= first && count <= last; next } inside' "$page"
+}
+
+# The working tree as a repository of its own, so that uncommitted changes are tested too.
+git init --quiet --initial-branch main "$repository"
+git ls-files -z --cached --others --exclude-standard | tar --create --null --ignore-failed-read --files-from - |
+    tar --extract --directory "$repository"
+git -C "$repository" add --all
+git -C "$repository" -c user.name=VikDB -c user.email=vikdb@localhost commit --quiet --no-gpg-sign --message VikDB
+
+step "swift package experimental-install"
+XDG_CONFIG_HOME=$work "$swift" package experimental-install --product vikdb
+start_cluster "$work/swiftpm/bin/vikdb"
+
+step "make deb, with the programs of make build"
+VIKDB_BINARIES=$PWD/.build/release make --no-print-directory -C "$repository" deb
+dpkg-deb --extract "$repository"/dist/vikdb_*.deb "$work/root"
+start_cluster "$work/root/usr/bin/vikdb"
+
+step "VikClient by a git URL"
+mkdir -p "$app/Sources/hello"
+blocks swift 1 1 | sed "s|https://example.com/VikDB.git|file://$repository|" >"$app/Package.swift"
+blocks swift 2 | sed "s|:8080\"|:$VIKDB_PORT\"|; s|:8082\"|:$((VIKDB_PORT + 2))\"|; s|:8084\"|:$((VIKDB_PORT + 4))\"|" \
+    >"$app/Sources/hello/main.swift"
+# The shared cache would keep a copy of the temporary repository.
+build() { "$swift" build --quiet --package-path "$app" --cache-path "$work/cache" --product "$1"; }
+build hello
+timeout 60 "$app/.build/debug/hello" | tee "$work/output"
+diff <(blocks text 1) "$work/output"
+
+step "vikdb by a git URL"
+build vikdb
+start_cluster "$app/.build/debug/vikdb"
+
+step "all installations work"

@@ -23,6 +23,7 @@ info:
     On every connection:
 
     - `Expect: 100-continue` gets an immediate 100, redirect or rejection. `Upgrade` is ignored.
+    - A `Content-Length` with a leading zero returns 400, because a proxy may read it as octal.
     - If a request is rejected before its body arrives, the node responds immediately. It then drains up to 32 MiB at
       the usual minimum rate, so that the client sees the response instead of a reset.
     - After the first 1,000 chunks of a body, chunks must average 8 bytes, because tiny chunks are expensive. Otherwise
@@ -553,6 +554,7 @@ paths:
         "307": {$ref: "#/components/responses/NotLeader"}
         "400": {$ref: "#/components/responses/BadRequest"}
         "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/LeaseNotFound"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
         "410": {$ref: "#/components/responses/IdempotencyKeyForgotten"}
         "413": {$ref: "#/components/responses/TooLarge"}

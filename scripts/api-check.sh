@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Checks that docs/openapi.yaml is valid, and that ./vikdb answers as it says: for two minutes schemathesis sends a node
-# what the document allows, and what it does not.
+# Checks that docs/openapi.yaml is valid and that ./vikdb conforms to it: schemathesis sends a node valid and invalid
+# requests for two minutes.
 #
 #     scripts/api-check.sh
-#     VIK_SEED=7 scripts/api-check.sh                                  # other requests
-#     scripts/api-check.sh --include-path /kv/txn --max-time 20        # options of schemathesis
+#     VIK_SEED=7 scripts/api-check.sh                                  # different requests
+#     scripts/api-check.sh --include-path /kv/txn --max-time 20        # schemathesis options
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -39,7 +39,7 @@ clean_up() {
 trap clean_up EXIT
 trap 'exit 130' INT TERM
 
-# Ends the check with the output of the step that failed.
+# Prints the output of the failed step and exits.
 fail() {
     cat "$work/$1" >&2
     echo "$2" >&2
@@ -65,14 +65,14 @@ END
 )
 readonly url=http://127.0.0.1:$port
 
-# Without SWIFT_BACKTRACE a node that crashes takes seconds to end.
+# Without this SWIFT_BACKTRACE setting, a crashing node takes seconds to exit.
 SWIFT_BACKTRACE=enable=no ./vikdb -addr "127.0.0.1:$port" -wal-path "$work/wal" -sstable-dir "$work/sstables" \
     >"$work/node.log" 2>&1 &
 node=$!
 deadline=$((SECONDS + start_seconds))
 until curl -s -f -m 1 -o "$work/readyz" "$url/readyz"; do
     if ! kill -0 "$node" 2>/dev/null || [ "$SECONDS" -ge "$deadline" ]; then
-        fail node.log "The node does not start"
+        fail node.log "The node did not start"
     fi
     sleep 0.1
 done
@@ -83,11 +83,11 @@ import schemathesis
 
 @schemathesis.hook
 def before_call(context, case, kwargs):
-    """No entry has the index that schemathesis invents, so the node would wait for it, and answer 503."""
+    """No entry has the index that schemathesis generates, so the node would wait for it and return 503."""
     index = str(case.query.get("min_index"))
     if index.isascii() and index.isdigit() and 1 < int(index) <= 2**62:
         case.query["min_index"] = 1
-    # Nor does anything change while it watches: a stream would never end, and a wait takes as long as it may.
+    # Nothing changes during a watch either, so a stream would never end and a long poll would run until its timeout.
     wait = str(case.query.get("wait", 300 if case.path == "/kv/watch" else None))
     if wait.isascii() and wait.isdigit() and 1 < int(wait) <= 300:
         case.query["wait"] = 1
@@ -102,25 +102,25 @@ enabled = false
 [generation]
 database = "none"
 
-# Otherwise the commands that repeat a request lack its keys.
+# Otherwise keys are redacted from the commands that reproduce a request.
 [output.sanitization]
 enabled = false
 
 [checks.negative_data_rejection]
 expected-statuses = ["4xx"]
 
-# Conditions may not hold (304, 412), and 4,096 bytes are a little less than their Base64 could hold (413). A node alone
-# has no members to change (409) and keeps no state for a "pin" that schemathesis invents (410). An idempotency key may
-# belong to another request (422).
+# Conditions may fail (304, 412), and Base64 of the maximum length can decode to slightly over 4,096 bytes (413). A
+# standalone node has no members to change (409) and no state for a "pin" that schemathesis generates (410). An
+# idempotency key may belong to another request (422).
 [checks.positive_data_acceptance]
 expected-statuses = ["2xx", "304", "404", "409", "410", "412", "413", "422"]
 
-# Rules that a schema cannot state: as many keys as values, a prefix or another bound.
+# Rules that a schema cannot express: equal numbers of keys and values; either a prefix or another bound.
 [[operations]]
 include-path = ["/kv/batch", "/kv/range", "/kv/txn", "/kv/watch", "/raw/{key}"]
 checks.positive_data_acceptance.enabled = false
 
-# The same: a port below 65536, a name of 128 bytes, not characters.
+# Likewise: ports are below 65536, and names are limited to 128 bytes, not characters.
 [[operations]]
 include-path = ["/cluster/members", "/cluster/members/{id}", "/cluster/members/{id}/promote", "/cluster/leader"]
 checks.positive_data_acceptance.enabled = false
@@ -128,13 +128,13 @@ END
 
 status=0
 (
-    # Where schemathesis leaves its files.
+    # schemathesis writes its files to the current directory.
     cd "$work"
     "$tools/bin/schemathesis" --no-color --config-file schemathesis.toml run "$document" --url "$url" --seed "$seed" \
         --max-time "$max_seconds" --continue-on-failure "$@"
 ) >"$work/schemathesis.log" 2>&1 || status=$?
 
-kill -0 "$node" 2>/dev/null || fail node.log "The node has crashed (VIK_SEED=$seed)"
+kill -0 "$node" 2>/dev/null || fail node.log "The node crashed (VIK_SEED=$seed)"
 [ "$status" = 0 ] || fail schemathesis.log "docs/openapi.yaml and the node disagree (VIK_SEED=$seed)"
 requests=$(sed -n 's/^ *\([0-9]*\) generated.*/\1/p' "$work/schemathesis.log")
-echo "docs/openapi.yaml and the node agree in $requests requests (VIK_SEED=$seed)"
+echo "docs/openapi.yaml and the node agree on $requests requests (VIK_SEED=$seed)"

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Compares VikDB's log and engine with RocksDB: runs the same workloads with `vikbench storage` and db_bench in turns,
-# and prints the median and range of the operations per second of both, and the ratio of the medians.
+# Compares VikDB's log and engine with RocksDB. Runs the same workloads alternately with `vikbench storage` and
+# db_bench, and prints the median and range of operations per second for each, and the ratio of the medians.
 #
 #     scripts/compare-storage.sh [RUNS] [KEYS] [WORKLOAD,…] [CACHE-MIB] [THREADS]
 #
-# Does at most a million random reads, however many keys there are. Takes about 1.5 KB for each key in $TMPDIR or /tmp.
+# Random reads are capped at a million, regardless of KEYS. Uses about 1.5 KB per key in $TMPDIR or /tmp.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -15,15 +15,15 @@ cache_mib=${4:-512}
 threads=${5:-1}
 readonly key_bytes=16 value_bytes=256 cache_bytes=$((cache_mib << 20)) memtable_bytes=$((64 << 20)) seek_nexts=100
 random_reads=$((keys < 1000000 ? keys : 1000000))
-# Fewer than the others, because each waits for the disk.
+# Fewer than in the other workloads, because each write waits for the disk.
 readonly synced_writes=10000
 
 if ! command -v db_bench >/dev/null; then
-    echo "db_bench is needed: it is in Debian's package rocksdb-tools" >&2
+    echo "db_bench is missing; on Debian: apt-get install rocksdb-tools" >&2
     exit 1
 fi
 if ! [ -x ./vikbench ]; then
-    echo "./vikbench is needed: make build" >&2
+    echo "./vikbench is missing: run make build first" >&2
     exit 1
 fi
 
@@ -52,7 +52,7 @@ vikdb() {
         --seek-nexts $seek_nexts --no-histogram "$@" | figures vikbench
 }
 
-# Runs one workload with both programs. They take turns in going first.
+# Runs one workload with both programs, alternating which goes first.
 both() {
     local run=$1 workload=$2
     local rocksdb=() vikdb=() store=$workload first=
@@ -68,7 +68,7 @@ both() {
             vikdb=(--writes $synced_writes)
             ;;
         fill*) ;;
-        # The others use what fillrandom left, once all merges are done.
+        # The other workloads use the store that fillrandom wrote, once all merges are done.
         *)
             rocksdb+=(--use_existing_db=1)
             store=fillrandom

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Prints how many lines of each folder of Sources/VikDB run in the tests that start no process. Builds in
-# .build-coverage, where `report.txt` has the figures of each file.
+# Prints the line coverage of the in-process tests for each folder of Sources/VikDB. Builds in .build-coverage, where
+# `report.txt` has the per-file figures.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -14,7 +14,7 @@ trap 'kill -TERM "$running"; exit 130' INT TERM
 wait "$running" || status=$?
 trap - INT TERM
 
-# The tools must be those of the compiler that wrote the profiles.
+# The tools must match the compiler that produced the profiles.
 PATH="$(dirname "$(readlink -f "$(command -v "$swift")")"):$PATH"
 products=$("$swift" build -c release --scratch-path "$build" --show-bin-path)
 llvm-profdata merge -sparse "$build"/profiles/*.profraw -o "$build/tests.profdata"

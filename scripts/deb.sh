@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Makes dist/vikdb_VERSION_ARCHITECTURE.deb from the tarball of scripts/dist.sh.
+# Builds dist/vikdb_VERSION_ARCHITECTURE.deb from the tarball that scripts/dist.sh produces.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -26,7 +26,7 @@ END
 
 (cd "$source" && dpkg-buildpackage --build=binary --no-sign)
 mv "$work"/vikdb_*.deb dist/
-# Debian's own archive would want a bug report that asks for the package.
+# Only Debian's own archive needs a new package to close a bug report that requests it.
 lintian --fail-on error,warning --suppress-tags initial-upload-closes-no-bugs dist/vikdb_*.deb
 (cd dist && sha256sum vikdb*.{tar.gz,deb} >SHA256SUMS)
 ls dist/vikdb_*.deb

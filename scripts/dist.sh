@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Packs vikdb and vikbench for other machines: dist/vikdb-VERSION-linux-MACHINE.tar.gz, which unpacks into a prefix such
-# as /usr/local, and its checksum. The programs need glibc, libstdc++ and zlib there, which every machine has.
+# Packages vikdb and vikbench as dist/vikdb-VERSION-linux-MACHINE.tar.gz, with a checksum. The tarball unpacks into a
+# prefix such as /usr/local. The programs need only glibc, libstdc++ and zlib, which every machine has.
 #
 #     scripts/dist.sh
-#     VIKDB_BINARIES=DIR scripts/dist.sh      packs the programs in DIR, and builds nothing. Those of `make build` get
-#                                             Swift's libraries beside them, and need libdeflate and libcrypto there
+#     VIKDB_BINARIES=DIR scripts/dist.sh      packages the programs in DIR without building. Programs from `make build`
+#                                             ship with Swift's libraries, and also need libdeflate and libcrypto
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -13,7 +13,7 @@ umask 022
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}
 export SOURCE_DATE_EPOCH
 
-# The linker prefers shared libraries, so it gets a folder that has archives alone.
+# The linker prefers shared libraries, so it is given a folder with only static ones.
 build() {
     local archives=$PWD/.build-dist/archives libraries package program
     libraries=$(pkg-config --variable=libdir libcrypto)
@@ -28,7 +28,7 @@ build() {
     done
 }
 
-# The licences of what is linked into the programs, as they demand.
+# Prints the licences of the linked libraries, as their terms require.
 print_licences() {
     local file
     for file in "$packages"/*/{LICENSE,NOTICE}* /usr/share/doc/{zlib1g,libdeflate,libssl}-dev/copyright \
@@ -40,7 +40,7 @@ print_licences() {
     done
 }
 
-# Packs the libraries that a program has from elsewhere than the system's folders, which other machines lack.
+# Bundles the libraries that a program loads from outside the system folders, since other machines lack them.
 pack_libraries() {
     local library folder=$prefix/lib/vikdb libraries
     libraries=$(ldd "$1" | awk '$2 == "=>" && $3 ~ /^\// && $3 !~ /^(\/usr)?\/lib(64)?\// { print $3 }')

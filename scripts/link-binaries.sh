@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Links the programs that the release build has made into the root of the repository, where the guide runs them.
+# Symlinks the release binaries into the repository root, where the guide runs them.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Checks what needs no test run: the format of the sources, and the rules that Tests/VikLint has for layers, names,
-# documents and long lines. Prints each finding with its file and line.
+# Runs the static checks: source formatting, and the rules in Tests/VikLint for layers, names, documents and long lines.
+# Prints each finding with its file and line.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""Prints the manual page of a program, from what it says about its own flags.
+"""Prints a program's manual page, generated from its help.
 
     scripts/manual.py PROGRAM [COMMAND…]
 
-COMMANDs are those that the program has but does not list. The sections from EXIT STATUS on come from deploy/man. The
-page has the date of SOURCE_DATE_EPOCH, so that the same source gives the same page.
+COMMANDs are subcommands that the program's help does not list. The sections from EXIT STATUS on come from deploy/man.
+The date comes from SOURCE_DATE_EPOCH, so that the page is reproducible.
 """
 
 import json
@@ -26,7 +26,7 @@ def main():
     name = tool["commandName"]
     commands = [command for command in tool.get("subcommands", []) if is_shown(command)]
     commands += [tool_info(program, command) for command in unlisted]
-    # What the program does without a command.
+    # The command that runs when none is given.
     default = next((command for command in commands if command["commandName"] == tool.get("defaultSubcommand")), tool)
     commands = sorted((command for command in commands if command is not default), key=lambda it: it["commandName"])
     seconds = int(os.environ.get("SOURCE_DATE_EPOCH", time.time()))
@@ -61,7 +61,7 @@ def version(program):
 
 
 def summary(command):
-    """The abstract as the NAME section has it, which continues the name."""
+    """The abstract in the form that follows the program's name in the NAME section."""
     text = command["abstract"].rstrip(".")
     return text if text.startswith("VikDB") else text[0].lower() + text[1:]
 
@@ -71,19 +71,19 @@ def is_shown(item):
 
 
 def arguments(command):
-    """All that a command takes, but for -help."""
+    """A command's arguments, except -help."""
     return [argument for argument in command.get("arguments", [])
             if is_shown(argument) and argument.get("preferredName", {}).get("name") not in ("help", "h")]
 
 
 def print_commands(program, commands):
-    """All commands; flags that many of them have are described once."""
+    """Prints all commands; common flags are described once."""
     everywhere = [argument for command in commands for argument in arguments(command) if "names" in argument]
     shared = [argument for index, argument in enumerate(everywhere)
               if everywhere.count(argument) >= MANY and argument not in everywhere[:index]]
     print(".SH COMMANDS")
     if shared:
-        print("Flags that many commands have:")
+        print("Common flags:")
         print_arguments(shared)
     for command in commands:
         name = command["commandName"].removeprefix(program).strip()
@@ -96,12 +96,12 @@ def print_commands(program, commands):
         print_arguments([argument for argument in arguments(command) if argument not in shared])
         known = [spelling(argument) for argument in arguments(command) if argument in shared]
         if known:
-            print(".PP\nAlso, as above:")
+            print(".PP\nCommon flags (see above):")
             print_lines(", ".join(f"\\fB{flag}\\fR" for flag in known) + ".")
 
 
 def usage(command):
-    """What may follow the name of a command."""
+    """The synopsis of a command's arguments."""
     words = [".RI [ flags ]"]
     for argument in arguments(command):
         if argument["kind"] == "positional":
@@ -135,7 +135,7 @@ def spelling(argument):
 
 
 def print_text(text):
-    """Paragraphs, which blank lines separate; indented lines are examples, and stay as they are."""
+    """Prints paragraphs separated by blank lines; indented ones are examples and are not reflowed."""
     for index, paragraph in enumerate(re.split(r"\n\s*\n", text.strip("\n"))):
         if index > 0:
             print(".PP")
@@ -150,7 +150,7 @@ def print_lines(text):
 
 
 def escaped(text):
-    """Text in which roff sees no escapes or requests, and whose dashes can be copied to a shell."""
+    """Escapes text so that roff sees no escapes or requests in it, and its dashes can be pasted into a shell."""
     text = text.replace("\\", "\\e").replace("-", "\\-").replace('"', "\\(dq")
     text = re.sub(r"(^|\s)(?=[.'])", r"\1\\&", text)
     return "".join(letter if letter.isascii() else f"\\[u{ord(letter):04X}]" for letter in text)

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Checks deploy/monitoring: that rules, configuration and dashboard are valid, that the rules pass their tests, and, with
-# three nodes under load and a real Prometheus, that each query of the dashboard has data and no alert goes off.
+# Checks deploy/monitoring: the rules, configuration and dashboard are valid, and the rules pass their tests. With three
+# nodes under load and a real Prometheus, every dashboard query must return data and no alert may fire.
 #
 #     scripts/monitoring-check.sh
-#     VIK_PROGRAMS=/usr/local/bin scripts/monitoring-check.sh      # the vikdb and vikbench of that folder
+#     VIK_PROGRAMS=/usr/local/bin scripts/monitoring-check.sh      # use vikdb and vikbench from that folder
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -19,7 +19,7 @@ for program in "$programs/vikdb" "$programs/vikbench"; do
     fi
 done
 if ! command -v promtool >/dev/null || ! command -v prometheus >/dev/null; then
-    echo "promtool and prometheus are needed: they are in Debian's package prometheus" >&2
+    echo "promtool and prometheus are required; on Debian: apt-get install prometheus" >&2
     exit 1
 fi
 
@@ -28,7 +28,7 @@ promtool check config "$monitoring/prometheus.yaml"
 promtool test rules "$monitoring/alerts-test.yaml"
 
 echo "== dashboard"
-# Grafana's own types of its dashboards.
+# Grafana's own dashboard types.
 scripts/python-tools.sh "$tools" 'grafana-foundation-sdk==1769699998!10.1.0'
 "$tools/bin/python" - "$monitoring/grafana-dashboard.json" <<'END'
 import json
@@ -40,7 +40,7 @@ from grafana_foundation_sdk.models.dashboard import Dashboard
 
 
 def unknown(given, taken, path):
-    """What is lost on the way through Grafana's types."""
+    """Yields the paths that do not survive a round trip through Grafana's types."""
     if isinstance(given, dict) and isinstance(taken, dict):
         for name, value in given.items():
             yield from unknown(value, taken[name], f"{path}.{name}") if name in taken else [f"{path}.{name}"]
@@ -56,8 +56,8 @@ with open(sys.argv[1]) as file:
     dashboard = json.load(file)
 taken = json.loads(JSONEncoder().encode(Dashboard.from_json(dashboard)))
 if lost := list(unknown(dashboard, taken, "dashboard")):
-    sys.exit("Grafana does not know " + ", ".join(lost))
-print(f"{len(dashboard['panels'])} panels are what Grafana expects")
+    sys.exit("Grafana does not recognize " + ", ".join(lost))
+print(f"{len(dashboard['panels'])} panels match Grafana's schema")
 END
 
 work=$(mktemp -d)
@@ -79,13 +79,13 @@ clean_up() {
 trap clean_up EXIT
 trap 'exit 130' INT TERM
 
-# Waits until a URL answers 200; fails with the log of the process that should.
+# Waits until a URL returns 200; on failure, prints the log of the process that should serve it.
 wait_for() {
     local url=$1 process=$2 log=$3 deadline=$((SECONDS + start_seconds))
     until curl -s -f -m 1 -o /dev/null "$url"; do
         if ! kill -0 "$process" 2>/dev/null || [ "$SECONDS" -ge "$deadline" ]; then
             cat "$log" >&2
-            echo "$url does not answer" >&2
+            echo "$url is not responding" >&2
             exit 1
         fi
         sleep 0.1
@@ -112,7 +112,7 @@ readonly peers=("127.0.0.1:${ports[3]}" "127.0.0.1:${ports[4]}" "127.0.0.1:${por
 readonly prometheus=127.0.0.1:${ports[6]}
 
 echo "== three nodes under load"
-# Certificates and an audit log, because their metrics are there only with them. Small memtables, so that there are
+# Certificates and an audit log are enabled so that their metrics are exported. Memtables are small so that there are
 # tables to read and merge.
 (cd "$work" && "$programs/vikdb" certs 127.0.0.1 >/dev/null)
 for index in 0 1 2; do
@@ -125,7 +125,7 @@ for index in 0 1 2; do
 done
 for index in 0 1 2; do wait_for "http://${apis[index]}/readyz" "${processes[index]}" "$work/node$index.log"; done
 
-# The sample configuration, with these nodes, and every second.
+# The sample configuration, with these nodes as targets and one-second intervals.
 targets=$(printf '"%s", ' "${apis[@]}")
 sed -e "s/targets: .*/targets: [${targets%, }]/" -e 's/_interval: .*/_interval: 1s/' \
     "$monitoring/prometheus.yaml" >"$work/prometheus.yaml"
@@ -138,7 +138,7 @@ wait_for "http://$prometheus/-/ready" "$!" "$work/prometheus.log"
 "$programs/vikbench" --target "$(printf 'http://%s,' "${apis[@]}" | sed 's/,$//')" \
     --ops "$writes" --rate "$writes_per_second" --clients "$clients" --keys "$keys" >"$work/vikbench.log" 2>&1 &
 processes+=("$!")
-# A signal interrupts wait, but no command in the foreground.
+# A signal interrupts wait, but not a foreground command.
 wait "$!" || { cat "$work/vikbench.log" >&2; exit 1; }
 unset 'processes[-1]'
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs Python packages in a virtual environment of their own, unless they are there.
+# Installs Python packages in a dedicated virtual environment, unless they are already installed.
 #
 #     scripts/python-tools.sh DIRECTORY PACKAGE==VERSION...
 set -euo pipefail
@@ -9,5 +9,5 @@ shift
 [ "$(cat "$directory/packages" 2>/dev/null)" != "$*" ] || exit 0
 python3 -m venv --clear "$directory"
 "$directory/bin/pip" install --quiet --disable-pip-version-check "$@"
-# Written last, so that an interrupted installation is repeated.
+# Written last, so that an interrupted installation is retried.
 echo "$*" >"$directory/packages"

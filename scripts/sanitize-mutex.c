@@ -1,7 +1,7 @@
-/* Loaded with LD_PRELOAD beside the thread sanitizer, which knows a lock by the atomic accesses of the code that it has
-   instrumented. `Synchronization.Mutex` makes those of an uncontended lock in such code, but those of a contended one
-   within the standard library, so that every handover from one thread to the next would be reported as a race. These
-   functions take the place of the library's, call them, and tell the sanitizer what they did. */
+/* Loaded with LD_PRELOAD under the thread sanitizer, which recognizes locks by atomic accesses in instrumented code.
+   The uncontended path of `Synchronization.Mutex` is instrumented, but the contended path is inside the standard
+   library, so every handover from one thread to the next would be reported as a race. These functions wrap the
+   library's and report each acquire and release to the sanitizer. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <stdbool.h>
@@ -11,7 +11,7 @@
 #define METHOD __attribute__((swiftcall))
 #define SELF __attribute__((swift_context)) void *
 
-/* The test process has them; the tools that start it do not. */
+/* Defined in the test process, but not in the tools that start it. */
 __attribute__((weak)) void __tsan_acquire(void *address);
 __attribute__((weak)) void __tsan_release(void *address);
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs the tests that start no process under the thread sanitizer, then under the address sanitizer. Each has a build
-# folder of its own, .build-thread and .build-address, with the log of the last run in it.
+# Runs the in-process tests under the thread sanitizer, then under the address sanitizer. Each has its own build folder,
+# .build-thread or .build-address, which holds the log of the last run.
 #
 #     scripts/sanitize.sh [thread] [address]
 set -euo pipefail
@@ -23,7 +23,7 @@ for sanitizer in "$@"; do
     if [ "$sanitizer" = thread ]; then
         preload=$PWD/$build/mutex.so
         clang -O2 -shared -fPIC -o "$preload" scripts/sanitize-mutex.c
-        # A continuation's result crosses threads within the runtime of Swift's concurrency, unseen as well.
+        # A continuation's result crosses threads inside Swift's concurrency runtime, which is not instrumented either.
         printf 'race_top:%s\n' withUnsafeThrowingContinuation Scc6resume9returning > "$build/suppressions"
         export TSAN_OPTIONS=suppressions=$PWD/$build/suppressions
     fi

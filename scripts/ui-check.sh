@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Uses the page at /ui as people do, in headless Chromium, against three nodes of ./vikdb.
+# Tests the page at /ui end to end, in headless Chromium, against three ./vikdb nodes.
 #
 #     scripts/ui-check.sh                  writes screenshots to docs/images
-#     scripts/ui-check.sh DIRECTORY        writes them there; for all options see --help
+#     scripts/ui-check.sh DIRECTORY        writes them to DIRECTORY; see --help for all options
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -16,6 +16,6 @@ for program in chromium chromedriver; do
         exit 1
     fi
 done
-# Without SWIFT_BACKTRACE a node that crashes takes seconds to end.
+# Without this SWIFT_BACKTRACE setting, a crashing node takes seconds to exit.
 export SWIFT_BACKTRACE=enable=no PYTHONDONTWRITEBYTECODE=1
 exec python3 Tests/Page/check.py "$@"

@@ -1,20 +1,20 @@
 #!/usr/bin/env bash
-# Builds an earlier commit, starts a cluster of it, and upgrades that node by node to this build, under load.
+# Starts a cluster built from an earlier commit, and performs a rolling upgrade to this build under load.
 #
-#     scripts/upgrade-check.sh [COMMIT]      by default the last tag
+#     scripts/upgrade-check.sh [COMMIT]      default: the latest tag
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 swift=${SWIFT:-swift}
 name=${1:-$(git describe --tags --abbrev=0 2>/dev/null || true)}
 if [ -z "$name" ]; then
-    echo "There is no tag yet: say which commit, as in make upgrade-check COMMIT=HEAD~20" >&2
+    echo "There is no tag yet: specify a commit, as in make upgrade-check COMMIT=HEAD~20" >&2
     exit 1
 fi
 commit=$(git rev-parse --verify "$name^{commit}")
 readonly source=$PWD/.build-upgrade/$commit
 
-# Kept, because a build takes minutes.
+# Cached, because a build takes minutes.
 if [ ! -x "$source/vikdb" ]; then
     rm -rf "$source"
     mkdir -p "$source"

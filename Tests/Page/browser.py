@@ -1,4 +1,4 @@
-"""Headless Chromium, driven through chromedriver by the W3C's WebDriver protocol."""
+"""Headless Chromium, driven through chromedriver with the W3C WebDriver protocol."""
 import base64
 import http.client
 import json
@@ -17,7 +17,7 @@ class WebDriverError(Exception):
 
 
 class Browser:
-    """A window of a browser that ends with `with`."""
+    """A browser window that closes at the end of the `with` block."""
 
     def __init__(self, port):
         self.port = port
@@ -25,7 +25,7 @@ class Browser:
 
     def __enter__(self):
         self.directory = tempfile.TemporaryDirectory(prefix="vik-page-", ignore_cleanup_errors=True)
-        # A group of its own, to end the browser too if the driver does not.
+        # A separate process group, so that the browser can be killed even if the driver leaves it running.
         self.driver = subprocess.Popen(
             ["chromedriver", f"--port={self.port}"], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL, start_new_session=True, env={**os.environ, "TMPDIR": self.directory.name})
@@ -81,7 +81,7 @@ class Browser:
         self.command("POST", "/url", {"url": url})
 
     def run(self, script, *arguments):
-        """What the body of a function returns, in the page; it may be a promise."""
+        """Runs a function body in the page and returns its result, awaiting it if it is a promise."""
         return self.command("POST", "/execute/sync", {"script": script, "args": arguments})
 
     def _element(self, selector):
@@ -92,13 +92,13 @@ class Browser:
         self.command("POST", f"{self._element(selector)}/click", {})
 
     def type(self, selector, text):
-        """Replaces what a field contains."""
+        """Replaces the contents of a field."""
         element = self._element(selector)
         self.command("POST", f"{element}/clear", {})
         self.command("POST", f"{element}/value", {"text": text})
 
     def press(self, keys):
-        """Sends keys to whatever has the focus."""
+        """Sends keys to the focused element."""
         active = self.command("GET", "/element/active")
         self.command("POST", f"/element/{active[ELEMENT]}/value", {"text": keys})
 
@@ -117,9 +117,9 @@ class Browser:
             file.write(base64.b64decode(self.command("GET", "/screenshot")))
 
     def complaints(self):
-        """Errors of scripts and violations of the security policy since the last call.
+        """Script errors and security policy violations since the last call.
 
-        Answers such as 412 are in the console as well, and no errors of the page.
+        Responses such as 412 also appear in the console, but are not errors in the page.
         """
         entries = self.command("POST", "/se/log", {"type": "browser"})
         return [entry["message"] for entry in entries if entry["level"] == "SEVERE" and entry["source"] != "network"]

@@ -1,15 +1,15 @@
 #!/usr/bin/env python3
-"""Uses the page at /ui as people do, in headless Chromium, against three nodes of `./vikdb`.
+"""Tests the page at /ui end to end, in headless Chromium, against three `./vikdb` nodes.
 
-    scripts/ui-check.sh                     checks, and writes screenshots to docs/images
-    scripts/ui-check.sh DIRECTORY           writes them there
-    scripts/ui-check.sh --seconds 300       lets clients work that long before the first screenshot
+    scripts/ui-check.sh                     runs the checks and writes screenshots to docs/images
+    scripts/ui-check.sh DIRECTORY           writes them to DIRECTORY
+    scripts/ui-check.sh --seconds 300       runs the load for 300 s before the first screenshot
 
-While you change the page, any server can serve its files, if it passes all other requests to the first node:
+While you work on the page, any server can serve its files if it forwards all other requests to the first node:
 
     scripts/ui-check.sh --base http://localhost:21050/ui --port 21010
 
-The nodes then take the six ports from --port on; the first one is where node1 serves clients.
+The nodes then use six ports starting at --port; the first is node1's API port.
 """
 import argparse
 import base64
@@ -29,7 +29,7 @@ from cluster import Cluster, free_port, wait_for  # noqa: E402
 PATIENCE = 30
 DESKTOP, PHONE = (1280, 1170), (360, 780)
 
-# Gives the byte strings that do not survive being written as text; many have parts of characters in UTF-8.
+# Returns the byte strings that do not survive a round trip through text. Many samples contain partial UTF-8 sequences.
 ROUND_TRIPS = r"""
     return import(arguments[0]).then((bytes) => {
         const pieces = ['\\', ' ', 'a', 'é', '\u202e', '\u{1f600}', '\0'].map((text) => [...bytes.utf8(text)]);
@@ -44,7 +44,7 @@ ROUND_TRIPS = r"""
 
 
 class Page:
-    """What the checks do with the page, and see on it."""
+    """The actions and queries that the checks perform on the page."""
 
     def __init__(self, browser, url):
         self.browser = browser
@@ -148,9 +148,9 @@ def loses_no_change(page, cluster):
     put(node, b"check/shared", b"first")
     page.open_key("check/shared")
     put(node, b"check/shared", b"theirs")
-    page.save("mine", "Somebody was faster")
+    page.save("mine", "Write conflict")
     expect(get(node, b"check/shared"), b"theirs")
-    page.press("#notice", "Show what is stored")
+    page.press("#notice", "Show stored value")
     wait_for("the stored value", lambda: page.value("#stored-value") == "theirs", PATIENCE)
     expect(page.value("#value"), "mine")
     page.press("#notice", "Keep mine")
@@ -176,7 +176,7 @@ def keeps_bytes(page, cluster):
     page.wait("#notice", "Saved.")
     expect(get(node, b"check/lines"), b"\xef\xbb\xbfone\r\ntwo")
 
-    # JSON is shown in lines, and stays as exact and compact as it was.
+    # JSON is displayed indented, but stays compact and keeps its precision.
     put(node, b"check/json", b'{"id":12345678901234567890,"tags":[]}')
     page.open_key("check/json")
     expect(page.value("#value"), '{\n  "id": 12345678901234567890,\n  "tags": []\n}')
@@ -195,7 +195,7 @@ def turns_pages(page, cluster):
         page.wait("#list-state", f"{number} keys")
     expect(page.text("#list li:last-child span"), "page/119")
 
-    # The node gives empty pages while it steps over this many deleted keys.
+    # The node returns empty pages while it skips this many deleted keys.
     for start in range(0, 110_000, 1000):
         keys = [base64.b64encode(b"~gone/%06d" % (start + number)).decode() for number in range(1000)]
         node.request("POST", "/kv/batch", json.dumps({"keys": keys, "values": [""] * len(keys)}))
@@ -207,7 +207,7 @@ def turns_pages(page, cluster):
 
 
 def follows_changes(page, cluster):
-    """Another node writes, and the page's own is away for a while."""
+    """Writes go through another node, and the page's node is down for a while."""
     served, other = cluster.nodes[:2]
     for name in ("1", "3"):
         put(other, b"follow/" + name.encode(), b"old")
@@ -226,12 +226,12 @@ def follows_changes(page, cluster):
     page.wait("#connection", "Not connected")
     put(cluster.wait_for_leader(), b"follow/1", b"missed")
     cluster.start(served)
-    wait_for("what was missed", lambda: page.texts("#changes span:not(:last-child)") == [
+    wait_for("the missed change", lambda: page.texts("#changes span:not(:last-child)") == [
         "put", "follow/1", "missed", *changes], PATIENCE)
     expect(page.texts("#list span")[:2], ["follow/1", "missed"])
     page.wait("#verdict", "Healthy")
 
-    # All the clients' writes are more than the page keeps.
+    # The load produces more changes than the page keeps.
     page.browser.type("#prefix", "session/" + ENTER)
     wait_for("many changes", lambda: page.count("#changes li") == 100, PATIENCE)
     names = page.texts("#list span:first-child")
@@ -241,7 +241,7 @@ def follows_changes(page, cluster):
 
 
 def transfers_leadership(page, cluster):
-    """The page's node follows at first, so it has to pass the request on."""
+    """The page's node starts as a follower, so it has to forward the request."""
     served = cluster.nodes[0]
     if served.is_leader:
         served.request("POST", "/cluster/leader")
@@ -257,7 +257,7 @@ def changes_members(page, cluster):
     page.browser.type("#add [name=address]", f"127.0.0.1:{free_port()}")
     page.browser.click("#add [value=learner]")
     page.browser.click("#add .main")
-    page.wait("#verdict", "node4 does not answer")
+    page.wait("#verdict", "node4 is not responding")
     page.browser.click("[aria-label='Change node4']")
     page.browser.click("#change [value='1']")
     expect(page.text("#change .main"), "Remove node4")
@@ -281,7 +281,7 @@ def needs_no_mouse(page, cluster):
             if page.browser.run("return document.activeElement.id") == place:
                 return
             page.browser.press(TAB)
-        raise AssertionError(f"the tab key does not lead to #{place}")
+        raise AssertionError(f"the tab key does not reach #{place}")
 
     tab_to("prefix")
     page.browser.press("check/keyboard" + ENTER)
@@ -300,14 +300,14 @@ def needs_no_mouse(page, cluster):
 def tells_of_a_lost_node(page, cluster, images):
     lost = cluster.nodes[2]
     lost.stop(kill=True)
-    page.wait("#verdict", "Impaired")
-    page.wait("#verdict", "node3 does not answer")
-    page.wait("#verdict", "no further voter may fail")
+    page.wait("#verdict", "Degraded")
+    page.wait("#verdict", "node3 is not responding")
+    page.wait("#verdict", "the cluster has no voter to spare")
     page.browser.screenshot(f"{images}/ill.png")
     expect("Follower" in page.member("node3"), False)
     # A new leader cannot know how much of the log the lost node has.
     cluster.wait_for_leader().request("POST", "/cluster/leader")
-    wait_for("what is unknown", lambda: "Entries behind\nunknown" in page.member("node3"), PATIENCE)
+    wait_for("an unknown lag", lambda: "Entries behind\nunknown" in page.member("node3"), PATIENCE)
     cluster.start(lost)
     page.wait("#verdict", "Healthy")
 
@@ -316,10 +316,10 @@ def tells_of_no_leader(page, cluster):
     for node in cluster.nodes[1:]:
         node.stop(kill=True)
     page.wait("#verdict", "No leader")
-    page.wait("#verdict", "node1 reaches 1 of 3 voters")
+    page.wait("#verdict", "node1 can reach 1 of 3 voters")
     page.browser.click("#search button")
-    page.press("#list-state", "Show what this node has")
-    page.wait("#list-state", "Perhaps out of date")
+    page.press("#list-state", "Allow stale reads")
+    page.wait("#list-state", "May be out of date")
     for node in cluster.nodes[1:]:
         cluster.start(node)
     page.wait("#verdict", "Healthy")
@@ -331,9 +331,9 @@ def survives_its_node(page, cluster):
         cluster.wait_for_leader().request("POST", "/cluster/leader", '{"node_id":"node1"}')
     wait_for("its leadership", lambda: page.text(".member.leads h3") == "node1", PATIENCE)
     served.stop(kill=True)
-    page.wait("#verdict", "node1 does not answer")
-    # It looks neither like a leader, nor as if it sent anything; the page cannot ask the others.
-    expect("Led last" in page.member("node1"), True)
+    page.wait("#verdict", "node1 is not responding")
+    # The node is no longer shown as leading or replicating, and the page cannot query the others.
+    expect("Last known leader" in page.member("node1"), True)
     expect("unknown" in page.member("node2"), True)
     expect(page.count(".flow"), 0)
     cluster.start(cluster.nodes[0])
@@ -383,9 +383,9 @@ def report(page, step, *arguments):
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("images", nargs="?", default=f"{ROOT}/docs/images", help="directory for the screenshots")
-    parser.add_argument("--seconds", type=int, default=20, help="of work before the first screenshot")
-    parser.add_argument("--base", help="address of the page, if another server than node1 serves it")
-    parser.add_argument("--port", type=int, help="first port of the nodes; default: free ones")
+    parser.add_argument("--seconds", type=int, default=20, help="seconds of load before the first screenshot")
+    parser.add_argument("--base", help="URL of the page, if it is not served by node1")
+    parser.add_argument("--port", type=int, help="first port of the nodes; default: any free ports")
     options = parser.parse_args()
     os.makedirs(options.images, exist_ok=True)
 
@@ -393,7 +393,7 @@ def main():
     if options.port:
         for place, node in enumerate(cluster.nodes):
             node.api, node.replication = options.port + 2 * place, options.port + 2 * place + 1
-    # As Ctrl-C does; the cluster would make it look like a failure.
+    # Treat SIGTERM like Ctrl-C; the cluster's handler would make it look like a failure.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with cluster, Browser(free_port()) as browser:
         cluster.wait_for_leader()
@@ -402,7 +402,7 @@ def main():
             check(options, page, cluster)
         except (AssertionError, WebDriverError, SystemExit) as error:
             browser.screenshot(f"{options.images}/failed.png")
-            sys.exit(f"The page fails: {error}\nWhat it showed then is in {options.images}/failed.png")
+            sys.exit(f"The page check failed: {error}\nScreenshot: {options.images}/failed.png")
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Clients that use a cluster as an application would, so that there is something to see."""
+"""Clients that generate a realistic load, so that the page has something to show."""
 import base64
 import http.client
 import json
@@ -11,7 +11,7 @@ NAMES = ["ada", "björn", "chloé", "dmitri", "emeka", "freya", "grace", "hiro",
 
 
 def entries():
-    """Keys of an application with their values."""
+    """Sample application keys and their values."""
     for number, name in enumerate(NAMES):
         yield f"user/{1001 + number}", json.dumps(
             {"name": name.title(), "email": f"{name}@example.org", "roles": ["reader", "editor"][:1 + number % 2]},
@@ -25,7 +25,7 @@ def entries():
 
 
 class Load:
-    """Writes and reads from several connections, more and less by turns, until `with` ends."""
+    """Writes and reads over several connections, at a varying rate, until the `with` block ends."""
 
     def __init__(self, nodes, clients=8):
         self.nodes = nodes

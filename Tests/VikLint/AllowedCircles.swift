@@ -1,5 +1,5 @@
 extension CircleRules {
-    /// This list may only shrink: remove a circle once it is dissolved, and add none.
+    /// This list may only shrink: remove a cycle once it is broken, and never add one.
     package static let vikDB = CircleRules(allowed: [
         AllowedCircle(
             "Gateway", "GatewayLoop HTTPConnection",

@@ -1,12 +1,12 @@
-/// Files of one layer that need each other: each names a type that the next one declares, and the last one a type of
-/// the first. They can only be read, tested and changed together.
+/// A dependency cycle among the files of one layer: each uses a type that the next declares, and the last uses a type
+/// from the first. They can only be read, tested and changed together.
 package struct AllowedCircle {
     let layer: String
     let files: Set<String>
     let reason: String
     let line: Int
 
-    /// - Parameter files: names without `.swift`, separated by spaces; `Type` stands for each `Type+Topic.swift` too.
+    /// - Parameter files: names without `.swift`, separated by spaces; `Type` also covers each `Type+Topic.swift`.
     package init(_ layer: String, _ files: String, because reason: String, line: Int = #line) {
         self.layer = layer
         self.files = Set(files.split(separator: " ").map(String.init))
@@ -15,8 +15,8 @@ package struct AllowedCircle {
     }
 }
 
-/// No files of a layer need each other, however long the circle, except for those that are allowed to. That list may
-/// only shrink: a file in it that is on no circle any more is a finding.
+/// Forbids dependency cycles of any length among a layer's files, except for the allowed ones. That list may only
+/// shrink: a listed file that is no longer in a cycle is a finding.
 package struct CircleRules {
     let allowed: [AllowedCircle]
 
@@ -26,7 +26,7 @@ package struct CircleRules {
 
     package func findings(in sources: [SwiftSource]) -> [Finding] {
         var findings: [Finding] = []
-        // Of each allowed circle, the files that were not found on it.
+        // For each allowed cycle, the files that were not found in it.
         var missing = allowed.map(\.files)
         for (layer, sources) in Dictionary(grouping: sources, by: \.layer) {
             for needs in Self.circles(in: sources) {
@@ -55,7 +55,7 @@ package struct CircleRules {
         return findings
     }
 
-    /// Sets of files of which each needs all others, directly or through others; and which of them each names.
+    /// The sets of files that all depend on each other, directly or not, with each file's dependencies in its set.
     private static func circles(in sources: [SwiftSource]) -> [[String: Set<String>]] {
         var owners: [String: String] = [:]
         for source in sources {

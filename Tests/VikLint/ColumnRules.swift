@@ -1,8 +1,8 @@
 extension SourceTree {
     private static let columns = 120
 
-    /// Comments and prose have 120 columns at most; the formatter sees to code. What cannot be wrapped may be longer:
-    /// text in code, and in Markdown rows of tables and what is indented or fenced as code.
+    /// Limits comments and prose to 120 columns; the formatter handles code. Text that cannot be wrapped is exempt:
+    /// string literals, Markdown table rows, and indented or fenced code blocks.
     package func columnFindings() -> [Finding] {
         let prose = documents.map { page in
             let lines = page.withoutFences.lines.map { $0.hasPrefix("|") || $0.hasPrefix("    ") ? "" : $0 }

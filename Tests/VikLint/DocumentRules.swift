@@ -1,13 +1,13 @@
 import Foundation
 
-/// What documents say of the code, and of each other, is there.
+/// Checks that the documents' references to the code and to each other resolve.
 extension SourceTree {
     package func documentFindings() -> [Finding] {
         let files = documents + sources.map(\.file).filter { !$0.path.hasPrefix("Tests/VikLint/") }
         return metricFindings() + invariantFindings(files) + documents.flatMap(linkFindings)
     }
 
-    /// docs/metrics.md has each metric of the gateway, and no others.
+    /// docs/metrics.md lists exactly the metrics that the gateway exports.
     private func metricFindings() -> [Finding] {
         let name = /\bvikdb_[a-z_]+/
         guard let code = sources.first(where: { $0.path.hasSuffix("/MetricsText.swift") })?.file,
@@ -30,7 +30,7 @@ extension SourceTree {
             }
     }
 
-    /// "Invariant 9" is a section of docs/invariants.md.
+    /// A reference such as "Invariant 9" must name a section of docs/invariants.md.
     private func invariantFindings(_ files: [RepositoryFile]) -> [Finding] {
         guard let page = documents.first(where: { $0.path == "docs/invariants.md" }) else { return [] }
         let numbers = Set(page.text.matches(of: /(?m)^## (\d+)\./).compactMap { Int($0.1) })
@@ -46,7 +46,7 @@ extension SourceTree {
         }
     }
 
-    /// Relative links lead to files, and those with an anchor to a heading.
+    /// Relative links must point to existing files, and their anchors to existing headings.
     private func linkFindings(_ page: RepositoryFile) -> [Finding] {
         let folder = page.path.split(separator: "/").dropLast().map { $0 + "/" }.joined()
         let prose = page.withoutCode
@@ -67,7 +67,7 @@ extension SourceTree {
         }
     }
 
-    /// The anchors that GitHub gives to the headings of a page.
+    /// The anchors that GitHub generates for a page's headings.
     private func anchors(of path: String) -> Set<String> {
         guard let page = documents.first(where: { $0.path == path }) else { return [] }
         var anchors: Set<String> = []
@@ -84,7 +84,7 @@ extension SourceTree {
     }
 }
 
-/// Markdown, with its lines where they were.
+/// Markdown filters that preserve line numbers.
 extension RepositoryFile {
     var withoutFences: RepositoryFile {
         var isFenced = false

@@ -4,9 +4,9 @@ package struct Layer {
     package let imports: Set<String>
     /// Layers whose types it may name.
     package let uses: Set<String>
-    /// Types of those layers that it may not name all the same.
+    /// Types in those layers that are still off limits.
     package let avoids: Set<String>
-    /// Whether it may name event loops and channels. Others import NIOCore for its buffers alone.
+    /// Whether it may use event loops and channels. Other layers import NIOCore only for its buffers.
     package let usesEventLoops: Bool
     /// Its line in the table below.
     let line: Int
@@ -24,8 +24,8 @@ package struct Layer {
     }
 }
 
-/// The layers of docs/architecture.md: which modules each imports, and which other layers' types it names. A permission
-/// that no source needs is a finding too, so that the table says what is.
+/// The layers of docs/architecture.md: the modules each may import, and the layers whose types it may use. An unused
+/// permission is also a finding, which keeps the table accurate.
 package struct LayerRules {
     let layers: [Layer]
 
@@ -47,7 +47,7 @@ package struct LayerRules {
         Layer(
             "Transport",
             imports: ["Glibc", "Logging", "NIOCore", "NIOPosix", "VikWire", "Synchronization"],
-            // Of the storage only its threads.
+            // Uses Storage only for its threads.
             uses: ["Storage", "Sockets", "Security"], avoids: ["FileSystem", "PosixFileSystem", "StoreIdentity"],
             usesEventLoops: true),
         Layer(
@@ -62,7 +62,7 @@ package struct LayerRules {
             imports: [
                 "CDocuments", "Glibc", "Logging", "NIOCore", "NIOPosix", "NIOHTTP1", "VikWire", "Synchronization",
             ],
-            // Of the storage only what writes the lines of a log.
+            // Uses Storage only to write log lines.
             uses: ["Node", "Sockets", "Security", "Storage"],
             avoids: [
                 "NodeShell", "NodeInput", "NodeInbox", "RecoveredNode", "FileSystem", "PosixFileSystem",
@@ -124,7 +124,7 @@ package struct LayerRules {
             + unknown.map { layer.finding("avoids \($0), which is in none of the layers that it uses") }
     }
 
-    /// Layers below that use this one again, directly or through others.
+    /// Reports a layer whose dependencies depend on it in turn, directly or indirectly.
     private func circles(with layer: Layer) -> [Finding] {
         let uses = Dictionary(uniqueKeysWithValues: layers.map { ($0.folder, $0.uses) })
         guard reachable(from: layer.folder, in: uses).contains(layer.folder) else { return [] }
@@ -147,7 +147,7 @@ extension SwiftSource {
     func finding(_ line: Int, _ message: String) -> Finding { Finding(path: path, line: line, message: message) }
 }
 
-/// All nodes of a graph that edges lead to from `start`; `start` itself only if it is on a circle.
+/// The nodes of a graph that are reachable from `start`; includes `start` only if it is in a cycle.
 func reachable(from start: String, in edges: [String: Set<String>]) -> Set<String> {
     var reached: Set<String> = []
     var open = Array(edges[start] ?? [])

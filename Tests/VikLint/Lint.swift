@@ -1,6 +1,6 @@
 import Foundation
 
-/// What `make lint` runs after the formatter: every finding on a line of its own, and status 1 if there are any.
+/// Run by `make lint` after the formatter. Prints one finding per line, and exits with status 1 if there are any.
 @main
 struct Lint {
     static func main() throws {

@@ -1,4 +1,4 @@
-/// Types that other files can see, and so test suites too, have one name each in the whole repository.
+/// Types visible to other files, including test suites, must have names that are unique in the repository.
 package struct NameRules {
     /// Names that two files may declare, and why.
     let exceptions: [String: String]

@@ -12,11 +12,11 @@ package struct RepositoryFile {
 
     var lines: [Substring] { text.split(separator: "\n", omittingEmptySubsequences: false) }
 
-    /// The number of the line on which `index` stands, from 1.
+    /// The 1-based number of the line that contains `index`.
     func line(of index: String.Index) -> Int { 1 + text[..<index].count { $0.isNewline } }
 }
 
-/// What a rule objects to, printed as a compiler prints errors, so that editors find the place.
+/// A rule violation, printed like a compiler error so that editors can jump to it.
 package struct Finding: Hashable, Comparable, CustomStringConvertible {
     package let path: String
     package let line: Int
@@ -29,7 +29,7 @@ package struct Finding: Hashable, Comparable, CustomStringConvertible {
     }
 }
 
-/// What the rules read of a repository: its Swift sources, its Markdown and the names of its files and folders.
+/// The input to the rules: a repository's Swift sources, its Markdown and the names of its files and folders.
 package struct SourceTree {
     let sources: [SwiftSource]
     let documents: [RepositoryFile]
@@ -56,7 +56,7 @@ package struct SourceTree {
             }, otherPaths: Set(paths))
     }
 
-    /// What breaks the rules for layers, files, names and documents.
+    /// All violations of the rules for layers, files, names and documents.
     package func findings() -> [Finding] {
         let vikDB = sources.filter { $0.folders.starts(with: ["Sources", "VikDB"]) }
         let findings =

@@ -1,5 +1,5 @@
-/// What the rules need to know of a Swift file. It is read word by word, without a grammar: a type is declared where a
-/// line without indentation says so, and used wherever its name stands outside comments and text.
+/// A Swift file as the rules see it. It is scanned word by word, not parsed: a type counts as declared by an unindented
+/// declaration, and as used wherever its name appears outside comments and string literals.
 package struct SwiftSource {
     package struct Declaration {
         let name: String
@@ -7,10 +7,10 @@ package struct SwiftSource {
     }
 
     package let file: RepositoryFile
-    /// Each import once, and each name that begins with a capital letter, with the first line that has it.
+    /// The imports and the capitalized names, each with the line of its first occurrence.
     let imports: [String: Int]
     let names: [String: Int]
-    /// The types that other files can see, without those inside other types.
+    /// The top-level types that other files can see.
     let declarations: [Declaration]
 
     package var path: String { file.path }
@@ -44,7 +44,7 @@ package struct SwiftSource {
     }
 }
 
-/// Drops comments and the text of string literals. Lines stay where they were, and so does code inside `\(…)`.
+/// Strips comments and the text of string literals, preserving line numbers and the code inside `\(…)`.
 private struct CodeScanner {
     private let source: [UInt8]
     private var position = 0
@@ -89,7 +89,7 @@ private struct CodeScanner {
         }
     }
 
-    /// From the opening quotation mark to behind the closing one.
+    /// Scans from the opening quotation mark to just past the closing one.
     private mutating func scanText(hashes: Int) {
         let quotes = isAt("\"\"\"") ? "\"\"\"" : "\""
         let end = quotes + String(repeating: "#", count: hashes)
@@ -106,7 +106,7 @@ private struct CodeScanner {
             guard position < source.count else { return }
             if source[position] == UInt8(ascii: "\n") {
                 code.append(source[position])
-                // A literal of one line that does not end there was none, but part of a regular expression.
+                // An unterminated single-line literal is really part of a regular expression.
                 if quotes.utf8.count == 1 {
                     position += 1
                     return

@@ -1,6 +1,6 @@
 import Foundation
 
-/// The files of `Tests/Certificates`, which `make.sh` there describes.
+/// The files in `Tests/Certificates`; `make.sh` in that folder describes them.
 package enum Certificates {
     private static let root = URL(filePath: #filePath).deletingLastPathComponent()
         .appending(path: "../Certificates").standardized

@@ -1,10 +1,10 @@
 import Glibc
 import Synchronization
 
-/// Says which seed was running when a precondition of the code under test ends the process. Usable from any thread, and
-/// from a signal handler.
+/// Reports which seed was running when a precondition failure in the code under test ends the process. Usable from any
+/// thread, and from a signal handler.
 enum CrashNote {
-    /// The seed of each thread, since tests run side by side, and a trap is handled by the thread that has caused it.
+    /// The seed is per thread, since tests run in parallel and a trap is handled by the thread that caused it.
     private static let seed: pthread_key_t = {
         var key = pthread_key_t()
         precondition(pthread_key_create(&key, nil) == 0, "a process may have hundreds of keys")
@@ -12,7 +12,7 @@ enum CrashNote {
     }()
     private static let isInstalled = Atomic<Bool>(false)
 
-    /// From now on a trap on this thread is this seed's; nil: no seed's.
+    /// Attributes subsequent traps on this thread to `newSeed`, or to no seed if it is nil.
     static func running(_ newSeed: UInt64?) {
         pthread_setspecific(seed, UnsafeRawPointer(bitPattern: UInt(newSeed ?? 0)))
         guard !isInstalled.exchange(true, ordering: .relaxed) else { return }
@@ -20,7 +20,7 @@ enum CrashNote {
     }
 
     private static let report: @convention(c) (Int32) -> Void = { number in
-        // Only calls that are safe in a signal handler: digits from the last to the first, and one write.
+        // Async-signal-safe calls only: format the digits from last to first, then write once.
         var rest = UInt(bitPattern: pthread_getspecific(CrashNote.seed))
         if rest > 0 {
             withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 64) { buffer in

@@ -5,7 +5,7 @@ package enum Fixtures {
     private static let root = URL(filePath: #filePath).deletingLastPathComponent()
         .appending(path: "../Fixtures").standardized
 
-    /// The folder for files of one format, whether or not it is there.
+    /// The folder for files of one format, whether or not it exists.
     package static func folder(_ name: String) -> URL { root.appending(path: name) }
 
     /// Names of the folders that begin with `prefix`.

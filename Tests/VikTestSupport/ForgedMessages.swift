@@ -1,16 +1,16 @@
 import NIOCore
 import VikWire
 
-/// Well-formed frames of a member that sends any number: each integer of a message set to its bounds, in the encoded
-/// bytes, so that what arrives is what a decoder makes of it.
+/// Well-formed frames from a member that sends arbitrary numbers. Each integer of a message is set to boundary values
+/// in the encoded bytes, so the receiver gets exactly what a decoder would produce.
 package enum ForgedMessages {
-    /// An integer of a body: where it begins, and its width in bytes.
+    /// The offset and width in bytes of an integer in a message body.
     package struct Field: Sendable {
         package let offset: Int
         package let width: Int
     }
 
-    /// Where sums overflow, where limits are, and next to both.
+    /// Values at and next to the overflow points and protocol limits.
     package static let extremes: [UInt64] = {
         let bounds: [UInt64] = [
             1 << 31, 1 << 32, 1 << 62, 1 << 63, UInt64(WireLimits.maxSnapshotWindow), WireLimits.maxSnapshotChunks,
@@ -19,7 +19,7 @@ package enum ForgedMessages {
         return [0, 1, 2, .max - 1, .max] + bounds.flatMap { [$0 - 1, $0, $0 + 1] }
     }()
 
-    /// Every integer of a message's body; of entries those of the first one.
+    /// Every integer in a message's body. Only the first entry is covered.
     package static func fields(of message: Message) -> [Field] {
         func wide(_ offsets: Int...) -> [Field] { offsets.map { Field(offset: $0, width: 8) } }
         switch message {
@@ -31,12 +31,12 @@ package enum ForgedMessages {
             let payload: [Field]
             switch first.kind {
             case .noOp: payload = []
-            // Operations, length of a key, length of a value.
+            // Operation count, key length, value length.
             case .command:
                 payload = [Field(offset: 60, width: 4), Field(offset: 65, width: 2), Field(offset: 67, width: 4)]
-            // Members, id of the first one.
+            // Member count, first member's id.
             case .configuration: payload = [Field(offset: 76, width: 2), Field(offset: 78, width: 8)]
-            // Conditions, and the operations of either side.
+            // Condition count, and each branch's operation count.
             case .transaction: payload = [61, 63, 65].map { Field(offset: $0, width: 2) }
             // Time served, and the number of deadlines.
             case .clock: payload = wide(60) + [Field(offset: 68, width: 2)]
@@ -51,7 +51,7 @@ package enum ForgedMessages {
         case .readIndexRequest: return wide(0, 8)
         case .timeoutNow: return wide(0)
         case .forwardedWrite:
-            // Of one without reads: their length, then operations, length of a key, length of a value.
+            // For a write without reads: length of the reads, operation count, key length, value length.
             return wide(0) + [
                 Field(offset: 9, width: 4), Field(offset: 13, width: 4), Field(offset: 18, width: 2),
                 Field(offset: 20, width: 4),
@@ -76,7 +76,7 @@ package enum ForgedMessages {
         }
     }
 
-    /// What a receiver makes of `message` with one integer replaced; nil: its decoder refuses it.
+    /// `message` with one integer replaced, as a receiver decodes it; nil if the decoder rejects it.
     package static func message(_ message: Message, _ field: Field, _ value: UInt64) -> Message? {
         var frame = ByteBuffer()
         FrameEncoder.write(message, into: &frame)
@@ -93,7 +93,7 @@ package enum ForgedMessages {
         return try? Message(from: whole)
     }
 
-    /// A message with one or two integers replaced, as a receiver decodes it; nil: its decoder refuses it.
+    /// A message with one or two integers replaced, as a receiver decodes it; nil if the decoder rejects it.
     package static func random(_ message: Message, using random: inout some RandomNumberGenerator) -> Message? {
         var forged = message
         for _ in 0..<Int.random(in: 1...2, using: &random) {

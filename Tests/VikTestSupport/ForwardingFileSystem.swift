@@ -1,6 +1,6 @@
 import VikDB
 
-/// A file system that passes each call on to its disk. A conforming type writes down only the calls that it changes.
+/// A file system that forwards each call to its disk. A conforming type implements only the calls that it changes.
 package protocol ForwardingFileSystem: FileSystem {
     associatedtype Disk: FileSystem
     var disk: Disk { get }
@@ -29,7 +29,7 @@ extension ForwardingFileSystem {
     }
 }
 
-/// The same for an open file.
+/// An open file that forwards each call to `file`.
 package protocol ForwardingFile: File {
     var file: any File { get }
 }

@@ -1,18 +1,17 @@
 import Testing
 import VikDB
 
-/// Feeds a parser with samples that are changed at random: cut, spliced, and with other bits, bytes and integers.
+/// Feeds a parser randomly mutated samples: truncated, spliced, or with altered bits, bytes and integers.
 ///
-/// Each input comes from a seed of its own, which a failure prints, and so does a crash. `VIK_SEED=n` makes that input
-/// again, alone; `VIK_FUZZ_RUNS=n` makes n new ones for each parser.
+/// Each input has its own seed, which is printed on a failure or crash. `VIK_SEED=n` reproduces just that input;
+/// `VIK_FUZZ_RUNS=n` generates n new inputs per parser.
 package enum Fuzzer {
     /// Runs `parse` on inputs made from `samples`, until one fails.
     ///
     /// - Parameters:
-    ///   - runs: the number of inputs. Some must be accepted and some refused, or the samples prove nothing.
-    ///   - refusal: what `parse` throws for an input that it refuses. Any other error is a failure.
-    ///   - parse: gets an input, and the rest of its random numbers. Use `#require` for what must hold of an input that
-    ///     is accepted.
+    ///   - runs: the number of inputs. Some must be accepted and some rejected, or the samples prove nothing.
+    ///   - refusal: the error that `parse` throws to reject an input. Any other error fails the test.
+    ///   - parse: receives an input and its random generator. Use `#require` to check accepted inputs.
     package static func run<Refusal: Error>(
         _ samples: [[UInt8]], runs: Int = 20_000, refusal: Refusal.Type, _ test: String = #function,
         at location: SourceLocation = #_sourceLocation,
@@ -40,7 +39,7 @@ package enum Fuzzer {
         }
     }
 
-    /// Now and then a sample as it is.
+    /// Mutates a random sample; occasionally returns it unchanged.
     private static func input(from samples: [[UInt8]], using random: inout SplitMix64) -> [UInt8] {
         var bytes = samples.randomElement(using: &random)!
         for _ in 0..<Int.random(in: 0...4, using: &random) { change(&bytes, samples, using: &random) }
@@ -57,7 +56,7 @@ package enum Fuzzer {
         case 1: bytes.removeSubrange(start..<end)
         case 2: bytes.insert(contentsOf: bytes[start..<end], at: start)
         case 3: bytes.replaceSubrange(start..., with: other[place...])
-        // A token of the samples in another place.
+        // Insert a token from elsewhere in the samples.
         case 4: bytes.insert(contentsOf: other[place...].prefix(4), at: start)
         case 5 where start < bytes.count: bytes[start] ^= 1 << UInt8.random(in: 0...7, using: &random)
         case 6 where start < bytes.count: bytes[start] = .random(in: 0...255, using: &random)
@@ -65,7 +64,7 @@ package enum Fuzzer {
         }
     }
 
-    /// Sets a big-endian integer to an extreme, or moves it by one, as a length that does not fit.
+    /// Sets a big-endian integer to an extreme, or changes it by one, to imitate a wrong length.
     private static func changeInteger(at start: Int, of bytes: inout [UInt8], using random: inout SplitMix64) {
         let widths = [1, 2, 4, 8].prefix { start + $0 <= bytes.count }
         guard let width = widths.randomElement(using: &random) else { return }

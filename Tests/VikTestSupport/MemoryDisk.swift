@@ -7,7 +7,7 @@ struct Disk {
     var nodes: [Int: Inode] = [:]
     var capacity: Int
     var fileCapacity = Int.max
-    /// Counts crashes, so that files opened before one are told from those opened after it.
+    /// Counts crashes, to distinguish files opened before a crash from those opened after it.
     private(set) var epoch = 0
     private(set) var callCount = 0
     var crashPoint = Int.max
@@ -145,7 +145,7 @@ struct Disk {
 
     mutating func replaceFiles(in directory: String, with other: Disk) {
         names = names.filter { parent(of: $0.key) != directory }
-        // In a fixed order, because a crash draws for one node after the other.
+        // Use a fixed order, because a crash draws random numbers for each inode in turn.
         for (path, id) in other.names.sorted(by: { $0.key < $1.key }) where parent(of: path) == directory {
             nextID += 1
             nodes[nextID] = other.nodes[id]
@@ -191,7 +191,7 @@ struct Disk {
         if epoch == self.epoch { nodes[id]!.openCount -= 1 }
     }
 
-    /// Of files that have a name or are open; what was removed takes nothing, even if a crash may bring it back.
+    /// Counts files that are linked or open. Removed files take no space, even if a crash could bring them back.
     var usedBytes: Int {
         let named = Set(names.values)
         return nodes.reduce(0) {
@@ -199,7 +199,7 @@ struct Disk {
         }
     }
 
-    /// With a name.
+    /// The number of files that have a name.
     var fileCount: Int { names.count }
 
     var openFileCount: Int { nodes.values.reduce(0) { $0 + $1.openCount } }
@@ -275,7 +275,7 @@ struct Inode {
         pending = []
     }
 
-    /// What a failed sync leaves: the cache holds the bytes and counts as clean, the medium never gets them.
+    /// Models a failed sync: the cache holds the bytes and is marked clean, but they never reach the medium.
     mutating func forgetPending() {
         pending = []
     }
@@ -295,7 +295,7 @@ struct Inode {
         current = durable
     }
 
-    /// Each sector gets the first few of the writes that touched it, the size is one that the file went through.
+    /// Each sector keeps a random prefix of the writes that touched it, and the file gets one of the sizes it has had.
     private mutating func keepRandomSectors(using generator: inout some RandomNumberGenerator) {
         var writesOfSector: [Int: Int] = [:]
         var sizes = [durable.size]

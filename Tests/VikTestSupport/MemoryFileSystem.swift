@@ -2,7 +2,7 @@ import Glibc
 import Synchronization
 import VikDB
 
-/// A disk that forgets: what was not synced when it crashes is lost, kept or torn, as a seeded generator decides.
+/// An in-memory disk on which a crash loses, keeps or tears unsynced data, as a seeded generator decides.
 ///
 /// Written bytes are durable once their file is synced; names that were created, renamed or removed are durable once
 /// their directory is synced. Any thread; the whole disk is one value behind one lock.
@@ -11,14 +11,14 @@ package final class MemoryFileSystem: FileSystem {
     package enum Keep: Sendable, CaseIterable {
         case none
         case all
-        /// Each 512-byte sector holds any of the states it went through, whatever its neighbours hold; each change of
-        /// a directory happened or not, whatever happened to those before it.
+        /// Each 512-byte sector ends up in any of the states it went through, independently of its neighbours. Each
+        /// directory change is kept or lost, independently of earlier ones.
         case random
     }
 
     private let disk: Mutex<Disk>
 
-    /// - Parameter capacity: bytes that fit; what exceeds them fails as a full device does.
+    /// - Parameter capacity: the size in bytes; writes beyond it fail as on a full device.
     package init(capacity: Int = .max) {
         disk = Mutex(Disk(capacity: capacity))
     }
@@ -75,7 +75,7 @@ package final class MemoryFileSystem: FileSystem {
         }
     }
 
-    /// One call of the port: counted, and failed if a fault is due.
+    /// Counts and performs one file system call, or fails it if a fault is due.
     fileprivate func call<Result>(
         _ operation: String, _ path: String, onFault: (inout Disk) -> Void = { _ in },
         _ body: (inout Disk) throws(StorageError) -> Result
@@ -103,7 +103,7 @@ package final class MemoryFileSystem: FileSystem {
     }
 }
 
-// MARK: - What tests do to the disk
+// MARK: - Test controls
 
 extension MemoryFileSystem {
     /// The errno of every call after the crash point, until the crash itself.
@@ -115,7 +115,7 @@ extension MemoryFileSystem {
         disk.withLock { $0.crash(keep: keep, using: &generator) }
     }
 
-    /// Another disk with what a power loss at this moment would certainly leave of this one.
+    /// A copy with only the data that is certain to survive a power loss at this moment.
     package func durableCopy() -> MemoryFileSystem {
         var copy = disk.withLock { $0 }
         var unused = SystemRandomNumberGenerator()
@@ -123,25 +123,25 @@ extension MemoryFileSystem {
         return MemoryFileSystem(copy)
     }
 
-    /// Another disk in the same state, on which no process runs.
+    /// A copy in the same state, with no process running on it.
     package func copy() -> MemoryFileSystem {
         var copy = disk.withLock { $0 }
         copy.killProcess()
         return MemoryFileSystem(copy)
     }
 
-    /// Puts the files of `directory` as `other` has them in the place of its own. No process may run on this disk.
+    /// Replaces the files in `directory` with those from `other`. No process may be running on this disk.
     package func replaceFiles(in directory: String, with other: MemoryFileSystem) {
         let other = other.disk.withLock { $0 }
         disk.withLock { $0.replaceFiles(in: directory, with: other) }
     }
 
-    /// The process dies, the machine does not: nothing is lost, but nothing more is durable either.
+    /// Kills the process but not the machine: nothing is lost, but nothing becomes durable either.
     package func killProcess() {
         disk.withLock { $0.killProcess() }
     }
 
-    /// Calls of the port so far, failed ones included; `exists` is not counted, because it cannot fail.
+    /// File system calls so far, failed ones included; `exists` is not counted, because it cannot fail.
     package var callCount: Int { disk.withLock { $0.callCount } }
 
     /// Lets `count` more calls succeed; those after it fail until the crash.
@@ -173,13 +173,13 @@ extension MemoryFileSystem {
         disk.withLock { $0.contents(of: path) }
     }
 
-    /// Bytes that may be stored; lowering it fills the disk.
+    /// The capacity in bytes; lowering it fills the disk.
     package var capacity: Int {
         get { disk.withLock { $0.capacity } }
         set { disk.withLock { $0.capacity = newValue } }
     }
 
-    /// Files that there may be; lowering it uses up the inodes.
+    /// The maximum number of files; lowering it exhausts the inodes.
     package var fileCapacity: Int {
         get { disk.withLock { $0.fileCapacity } }
         set { disk.withLock { $0.fileCapacity = newValue } }
@@ -198,7 +198,7 @@ private struct Transferred<Value>: @unchecked Sendable {
     let value: Value
 }
 
-/// An open file: a name for a node of the disk, dead after a crash.
+/// An open file: a handle to an inode, invalid after a crash.
 private final class MemoryFile: File {
     let path: String
     private let id: Int

@@ -1,6 +1,6 @@
 import VikWire
 
-/// Messages in short.
+/// Shorthands for building messages.
 extension Message {
     package static func append(
         term: Term, after previous: (index: LogIndex, term: Term), _ terms: [Term] = [], commit: LogIndex = 0

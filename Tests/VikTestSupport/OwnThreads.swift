@@ -1,13 +1,13 @@
 import Foundation
 import Testing
 
-/// Runs a test on threads of its own: for tests with time-outs, and for those that compute for minutes.
+/// Runs a test on dedicated threads. Meant for tests with timeouts and tests that compute for minutes.
 ///
-/// All others share Swift's cooperative pool, which has one thread per core and one queue. After each `await`, a test
-/// there waits for all that was queued before it, while its time-outs run. Own threads get their share of the cores
-/// from the kernel. Suites with many such tests are `.serialized` as well, so that not all of them run at once.
+/// Other tests share Swift's cooperative pool, which has one thread per core and one queue. After each `await`, a test
+/// there waits behind all queued work while its timeouts keep running. Dedicated threads get a fair share of the cores
+/// from the kernel. Suites with many such tests are also `.serialized`, so that they do not all run at once.
 package struct OwnThreads: SuiteTrait, TestTrait, TestScoping {
-    /// Tests do not inherit their suite's executor, so each one is given it.
+    /// Tests do not inherit their suite's executor, so the trait is applied to each test.
     package var isRecursive: Bool { true }
 
     package func provideScope(

@@ -1,8 +1,8 @@
 import Glibc
 import Synchronization
 
-/// Free ports for listeners: below 32768, where the kernel takes no ports for outgoing connections, so that a port
-/// found free stays free until a node listens on it. None is given out twice.
+/// Free ports for listeners. They are below 32768, outside the kernel's ephemeral range, so a free port stays free
+/// until a node listens on it. No port is handed out twice.
 package enum Ports {
     private static let next = Mutex(20_000 + Int(getpid()) * 37 % 8_000)
 

@@ -1,7 +1,7 @@
 import Glibc
 import VikDB
 
-/// The seeds that random tests run with: `VIK_SEED` alone where it is set, which a failed run has printed.
+/// The seeds for randomized tests. If `VIK_SEED` is set, only that seed runs; a failed run prints the value to use.
 package enum Seeds {
     private static var given: UInt64? { number("VIK_SEED") }
 
@@ -15,8 +15,8 @@ package enum Seeds {
         return Array(1...UInt64(count))
     }
 
-    /// One seed for each input of a test that makes very many: `count` fixed ones, or as many as `VIK_FUZZ_RUNS` says,
-    /// from a random one on, which is printed.
+    /// One seed per input, for tests with very many inputs: `count` fixed seeds, or `VIK_FUZZ_RUNS` consecutive seeds
+    /// from a random start, which is printed.
     static func range(_ count: Int, _ test: String) -> ClosedRange<UInt64> {
         if let given { return given...given }
         guard let runs = number("VIK_FUZZ_RUNS"), runs > 0 else { return 1...UInt64(count) }

@@ -1,10 +1,9 @@
 import Foundation
 import NIOCore
 
-/// The worked examples of `proto-spec.md` and `docs/storage-format.md`: their code blocks that are marked `hex` and
-/// named.
+/// The worked examples in `proto-spec.md` and `docs/storage-format.md`: their named `hex` code blocks.
 package enum SpecExamples {
-    /// Those of the protocol.
+    /// The protocol examples.
     package static let all = examples(of: "proto-spec.md")
     package static let storage = examples(of: "docs/storage-format.md")
 

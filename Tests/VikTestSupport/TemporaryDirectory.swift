@@ -1,6 +1,6 @@
 import Glibc
 
-/// A fresh directory under /tmp, removed with all that is in it when the last reference goes.
+/// A fresh directory under /tmp, removed with its contents when the last reference is released.
 package final class TemporaryDirectory: Sendable {
     package let path: String
 

@@ -32,12 +32,12 @@ package final class TestClient: @unchecked Sendable {
     /// Whether the connection ends with a reset instead of an orderly close.
     package var resetsOnClose = false
 
-    /// Nil if nobody accepts the connection.
+    /// Returns nil if the connection fails.
     ///
     /// - Parameters:
     ///   - host: an IPv4 address.
     ///   - timeout: seconds that one read or write may block.
-    ///   - source: an address of this machine, which the connection comes from; nil: as the system chooses.
+    ///   - source: the local address to connect from; nil lets the system choose.
     package init?(host: String, port: Int, timeout: Int, receiveBuffer: Int32? = nil, source: String? = nil) {
         authority = "\(host):\(port)"
         descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
@@ -65,7 +65,7 @@ package final class TestClient: @unchecked Sendable {
         }
     }
 
-    /// Connects to a server that surely listens on 127.0.0.1.
+    /// Connects to a server that is known to be listening on 127.0.0.1.
     package convenience init(port: Int, receiveBuffer: Int32? = nil, source: String? = nil) {
         self.init(host: "127.0.0.1", port: port, timeout: 10, receiveBuffer: receiveBuffer, source: source)!
     }
@@ -153,7 +153,7 @@ package final class TestClient: @unchecked Sendable {
         return response
     }
 
-    /// A body in chunks; nil if the connection ends before it does.
+    /// Reads a chunked body; nil if the connection ends before the body is complete.
     private func chunks() -> [UInt8]? {
         var body: [UInt8] = []
         while let line = receive(through: Array("\r\n".utf8)) {
@@ -168,7 +168,7 @@ package final class TestClient: @unchecked Sendable {
         return nil
     }
 
-    /// The next line, without its end.
+    /// The next line, without its newline.
     package func line() -> String? {
         receive(through: [UInt8(ascii: "\n")]).map { String(decoding: $0.dropLast(), as: UTF8.self) }
     }
@@ -223,7 +223,7 @@ package final class TestClient: @unchecked Sendable {
         }
     }
 
-    /// Waits for some more bytes of responses. False: the server closed the connection, or is silent.
+    /// Waits for more response bytes. Returns false if the server closed the connection or the read timed out.
     package func receiveMore() -> Bool {
         var buffer = [UInt8](repeating: 0, count: 65_536)
         let count = buffer.withUnsafeMutableBytes { recv(descriptor, $0.baseAddress, $0.count, 0) }

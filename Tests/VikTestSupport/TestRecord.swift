@@ -1,7 +1,7 @@
 import NIOCore
 import VikWire
 
-/// One record of a snapshot, written and read by the letter of the layout, without the engine's own code.
+/// One snapshot record, encoded and decoded straight from the specified layout, independently of the engine's code.
 package struct TestRecord: Equatable {
     package var space: UInt8
     package var key: [UInt8]
@@ -34,7 +34,7 @@ package struct TestRecord: Equatable {
         return chunk
     }
 
-    /// Nil if `chunk` is not made of whole records with possible lengths.
+    /// Nil unless `chunk` consists of complete records with valid lengths.
     package static func decode(_ chunk: ByteBuffer) -> [TestRecord]? {
         var chunk = chunk
         var records: [TestRecord] = []

@@ -2,20 +2,20 @@ import NIOCore
 import VikDB
 import VikWire
 
-/// What a cluster must hold, in dictionaries, from its committed entries alone: the engine must come to the same.
+/// A dictionary-based model of a cluster's state, derived only from its committed entries. The engine must match it.
 package struct ClusterModel {
     package struct Lease: Equatable {
         package let milliseconds: UInt64
         package var deadline: UInt64
-        /// Where the list of deadlines has it.
+        /// The time under which the lease appears in the deadline list.
         package var listed: UInt64
     }
 
     package var values: [[UInt8]: StoredValue] = [:]
     package private(set) var leases: [LogIndex: Lease] = [:]
-    /// Those that the cluster remembers, the oldest first.
+    /// The runs of idempotent transactions that the cluster remembers, oldest first.
     package private(set) var runs: [Run] = []
-    /// No entry up to here has one.
+    /// Runs up to this index have been forgotten.
     private var forgotten: LogIndex = 0
 
     package struct Run: Equatable {
@@ -24,16 +24,16 @@ package struct ClusterModel {
         let time: UInt64
         let end: UInt64
         let digest: UInt64
-        /// Nil: the cluster began with old data, which has no more than the digest.
+        /// Nil if the run comes from the cluster's initial data, which has only the digest.
         let transaction: Transaction?
         let decision: Decision
     }
 
-    /// For how many milliseconds the leader of each term has served.
+    /// How long each term's leader has served, in milliseconds.
     fileprivate var served: [Term: UInt64] = [:]
-    /// Those of an engine that are no client's.
+    /// The number of internal (non-client) records in the engine.
     package private(set) var records = 0
-    /// What the clock said when the cluster began with old data.
+    /// The clock's initial value, if the cluster started with existing data.
     private var firstTime: UInt64 = 0
 
     package init() {}
@@ -78,7 +78,7 @@ package struct ClusterModel {
         }
     }
 
-    /// What the cluster's clock says.
+    /// The time on the cluster's clock.
     package var time: UInt64 { served.values.reduce(firstTime, +) }
 
     /// A key as a client sees it.
@@ -157,7 +157,7 @@ package struct ClusterModel {
         return decision
     }
 
-    /// - Returns: the keys whose time was over, and those whose lease was.
+    /// - Returns: the keys that expired, and the keys whose lease expired.
     package mutating func apply(_ clock: ClockEntry, in term: Term) -> (expired: [[UInt8]], leased: [[UInt8]]) {
         served[term] = max(served[term] ?? 0, clock.served)
         var (expired, leased): ([[UInt8]], [[UInt8]]) = ([], [])
@@ -178,7 +178,7 @@ package struct ClusterModel {
         return (expired, leased)
     }
 
-    /// - Returns: what it came to, and the keys that ended.
+    /// - Returns: the outcome, and the keys that were deleted.
     package mutating func apply(_ command: LeaseCommand, at index: LogIndex) -> (LeaseOutcome, ended: [[UInt8]]) {
         switch command {
         case .grant(let milliseconds):
@@ -206,7 +206,7 @@ package struct ClusterModel {
 }
 
 extension ClockEntry {
-    /// Ends some of what the model lists, and perhaps something that it does not.
+    /// An entry that expires some of the model's deadlines, and possibly one that the model does not have.
     package static func random(on model: ClusterModel, in term: Term, _ random: inout SplitMix64) -> ClockEntry {
         var due: [Deadline] = []
         for key in model.values.keys.sorted(by: { $0.lexicographicallyPrecedes($1) }) {
@@ -226,7 +226,7 @@ extension ClockEntry {
 }
 
 extension LeaseCommand {
-    /// Mostly about leases that there are.
+    /// A random command, usually for an existing lease.
     package static func random(on model: ClusterModel, _ random: inout SplitMix64) -> LeaseCommand {
         let known = model.leases.keys.sorted() + [1]
         return switch Int.random(in: 0..<6, using: &random) {
@@ -318,7 +318,7 @@ extension Transaction {
                     limit: Bool.random(using: &random) ? Int.random(in: 1...5, using: &random) : nil)
             }
         }
-        // Long ones are evaluated in another way.
+        // Long transactions are evaluated differently.
         let most = Int.random(in: 0..<8, using: &random) == 0 ? 24 : 5
         var transaction = Transaction(
             conditions: (0..<Int.random(in: 0...2, using: &random)).map { _ in condition(&random) },
@@ -330,7 +330,7 @@ extension Transaction {
             transaction.then = transaction.then.map(\.withoutLifetime)
             transaction.otherwise = transaction.otherwise.map(\.withoutLifetime)
         }
-        // Half of those with an idempotency key repeat an earlier one.
+        // Half of the transactions with an idempotency key retry an earlier one.
         var key = Array("key \(Int.random(in: 0..<20, using: &random))".utf8)
         if Bool.random(using: &random), let run = model.runs.randomElement(using: &random),
             let first = run.transaction
@@ -350,7 +350,7 @@ extension Transaction.Operation {
 }
 
 extension IdempotencyKey {
-    /// One that is soon forgotten.
+    /// A random key that the cluster soon forgets.
     package static func random(
         _ bytes: [UInt8], for transaction: Transaction, since: LogIndex, _ random: inout SplitMix64
     ) -> IdempotencyKey {

@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
-"""Measures what ends by itself: the CPU that renewing many leases takes, and many keys that end at once.
+"""Measures the CPU cost of renewing many leases, and the effect of many keys expiring at once.
 
     make build
-    scripts/measure/lifetimes.py                        two minutes
+    scripts/measure/lifetimes.py                        takes two minutes
     scripts/measure/lifetimes.py --leases 1000 --keys 5000
 
-Needs `./vikdb`, and a machine that does nothing else.
+Needs `./vikdb` and an otherwise idle machine.
 """
 import argparse
 import base64
@@ -31,7 +31,7 @@ def cpu_seconds(node):
 
 
 def grant(leader, count):
-    """Leases that one client after the other takes, over a connection of its own."""
+    """Requests `count` leases, one after another, over a new connection."""
     connection = http.client.HTTPConnection("127.0.0.1", leader.api)
     ids = []
     for _ in range(count):
@@ -45,7 +45,7 @@ def renew(connection, ids):
     connection.request("POST", "/lease/renew", json.dumps({"ids": ids}), {"Content-Type": "application/json"})
     gone = json.loads(connection.getresponse().read())["gone"]
     if gone:
-        raise SystemExit(f"{len(gone)} leases have ended")
+        raise SystemExit(f"{len(gone)} leases have expired")
 
 
 def in_groups(ids):
@@ -53,7 +53,7 @@ def in_groups(ids):
 
 
 def measure_leases(leader, count, rounds=4, clients=16):
-    """Renews each lease after a third of its time, as its holder would."""
+    """Renews each lease after a third of its TTL, as its holder would."""
     start = cpu_seconds(leader), time.monotonic()
     time.sleep(10)
     idle = (cpu_seconds(leader) - start[0]) / (time.monotonic() - start[1])
@@ -63,7 +63,7 @@ def measure_leases(leader, count, rounds=4, clients=16):
         while len(ids) < count:
             for some in pool.map(lambda _: grant(leader, min(count, GRANTED_AT_ONCE) // clients), range(clients)):
                 ids += some
-            # The first ones must not end while others are still granted.
+            # The first leases must not expire while the rest are being granted.
             for group in in_groups(ids):
                 renew(connection, group)
     groups = in_groups(ids) * rounds
@@ -72,15 +72,15 @@ def measure_leases(leader, count, rounds=4, clients=16):
         time.sleep(max(0, start[1] + number * LEASE_SECONDS / 3 * rounds / len(groups) - time.monotonic()))
         renew(connection, group)
     busy = (cpu_seconds(leader) - start[0]) / (time.monotonic() - start[1])
-    print(f"{len(ids):,} leases of {LEASE_SECONDS} s, {RENEWED_AT_ONCE} in a request: the leader takes {busy:.3f} cores"
-          f" while they are renewed, {idle:.3f} while nothing happens")
-    # Their ends must not be taken for those of keys.
+    print(f"{len(ids):,} leases of {LEASE_SECONDS} s, {RENEWED_AT_ONCE} per request: the leader uses {busy:.3f} cores"
+          f" while they are renewed, {idle:.3f} when idle")
+    # Let the leases expire, so that they are not mistaken for expiring keys.
     time.sleep(LEASE_SECONDS + 5)
 
 
 def p99(leader, is_over):
     times = []
-    # The metrics are asked for now and then only, because that takes the node's time too.
+    # Poll the metrics only occasionally, because that also loads the node.
     while len(times) % 100 or not is_over(len(times)):
         start = time.monotonic()
         leader.request("PUT", "/kv/bGF0ZW5jeQ==", PUT)
@@ -95,15 +95,15 @@ def measure_ends(leader, count, ttl=20):
     start = time.monotonic()
     for place in range(0, count, PUT_AT_ONCE):
         keys = [base64.b64encode(f"ends/{number:08}".encode()).decode() for number in range(place, place + PUT_AT_ONCE)]
-        # All of them end at the same time.
+        # All keys expire at the same time.
         left = start + ttl - time.monotonic()
         leader.request("POST", "/kv/batch", json.dumps({"keys": keys, "values": ["dg=="] * PUT_AT_ONCE, "ttl": left}))
     time.sleep(max(0, start + ttl - 1 - time.monotonic()))
     before = leader.metric("vikdb_ended_keys_total")
     busy, longest = p99(leader, lambda _: leader.metric("vikdb_ended_keys_total") >= before + count)
     late = time.monotonic() - start - ttl
-    print(f"{count:,} keys that end in the same second are gone {late:.1f} s later; meanwhile a put "
-          f"has a p99 of {busy:.1f} ms, {longest:.1f} ms at most, and {quiet:.1f} ms before")
+    print(f"{count:,} keys that expire in the same second are gone {late:.1f} s later; put latency meanwhile: "
+          f"p99 {busy:.1f} ms, max {longest:.1f} ms (p99 before: {quiet:.1f} ms)")
 
 
 def main():

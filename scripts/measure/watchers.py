@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
-"""Measures clients that watch: memory of idle ones, what they cost puts, a crowd on one key, and how soon a follower
-tells of a commit.
+"""Measures the memory use of idle watchers and their effect on puts, many watchers on one key, and how soon a follower
+reports a commit.
 
     make build
-    scripts/measure/watchers.py                         two minutes
+    scripts/measure/watchers.py                         takes two minutes
     scripts/measure/watchers.py --idle 1000 --crowd 100
-    scripts/measure/watchers.py --etcd                  a crowd beside the JSON gateway of etcd, in turns
+    scripts/measure/watchers.py --etcd                  compares with etcd's JSON gateway, in alternating runs
 
-Needs `./vikdb`, `./vikbench`, and a machine that does nothing else.
+Needs `./vikdb`, `./vikbench`, and an otherwise idle machine.
 """
 import argparse
 import json
@@ -27,7 +27,7 @@ PUT = '{"value":"dg=="}'
 
 
 class Watcher:
-    """Counts the changes that it is told of."""
+    """Counts the changes it receives."""
     CHANGE = b'"change"'
 
     def __init__(self, node, query):
@@ -45,7 +45,7 @@ class Watcher:
     def read(self):
         data = self.socket.recv(1 << 16)
         if not data:
-            raise SystemExit(f"a node has ended a stream: {self.rest.decode()}")
+            raise SystemExit(f"a node closed a stream: {self.rest.decode()}")
         self.rest += data
         *lines, self.rest = self.rest.split(b"\n") if b'"created"' not in self.rest else [self.rest]
         self.changes += sum(line.count(self.CHANGE) for line in lines)
@@ -72,7 +72,7 @@ def resident_mib(node):
 
 
 def puts(cluster):
-    """A second, at 64 clients."""
+    """Puts per second with 64 clients."""
     path = f"{cluster.directory}/report.json"
     subprocess.run([f"{ROOT}/vikbench", "--target", cluster.urls, "--ops", "60000", "--clients", "64", "--json", path],
                    stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, check=True)
@@ -83,13 +83,13 @@ def puts(cluster):
 def measure_idle(cluster, follower, count):
     puts(cluster)
     rate = puts(cluster)
-    # After the puts have been applied, or the memtable would be charged to the watchers.
+    # Wait until the puts have been applied, or the memtable would be charged to the watchers.
     time.sleep(1)
     before = resident_mib(follower)
     watchers = [Watcher(follower, "prefix=idle/") for _ in range(count)]
     time.sleep(1)
     grown = resident_mib(follower) - before
-    print(f"{count:,} idle watchers at a follower: {grown * 1024 / count:.1f} KiB each; puts a second at 64 clients "
+    print(f"{count:,} idle watchers on a follower: {grown * 1024 / count:.1f} KiB each; puts per second at 64 clients: "
           f"{rate:,.0f} without them, {puts(cluster):,.0f} with them")
     for watcher in watchers:
         watcher.socket.close()
@@ -110,8 +110,8 @@ def measure_crowd(leader, follower, count, changes=2_000, rate=200):
             key.data.read()
         if time.monotonic() > start + 10 * changes / rate:
             raise SystemExit("changes are missing")
-    print(f"{count:,} watchers of one key: {sent / (last - start):.0f} changes a second, the last one at all of them "
-          f"{(time.monotonic() - last) * 1000:.0f} ms after its put was answered")
+    print(f"{count:,} watchers of one key: {sent / (last - start):.0f} changes per second; the last reached them all "
+          f"{(time.monotonic() - last) * 1000:.0f} ms after its put returned")
     for watcher in watchers:
         watcher.socket.close()
 
@@ -127,7 +127,7 @@ def measure_delay(leader, follower, count=1_000):
             watcher.read()
         delays.append((time.monotonic() - answered) * 1000)
     delays.sort()
-    print(f"from the answer to a put until a follower's watcher has it: median {statistics.median(delays):.2f} ms, "
+    print(f"from a put's response to its event on a follower: median {statistics.median(delays):.2f} ms, "
           f"p99 {delays[count * 99 // 100]:.2f} ms")
 
 
@@ -139,7 +139,7 @@ def cpu_seconds(cluster):
 
 
 def measure_peer(cluster, watch, put, count, changes=1_000, rate=200):
-    """How long until all watchers of a key have a change, and what the nodes spend on each of 200 a second."""
+    """Measures the delay until all watchers of a key see a change, and the nodes' CPU cost, at 200 changes/s."""
     leader = cluster.wait_for_leader()
     follower = next(node for node in cluster.nodes if node is not leader)
     wait_for("a follower", lambda: succeeds_at(follower, put), 30)
@@ -186,8 +186,8 @@ def compare(count, rounds=3):
                 results[name].append(measure_peer(cluster, watch, put, count))
     for name, runs in results.items():
         delay, rate, spent = map(statistics.median, zip(*runs))
-        print(f"{name}: {count:,} watchers at a follower, {rate:.0f} changes a second: all have one {delay:.1f} ms "
-              f"after the put is answered, {spent:.1f} us of CPU for each of them")
+        print(f"{name}: {count:,} watchers on a follower, {rate:.0f} changes per second: all notified {delay:.1f} ms "
+              f"after the put returns, {spent:.1f} us of CPU per change and watcher")
 
 
 def main():
@@ -207,7 +207,7 @@ def main():
         wait_for("a follower", lambda: succeeds(follower), 30)
         measure_delay(leader, follower)
         measure_crowd(leader, follower, options.crowd)
-        # The other follower has no freed memory of earlier watchers to reuse.
+        # The other follower has no freed memory from earlier watchers to reuse.
         measure_idle(cluster, next(node for node in cluster.nodes if node not in (leader, follower)), options.idle)
 
 

@@ -1,6 +1,6 @@
-/** Why a request has failed, as the node says it. */
+/** The error of a failed request, as reported by the node. */
 export class Failure extends Error {
-    /** @param answer the node's JSON, or what it would say if it could */
+    /** @param answer the node's JSON error, or an equivalent if there is none */
     constructor(status, answer) {
         super(answer.error);
         this.status = status;
@@ -11,9 +11,9 @@ export class Failure extends Error {
 }
 
 /**
- * Sends a request to the node that served this page. Paths are relative, so that it may lie under a proxy's prefix.
+ * Sends a request to the node that served this page. Paths are relative, so that they work behind a proxy's prefix.
  *
- * @returns the text of the answer
+ * @returns the response body
  * @throws {Failure}
  */
 export async function text(path, { method = 'GET', headers = {}, body, patience = 30_000 } = {}) {
@@ -34,15 +34,15 @@ export async function text(path, { method = 'GET', headers = {}, body, patience 
     return content;
 }
 
-/** The same for an answer in JSON. */
+/** Like `text`, but parses the response as JSON. */
 export async function json(path, options) {
     return parsed(await text(path, options), 200);
 }
 
 /**
- * The lines of an answer that goes on and on, each of them JSON, as they come.
+ * Yields the JSON lines of a streaming response as they arrive.
  *
- * @param request an AbortController that ends it; so does silence for longer than `patience`
+ * @param request an AbortController that ends the stream; it also ends after `patience` ms without data
  * @throws {Failure}
  */
 export async function* lines(path, request, patience) {
@@ -77,14 +77,14 @@ export async function* lines(path, request, patience) {
     }
 }
 
-const unanswered = () => new Failure(0, { error: 'the node does not answer', outcome: 'unknown' });
+const unanswered = () => new Failure(0, { error: 'the node is not responding', outcome: 'unknown' });
 
-/** All answers of a node are JSON, but for its metrics. */
+/** All of a node's responses are JSON, except for its metrics. */
 function parsed(content, status) {
     try {
         return JSON.parse(content);
     } catch {
-        const error = `something between this page and the node answered with status ${status}`;
+        const error = `something between this page and the node responded with status ${status}`;
         throw new Failure(status, { error, outcome: 'unknown' });
     }
 }

@@ -3,24 +3,24 @@ import { byId, element, notify, warn } from './dom.js';
 import { Watch } from './watch.js';
 import { count } from './words.js';
 
-/** The page forgets older ones. */
+/** Older changes are discarded. */
 const mostChanges = 100;
-/** If more have to be shown at once, reading the list anew is faster. */
+/** With more pending changes than this, reloading the list is faster. */
 const mostWaiting = 1000;
-/** Hundreds may come in a second, so they are shown together, and screen readers hear how many there were. */
+/** Hundreds of changes may arrive per second, so they are shown in batches, and screen readers get only a count. */
 const showAfter = 250;
 const speakAfter = 5000;
 
-/** Shows what changes among the listed keys, and lets the list follow, for as long as the user wants that. */
+/** Shows changes to the listed keys and keeps the list current while "Follow changes" is checked. */
 export class Changes {
     #prefix;
     #watch = null;
-    /** What has come, but is not shown yet. */
+    /** Changes received but not yet shown. */
     #waiting = [];
-    /** Whether some of that was dropped. */
+    /** Whether any pending changes were dropped. */
     #isOutrun = false;
     #showTimer = null;
-    /** How many have come, but were not read aloud yet. */
+    /** The number of changes not yet announced to screen readers. */
     #unspoken = 0;
     #speakTimer = null;
 
@@ -29,22 +29,22 @@ export class Changes {
         byId('follow').addEventListener('change', ({ target }) => {
             this.#stop();
             byId('follower').hidden = !target.checked;
-            // Nothing is missed between a list and the changes that follow it.
+            // The watch starts from a freshly loaded list, so no change is missed.
             if (target.checked) keys.refresh();
         });
     }
 
-    /** To be called with each new list: the prefix of its keys, and the log entry as of which it was read. */
+    /** Call this for each new list, with its key prefix and the log index at which it was read. */
     follow(prefix, index) {
         if (!byId('follow').checked || (this.#watch && this.#prefix === prefix)) return;
         if (this.#prefix !== prefix) this.#stop();
         byId('follower').hidden = false;
         this.#prefix = prefix;
         this.#watch = new Watch(prefix, index, {
-            connected: () => notify(byId('connection'), 'Connected: changes appear as they come.'),
+            connected: () => notify(byId('connection'), 'Connected: changes appear as they happen.'),
             changed: (id, changes) => this.#take(id, changes),
             lost: (cause) => {
-                const text = `Not connected: ${cause}. This page tries again by itself.`;
+                const text = `Not connected: ${cause}. Retrying automatically.`;
                 if (byId('connection').textContent !== text) warn(byId('connection'), text);
             },
             gone: () => this.#beginAnew(),
@@ -61,7 +61,7 @@ export class Changes {
         notify(byId('connection'), 'Connecting…');
     }
 
-    /** Nobody can tell any more what has happened meanwhile, but the list can be read. */
+    /** Reloads the list when the missed changes are no longer available. */
     #beginAnew() {
         const text = 'Some changes may be missing here.';
         const row = element('li');
@@ -84,7 +84,7 @@ export class Changes {
     }
 
     #show() {
-        // What is being read may be older than these changes, and they have to come after it.
+        // A read in flight may predate these changes, so they must be applied after it.
         this.#showTimer = this.keys.isReading ? setTimeout(() => this.#show(), showAfter) : null;
         if (this.#showTimer || this.#waiting.length === 0) return;
         const changes = this.#waiting;

@@ -2,18 +2,18 @@ import { fill, fromTemplate, element } from './dom.js';
 
 const width = 300;
 const height = 100;
-/** Readings that lie further apart, in ms, tell nothing of the time between them. */
+/** Readings further apart than this, in ms, leave a gap in the curve. */
 export const gap = 7000;
 
-/** A chart of one or two curves over time, with their values in words. */
+/** A chart of one or two curves over time, with their values as text. */
 export class Chart {
     #curves;
     #values;
 
     /**
-     * @param lines names of the curves, the one that matters most first
-     * @param unit the unit in which a value is written
-     * @param least what the scale reaches at least
+     * @param lines the names of the curves, most important first
+     * @param unit returns the unit in which a value is displayed
+     * @param least the lowest allowed top of the scale
      */
     constructor({ title, lines, format, unit = () => 1, least = 0 }) {
         this.element = fromTemplate('chart-template');
@@ -34,9 +34,9 @@ export class Chart {
     }
 
     /**
-     * @param points `time` in ms, the `values` of the curves (NaN: none), and the `member` they are from if it is one
+     * @param points `time` in ms, the curves' `values` (NaN if missing), and the `member` if they come from just one
      * @param from, to the times at the edges
-     * @param chosen the point whose values are told
+     * @param chosen the point whose values are displayed
      */
     show(points, { from, to }, chosen) {
         const highest = Math.max(...points.flatMap((point) => point.values).filter(Number.isFinite), this.least);
@@ -52,7 +52,7 @@ export class Chart {
                 .map((piece) => `M${piece[0][0]} ${height}L${piece.join('L')}V${height}Z`).join(''));
         });
         fill(this.element, {
-            top: highest > 0 ? this.format(top) : '', member: chosen.member ? `at ${chosen.member}` : null,
+            top: highest > 0 ? this.format(top) : '', member: chosen.member ? `on ${chosen.member}` : null,
         });
         this.#values.forEach((value, line) => {
             const number = chosen.values[line];
@@ -60,7 +60,7 @@ export class Chart {
         });
     }
 
-    /** Marks a place, as a share of the width from the right; null: none. */
+    /** Draws the cursor at a fraction of the width, measured from the right; null hides it. */
     mark(share) {
         const line = share === null ? '' : `M${width - width * share} 0V${height}`;
         this.element.querySelector('.cursor').setAttribute('d', line);
@@ -74,7 +74,7 @@ function addPath(drawing, kind) {
     return path;
 }
 
-/** Pieces without missing values, and without the time in which nobody looked. */
+/** Splits a curve into segments, skipping missing values and periods without readings. */
 function unbroken(points, line) {
     const pieces = [];
     let last = -Infinity;
@@ -87,7 +87,7 @@ function unbroken(points, line) {
     return pieces;
 }
 
-/** The next of 1, 2, 5, 10, 20… units. */
+/** Rounds up to 1, 2, 5, 10, 20… units. */
 function roundUp(value, unit) {
     if (value <= 0) return unit;
     const power = 10 ** Math.floor(Math.log10(value / unit));

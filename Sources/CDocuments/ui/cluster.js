@@ -4,10 +4,10 @@ import { parseMetrics } from './metrics.js';
 const patience = 2500;
 
 /**
- * Asks the node that served this page how it is, and through it all members of its cluster.
+ * Fetches the status of the node that served this page and, through that node, of every member of its cluster.
  *
- * `failure` is there if the node does not answer. Who belongs to the cluster and who led is then as it was when it last
- * did; how they are is unknown.
+ * `failure` is set if the node does not respond. The members and the leader are then taken from its last response, and
+ * their health is unknown.
  */
 export async function look(previous) {
     const time = Date.now();
@@ -20,7 +20,7 @@ export async function look(previous) {
     }
     const known = status.members ?? [];
     const shown = known.map((member) => ({ ...member, isListed: true }));
-    // A node that runs alone, waits to be added or was removed is not among the members that it knows.
+    // A node that is standalone, waiting to be added or removed is not in its own member list.
     if (!known.some((member) => member.node_id === status.node_id)) {
         shown.unshift({ node_id: status.node_id ?? location.host, role: status.replication ? 'none' : 'alone' });
     }
@@ -29,7 +29,7 @@ export async function look(previous) {
     return { time, status, ...withLeader(members, status) };
 }
 
-/** What stays known of a member once nobody can be asked. */
+/** A member without its live data, for when the serving node is unreachable. */
 function forgotten({ status, metrics, lag, silence, contact, snapshot, ...known }) {
     return known;
 }
@@ -42,14 +42,14 @@ async function ask(member, status) {
         asked.status = isServing ? status : await json(`${path}status`, { patience });
         asked.metrics = parseMetrics(await text(`${path}metrics`, { patience }));
     } catch {
-        // Without a status it does not answer.
+        // A member without a status is shown as not responding.
     }
     return asked;
 }
 
-/** Finds the leader, and adds what it alone knows about the others. */
+/** Finds the leader, and adds the followers' progress, which only the leader knows. */
 function withLeader(members, status) {
-    // A leader that was cut off may not know yet that there is another one, with a higher term.
+    // A partitioned leader may not know yet that there is a new leader with a higher term.
     const [claimant] = members
         .filter((member) => member.status?.is_leader)
         .sort((one, other) => other.status.term - one.status.term);
@@ -61,10 +61,10 @@ function withLeader(members, status) {
             const known = progress.get(member.node_id) ?? {};
             return Object.assign(member, {
                 leads: member === leader,
-                // A new leader takes it that a member lacks the whole log, until that has told it better.
+                // A new leader assumes that a member lacks the whole log until the member reports otherwise.
                 lag: known.match_index > 0 ? known.lag : undefined,
                 contact: known.last_contact_ms,
-                // Nodes of version 0.2 do not tell the silence of a member that they have never heard.
+                // Version 0.2 does not report `silent_ms` for a member that it has never heard from.
                 silence: known.silent_ms ?? known.last_contact_ms,
                 snapshot: known.snapshot_percent,
             });

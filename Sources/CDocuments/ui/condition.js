@@ -2,42 +2,42 @@ import { whole } from './words.js';
 
 const silentAfter = 3000;
 const farBehind = 100_000;
-/** Under load so many entries are always on their way; a learner that lacks no more than these may vote. */
+/** Under load this many entries are always in flight; a learner that is no further behind may be promoted. */
 const onTheWay = 1024;
 
 /**
- * How a member is, in words.
+ * Describes a member's health.
  *
- * @returns `text`, and `isTrouble` if somebody should look after it
+ * @returns `text`, and `isTrouble` if the member needs attention
  */
 export function condition(member, view) {
     if (view.failure && !member.isServing) return { text: 'unknown' };
     const trouble = troubleOf(member, view);
     if (trouble) return { text: trouble, isTrouble: true };
-    if (member.snapshot !== undefined) return { text: `receives a snapshot: ${member.snapshot} %` };
-    if (member.leads) return { text: 'leads' };
-    if (!view.leader) return { text: 'waits for a leader' };
-    if (member.lag === undefined) return { text: isLeading(view.leader) ? 'connects' : 'answers' };
-    return { text: member.lag > onTheWay ? 'catches up' : 'up to date' };
+    if (member.snapshot !== undefined) return { text: `receiving a snapshot: ${member.snapshot}%` };
+    if (member.leads) return { text: 'leading' };
+    if (!view.leader) return { text: 'waiting for a leader' };
+    if (member.lag === undefined) return { text: isLeading(view.leader) ? 'connecting' : 'responding' };
+    return { text: member.lag > onTheWay ? 'catching up' : 'up to date' };
 }
 
 function troubleOf(member, view) {
-    if (!member.status) return isHeard(member) ? 'replicates, but its API does not answer' : 'does not answer';
+    if (!member.status) return isHeard(member) ? 'is replicating, but its API is not responding' : 'is not responding';
     if (member.status.trouble) return member.status.trouble;
-    if (isFull(member)) return 'has a full disk, and refuses writes';
-    if (isCutOff(member, view)) return 'answers, but not the leader';
+    if (isFull(member)) return 'has a full disk and is rejecting writes';
+    if (isCutOff(member, view)) return 'is up but not responding to the leader';
     if (member.snapshot === undefined && member.lag > farBehind) return `is ${whole(member.lag)} entries behind`;
-    if (member.api_address_shared) return 'announces the API address of another member';
+    if (member.api_address_shared) return 'advertises the same API address as another member';
     return null;
 }
 
-/** Whether the leader has heard of the member lately. */
+/** Whether the leader has heard from the member recently. */
 export const isHeard = (member) => member.silence < silentAfter;
 
-/** Whether a member, if there is one, says itself that it leads. Otherwise it is only the last known to have led. */
+/** Whether the member, if any, reports itself as leader, rather than just being the last known leader. */
 export const isLeading = (member) => member?.leads === true && member.status?.is_leader === true;
 
-/** Whether the leader says that it has not. */
+/** Whether the leader reports that it has not heard from the member recently. */
 export const isCutOff = (member, view) => isLeading(view.leader) && !member.leads && !isHeard(member);
 
 export const isFull = (member) => member.metrics?.get('vikdb_disk_full') === 1;

@@ -3,17 +3,17 @@ import { arrange, byId } from './dom.js';
 import { increase, isMeasured, quantile, sum, total } from './metrics.js';
 import { duration, rate, size } from './words.js';
 
-/** Values are computed from readings that lie so far apart: with fewer requests quantiles jump. */
+/** Values are computed over a window this long; with fewer requests, quantiles are noisy. */
 const stretch = 9000;
 const longest = 300_000;
 
 /**
- * What the charts show. `measure` gets the members' names with their metrics `now` and `then`; it gives null if nobody
- * has the metric.
+ * The chart definitions. `measure` receives each member's name and its metrics `now` and `then`; it returns null if no
+ * member has the metric.
  */
 const subjects = [
     {
-        title: 'Commits a second', lines: [''], format: rate, least: 10,
+        title: 'Commits per second', lines: [''], format: rate, least: 10,
         measure: (members, seconds) => {
             const all = countedByAll(members, 'vikdb_commit_latency_seconds');
             return all && { values: [total(all) / seconds] };
@@ -33,7 +33,7 @@ const subjects = [
             .map(({ name, histogram }) => ({ name, value: quantile(histogram, 0.99) }))),
     },
     {
-        title: 'Least free disk space', lines: [''], format: size, least: 1,
+        title: 'Lowest free disk space', lines: [''], format: size, least: 1,
         unit: (bytes) => 1024 ** Math.floor(Math.log2(bytes) / 10),
         measure: (members) => extreme(Math.min, members
             .map(({ name, now }) => ({ name, value: now.get('vikdb_disk_free_bytes') }))
@@ -41,7 +41,7 @@ const subjects = [
     },
 ];
 
-/** What the histogram of each member has counted meanwhile. */
+/** The increase of each member's histogram over the window. */
 function counted(members, metric) {
     return members.map(({ name, now, then }) => ({ name, histogram: increase(now, then, metric) }))
         .filter(({ histogram }) => histogram);
@@ -57,20 +57,20 @@ function latency(members, metric) {
     return all && { values: [quantile(all, 0.99), quantile(all, 0.5)] };
 }
 
-/** The value that matters most, and whose it is. */
+/** The worst value, and the member it comes from. */
 function extreme(choose, found) {
     if (found.length === 0) return null;
     const value = choose(...found.map((one) => one.value).filter((one) => !isNaN(one)));
     return { values: [value], member: found.length > 1 ? found.find((one) => one.value === value)?.name : undefined };
 }
 
-/** Charts of the last minutes; one cursor shows earlier values in all of them. Times are in ms. */
+/** Charts of the last few minutes, with a shared cursor for earlier values. Times are in ms. */
 export class Curves {
     #readings = [];
     #charts = subjects.map((subject) => ({ subject, chart: new Chart(subject), points: [] }));
     #first = null;
     #now = 0;
-    /** The time before now that the cursor stands at. */
+    /** How far in the past the cursor is. */
     #age = 0;
 
     constructor() {
@@ -89,7 +89,7 @@ export class Curves {
         });
     }
 
-    /** Takes what a look at the cluster has found. */
+    /** Adds the result of one poll of the cluster. */
     add({ time, members }) {
         const metrics = new Map(members.filter((member) => member.metrics)
             .map((member) => [member.node_id, member.metrics]));
@@ -108,7 +108,7 @@ export class Curves {
         this.#show();
     }
 
-    /** Grows from one minute to five, so that there is something to see from the beginning. */
+    /** Grows from one minute to five, so that the charts are readable from the start. */
     get #span() {
         return Math.min(Math.max(this.#now - this.#first, 60_000), longest);
     }

@@ -4,7 +4,7 @@ import { count, list, whole } from './words.js';
 /**
  * The state of the whole cluster.
  *
- * @returns `level`, a word for it, and its `kind`: good, poor or bad; a `title`; the `problems`; what `works` still
+ * @returns a `level` label and its `kind` (good, poor or bad), a `title`, the `problems`, and what still `works`
  */
 export function diagnose(view) {
     if (view.failure) return unreachable(view);
@@ -12,12 +12,12 @@ export function diagnose(view) {
     const problems = view.members.map((member) => complaint(member, view)).filter(Boolean);
     if (!view.status.replication) {
         const works = `${whatWorks(serving, serving)}. No other machine has a copy of the data.`;
-        return { ...health(problems, 'This node runs alone'), works };
+        return { ...health(problems, 'This is a standalone node'), works };
     }
     if (!serving.isListed) {
         const title = `${serving.node_id} does not belong to a cluster`;
-        const works = 'It serves no keys until it is added, on the page of a member.';
-        return { kind: 'bad', level: 'No member', title, problems, works };
+        const works = 'It cannot serve keys until you add it from the page of an existing member.';
+        return { kind: 'bad', level: 'Not a member', title, problems, works };
     }
     const voters = view.members.filter((member) => member.role === 'voter');
     const present = voters.filter((member) => isPresent(member, view));
@@ -27,64 +27,64 @@ export function diagnose(view) {
     return !view.leader || view.leader.status ? electing(problems) : unheard(view.leader, problems);
 }
 
-/** A single problem is the title; `title` is for a cluster without any. */
+/** A single problem becomes the title; `title` is used when there are none. */
 function health(problems, title) {
     if (problems.length === 0) return { kind: 'good', level: 'Healthy', title, problems };
-    if (problems.length === 1) return { kind: 'poor', level: 'Impaired', title: problems[0], problems: [] };
-    return { kind: 'poor', level: 'Impaired', title: `${whole(problems.length)} problems`, problems };
+    if (problems.length === 1) return { kind: 'poor', level: 'Degraded', title: problems[0], problems: [] };
+    return { kind: 'poor', level: 'Degraded', title: `${whole(problems.length)} problems`, problems };
 }
 
 /** What is wrong with a member; null if nothing is. */
 function complaint(member, view) {
     const { text, isTrouble } = condition(member, view);
     if (!isTrouble) return null;
-    // What a node says of itself is a sentence of its own.
+    // A problem that the node reports itself is already a full sentence.
     if (text === member.status?.trouble) return `${member.node_id}: ${text}`;
     return `${member.node_id}${member.isServing ? ', which serves this page,' : ''} ${text}`;
 }
 
 function whatWorks(leader, serving) {
-    if (isFull(leader)) return 'Reads work, and single keys may be deleted to make room';
-    return serving.status.trouble ? 'Reads and writes work at other members' : 'Reads and writes work';
+    if (isFull(leader)) return 'Reads work, and individual keys can be deleted to free space';
+    return serving.status.trouble ? 'Reads and writes work on other members' : 'Reads and writes work';
 }
 
 function led(view, serving, problems, spare) {
-    const reserve = spare > 0 ? `${count(spare, 'voter')} may fail without stopping them` : 'no further voter may fail';
-    const leads = `${view.leader.node_id} leads`;
-    const others = view.members.length > 1 ? `, and all ${whole(view.members.length)} members answer` : '';
+    const reserve = spare > 0 ? `the cluster can lose ${count(spare, 'voter')}` : 'the cluster has no voter to spare';
+    const leads = `${view.leader.node_id} is the leader`;
+    const others = view.members.length > 1 ? `, and all ${whole(view.members.length)} members are responding` : '';
     const works = `${whatWorks(view.leader, serving)}; ${reserve}.`;
     return { ...health(problems, leads + others), works: problems.length > 0 ? `${leads}. ${works}` : works };
 }
 
-/** The others follow it, but this page cannot ask it. */
+/** The other members follow this leader, but the page cannot reach it. */
 function unheard(leader, problems) {
-    const works = `The others take ${leader.node_id} for the leader. `
-        + 'If it is down, they elect another one in a second or two.';
+    const works = `The other members consider ${leader.node_id} the leader. `
+        + 'If it is down, they will elect a new one in a second or two.';
     return { ...health(problems, ''), works };
 }
 
-const refused = 'Writes and up-to-date reads are refused until there is a leader. '
-    + 'Keys can be read as this node has them.';
+const refused = 'Writes and up-to-date reads are rejected until there is a leader. '
+    + 'Stale reads from this node still work.';
 
 function electing(problems) {
-    const cause = 'The members elect one. That takes a second or two.';
+    const cause = 'The members are electing a leader. This takes a second or two.';
     const title = 'An election is under way';
     return { kind: 'bad', level: 'No leader', title, problems: [cause, ...problems], works: refused };
 }
 
 function withoutMajority(serving, problems, present, voters) {
-    const cause = `${serving.node_id} reaches ${present.length} of ${count(voters.length, 'voter')}, itself included. `
-        + 'Members out of its reach may go on without it.';
-    const title = 'Too few voters in reach';
+    const cause = `${serving.node_id} can reach ${present.length} of ${count(voters.length, 'voter')}, `
+        + 'including itself. The members it cannot reach may continue without it.';
+    const title = 'Too few voters are reachable';
     return { kind: 'bad', level: 'No leader', title, problems: [cause, ...problems], works: refused };
 }
 
 function unreachable(view) {
     const others = view.members?.filter((member) => member.api_url && !member.isServing) ?? [];
-    const age = view.time ? `Curves and keys are from ${new Date(view.time).toLocaleTimeString()}. ` : '';
+    const age = view.time ? `Charts and keys were last updated at ${new Date(view.time).toLocaleTimeString()}. ` : '';
     return {
-        kind: 'bad', level: 'No answer', title: `${view.status?.node_id ?? 'The node'} does not answer`,
-        problems: [`${age}This page goes on by itself once the node is back.`],
-        works: others.length > 0 ? `${list(others.map((member) => member.node_id))} have pages too, linked below.` : '',
+        kind: 'bad', level: 'Unreachable', title: `${view.status?.node_id ?? 'The node'} is not responding`,
+        problems: [`${age}This page will reconnect automatically once the node is back.`],
+        works: others.length > 0 ? `Try the links below for ${list(others.map((member) => member.node_id))}.` : '',
     };
 }

@@ -13,8 +13,8 @@ export function element(name, text = '', attributes = {}) {
 export const fromTemplate = (id) => byId(id).content.firstElementChild.cloneNode(true);
 
 /**
- * Writes texts into the elements whose `data-field` names them. Equal text stays untouched, so that screen readers
- * repeat only what changes. A text that is null hides its element, with its term if it has one.
+ * Sets the text of elements by their `data-field`. Unchanged text is left alone, so that screen readers announce only
+ * changes. A null text hides its element, along with its `dt` if it has one.
  */
 export function fill(parent, texts) {
     for (const [field, text] of Object.entries(texts)) {
@@ -24,7 +24,7 @@ export function fill(parent, texts) {
     }
 }
 
-/** Makes the children of `parent` these, in this order. Those that are in their place keep their focus. */
+/** Replaces the children of `parent` with `children`, in order, preserving focus. */
 export function arrange(parent, children) {
     const focused = document.activeElement;
     children.forEach((child, place) => {
@@ -34,14 +34,14 @@ export function arrange(parent, children) {
     if (focused !== document.activeElement && parent.contains(focused)) focused.focus();
 }
 
-/** Shows a sentence, or nothing. */
+/** Shows a notice, or hides it if `text` is empty. */
 export function notify(place, text) {
     place.hidden = text === '';
     place.removeAttribute('data-kind');
     place.replaceChildren(element('p', text));
 }
 
-/** Says what went wrong, with buttons that help; `actions` is a list of their texts and what they do. */
+/** Shows a warning with buttons; `actions` lists their labels and handlers. */
 export function warn(place, text, actions = []) {
     place.hidden = false;
     place.dataset.kind = 'poor';
@@ -53,7 +53,7 @@ export function warn(place, text, actions = []) {
     }
 }
 
-/** Resolves once somebody can see the page. */
+/** Resolves once the page is visible. */
 export function isVisible() {
     return new Promise((resolve) => {
         if (!document.hidden) resolve();

@@ -6,7 +6,7 @@ import { caveat, read, remedies } from './reads.js';
 import { size } from './words.js';
 
 const empty = new Uint8Array();
-/** What is stored for a key that does not exist. */
+/** The state of a key that does not exist. */
 const missing = { value: empty, version: null };
 
 async function stateOf(key) {
@@ -20,22 +20,21 @@ async function stateOf(key) {
 }
 
 /**
- * Shows and changes one key. It writes only over the version that the user has seen, so nobody's change is lost.
+ * Shows and edits one key. It overwrites only the version that the user has seen, so no update is lost.
  *
- * The bytes of the value are kept beside the text that shows them: what the user has not changed is never read back
- * from text.
+ * The value's bytes are kept alongside the displayed text, so an unedited value is never parsed back from text.
  */
 export class Editor {
     /** Null while the key has yet to be created. */
     #version = null;
-    /** The value as the user has seen it in the store. */
+    /** The stored value, as the user last saw it. */
     #before = empty;
-    /** What the text field shows, and the bytes that it stands for. */
+    /** The text in the field, and the bytes it represents. */
     #shown = '';
     #bytes = empty;
     #format = 'text';
     #isSending = false;
-    /** The key that the user has asked for last. */
+    /** The most recently requested key. */
     #wanted = empty;
 
     /** @param on `opened` is called with the key that is shown, `written` after each change */
@@ -54,7 +53,7 @@ export class Editor {
         this.#show(empty, missing);
     }
 
-    /** Shows a key; without one, an empty form for a new one. */
+    /** Shows `key`, or an empty form for a new key if none is given. */
     async open(key = empty) {
         this.#wanted = key;
         let stored = missing;
@@ -63,7 +62,7 @@ export class Editor {
         } catch (failure) {
             if (this.#wanted !== key) return;
             byId('editor').hidden = false;
-            warn(byId('notice'), `The key cannot be read: ${failure.message}.`,
+            warn(byId('notice'), `Could not read the key: ${failure.message}.`,
                 remedies(failure, () => this.open(key)));
             return;
         }
@@ -72,8 +71,8 @@ export class Editor {
         byId('editor').hidden = false;
         this.#show(key, stored);
         if (key.length === 0) byId('key').focus();
-        else notify(byId('notice'), stored === missing ? 'There is no such key. Save creates it.' : caveat().trim());
-        // On a phone it stands below the list.
+        else notify(byId('notice'), stored === missing ? 'Key not found. Save to create it.' : caveat().trim());
+        // On a phone the editor is below the list.
         if (byId('editor').getBoundingClientRect().top > innerHeight) byId('editor').scrollIntoView();
     }
 
@@ -85,9 +84,9 @@ export class Editor {
         byId('new-key').focus();
     }
 
-    /** Whether nothing of the user's is lost if something else is shown, or he says that it may be. */
+    /** Whether there are no unsaved changes, or the user agrees to discard them. */
     #mayDrop() {
-        return !this.#isChanged() || confirm('Drop the changes that you have not saved?');
+        return !this.#isChanged() || confirm('Discard unsaved changes?');
     }
 
     #show(key, { value, version }) {
@@ -100,7 +99,7 @@ export class Editor {
         this.on.opened(key);
     }
 
-    /** From now on the user's text belongs to this version of the key. */
+    /** Bases the user's text on this version of the key. */
     #follow(version) {
         this.#version = version;
         byId('key').readOnly = version !== null;
@@ -112,7 +111,7 @@ export class Editor {
         const field = byId('value');
         const text = formats[format].show(bytes);
         field.value = text;
-        // Text fields change some characters, such as carriage returns. Then this format is for reading alone.
+        // Text fields alter some characters, such as carriage returns. In that case the format is read-only.
         field.readOnly = field.value !== text;
         this.#shown = field.value;
         this.#bytes = bytes;
@@ -121,7 +120,7 @@ export class Editor {
         byId('size').textContent = size(bytes.length) + (field.readOnly ? '; to edit it, choose Hex' : '');
     }
 
-    /** @throws {SyntaxError} if the text is not of its format */
+    /** @throws {SyntaxError} if the text is invalid in the selected format */
     #value() {
         const text = byId('value').value;
         return text === this.#shown ? this.#bytes : formats[this.#format].read(text, this.#before);
@@ -150,13 +149,13 @@ export class Editor {
             key = unescaped(byId('key').value);
             value = this.#value();
             if (this.#format === 'json' && !isJSON(byId('value').value)) {
-                throw new SyntaxError('This is not JSON. To save it all the same, choose Text.');
+                throw new SyntaxError('This is not valid JSON. To save it anyway, choose Text.');
             }
         } catch (error) {
             warn(byId('notice'), error.message);
             return;
         }
-        // The user may go on typing meanwhile.
+        // The user may keep typing while the request is in flight.
         const text = byId('value').value;
         await this.#send('PUT', key, { value: toBase64(value) }, ({ version }) => {
             [this.#before, this.#bytes, this.#shown] = [value, value, text];
@@ -171,11 +170,11 @@ export class Editor {
         if (!confirm(`Delete ${name}?`)) return;
         await this.#send('DELETE', unescaped(name), undefined, () => {
             this.#follow(null);
-            notify(byId('notice'), 'Deleted. Its value is still here: Save creates the key again.');
+            notify(byId('notice'), 'Deleted. The value is still shown here; save to recreate the key.');
         });
     }
 
-    /** Writes if the key is still as the user has seen it. */
+    /** Writes only if the key has not changed since the user saw it. */
     async #send(method, key, body, done) {
         const headers = this.#version === null ? { 'If-None-Match': '*' } : { 'If-Match': `"${this.#version}"` };
         if (this.#isSending) return;
@@ -194,40 +193,40 @@ export class Editor {
     }
 
     #explain(failure, key) {
-        const look = ['Show what is stored', () => this.#compare(key)];
+        const look = ['Show stored value', () => this.#compare(key)];
         if (failure.code === 'precondition_failed') {
-            const fate = failure.version === null ? 'the key is gone' : `the key has version ${failure.version} now`;
-            warn(byId('notice'), `Somebody was faster: ${fate}. Nothing was changed, and your text is kept.`, [look]);
+            const fate = failure.version === null ? 'the key was deleted' : `the key is at version ${failure.version}`;
+            warn(byId('notice'), `Write conflict: ${fate}. Nothing was changed, and your text is still here.`, [look]);
         } else if (failure.outcome === 'unknown') {
-            warn(byId('notice'), `Nobody knows yet whether this took effect: ${failure.message}. `
-                + 'It still may, so look before you repeat it.', [look]);
+            warn(byId('notice'), `The outcome is unknown: ${failure.message}. `
+                + 'The change may have been applied, or may be applied later, so check before retrying.', [look]);
         } else {
             warn(byId('notice'), `Nothing was changed: ${failure.message}.`);
         }
     }
 
-    /** Shows what is stored beside the user's text. */
+    /** Shows the stored value next to the user's text. */
     async #compare(key) {
         let stored;
         try {
             stored = await stateOf(key);
         } catch (failure) {
             const again = ['Try again', () => this.#compare(key)];
-            warn(byId('notice'), `The key cannot be read: ${failure.message}.`, [again]);
+            warn(byId('notice'), `Could not read the key: ${failure.message}.`, [again]);
             return;
         }
         const { value, version } = stored;
         byId('stored').hidden = false;
-        byId('stored-title').textContent = version === null ? 'The key is gone' : `Stored: version ${version}`;
+        byId('stored-title').textContent = version === null ? 'The key no longer exists' : `Stored: version ${version}`;
         byId('stored-value').value = formats[bestFormat(value)].show(value);
-        warn(byId('notice'), 'Above is your text, below what is stored.', [
+        warn(byId('notice'), 'Your text is above; the stored value is below.', [
             ['Keep mine', () => {
                 this.#follow(version);
                 this.#save();
             }],
-            ['Take the stored one', () => this.#show(key, stored)],
+            ['Use stored value', () => this.#show(key, stored)],
         ]);
     }
 }
 
-const names = { text: 'text in UTF-8', json: 'JSON' };
+const names = { text: 'UTF-8 text', json: 'JSON' };

@@ -1,8 +1,8 @@
 import { fromBase64, fromHex, textOf, toBase64, toHex, utf8 } from './bytes.js';
 
 /**
- * How values are written in a text field. `show` gives null for bytes that a format cannot write; `read` may throw a
- * SyntaxError.
+ * The formats in which a text field can show a value. `show` returns null for bytes that the format cannot represent;
+ * `read` may throw a SyntaxError.
  */
 export const formats = {
     text: { show: textOf, read: utf8 },
@@ -11,14 +11,14 @@ export const formats = {
             const text = textOf(bytes);
             return text !== null && isJSON(text) ? indented(text) : null;
         },
-        // Compact JSON stays compact, although it is shown in lines.
+        // Compact JSON stays compact, although it is displayed indented.
         read: (text, before) => utf8(isJSON(text) && isCompact(before) ? compact(text) : text),
     },
     hex: { show: toHex, read: fromHex },
     base64: { show: (bytes) => toBase64(bytes).replace(/.{76}(?=.)/g, '$&\n'), read: fromBase64 },
 };
 
-/** The format that tells most about these bytes. */
+/** The most readable format for these bytes. */
 export function bestFormat(bytes) {
     const text = textOf(bytes);
     if (text === null || /[\0-\x08\x0e-\x1f]/.test(text)) return 'hex';
@@ -34,7 +34,7 @@ export function isJSON(text) {
     }
 }
 
-// JSON.stringify would round long numbers and drop repeated names, so the text is only laid out anew.
+// JSON.stringify would round long numbers and drop duplicate names, so only the whitespace is changed.
 const tokens = (text) => text.match(/"(?:[^"\\]|\\.)*"|[[\]{},:]|[^\s[\]{},:"]+/g);
 
 const compact = (text) => tokens(text).join('');

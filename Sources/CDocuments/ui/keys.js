@@ -7,26 +7,26 @@ import { count } from './words.js';
 const pageSize = 50;
 const largestPage = 1000;
 
-/** The keys that begin with what the user has typed, page by page. */
+/** A paginated list of the keys with the prefix that the user typed. */
 export class KeyList {
     #prefix = '';
     #rows;
     #next = null;
-    /** The first key that is not listed because the page has ended. */
+    /** The first key after the listed pages. */
     #end = null;
-    /** The log entry as of which the list was read. */
+    /** The log index at which the list was read. */
     #index = 0;
-    /** Grows with each request, so that an answer that comes after a later one is dropped. */
+    /** Incremented for each request, so that responses to superseded requests are dropped. */
     #turn = 0;
-    /** What is shown may be out of date, or is an error. */
+    /** Whether the list may be stale or shows an error. */
     #isUncertain = true;
 
-    /** Whether an answer is on its way. */
+    /** Whether a request is in flight. */
     isReading = false;
 
     /**
-     * @param on `chosen` is called with the key that the user chooses, `listed` each time that the list begins anew,
-     * with its prefix, as it stands in a query, and the log entry as of which it was read
+     * @param on `chosen` is called with the key that the user selects; `listed` is called on each reload, with the
+     * prefix in URL-safe Base64 and the log index at which the list was read
      */
     constructor(on) {
         this.on = on;
@@ -42,12 +42,12 @@ export class KeyList {
         byId('more').addEventListener('click', () => this.#append(this.#next));
     }
 
-    /** To be called while there is a leader. */
+    /** Call this while there is a leader. */
     recover() {
         if (this.#isUncertain) this.refresh();
     }
 
-    /** Reads anew what is shown. */
+    /** Reloads the listed keys. */
     refresh() {
         this.#load(Math.min(Math.max(pageSize, this.#rows.count), largestPage));
     }
@@ -57,7 +57,7 @@ export class KeyList {
         this.#rows.mark(key);
     }
 
-    /** Lets the list follow changes, in the order in which the node tells them. Each has the `id` of its log entry. */
+    /** Applies changes to the list in the order the node sent them. Each has the `id` of its log entry. */
     follow(changes) {
         for (const { id, op, key: name, value } of changes) {
             if (id <= this.#index) continue;
@@ -67,11 +67,11 @@ export class KeyList {
         }
         if (!byId('list-state').dataset.kind) {
             const sentence = byId('list-state').firstElementChild;
-            // Only what the user has asked for is read aloud.
+            // Screen readers announce only updates that the user requested.
             sentence.setAttribute('aria-live', 'off');
             sentence.textContent = this.#number();
         }
-        // Keys may come without end, or go until the page is empty.
+        // Changes can grow the list without bound, or empty it.
         if (this.#rows.count > 2 * largestPage || (this.#rows.count === 0 && this.#next)) this.refresh();
     }
 
@@ -94,14 +94,14 @@ export class KeyList {
         this.isReading = true;
         try {
             let page = await read(path);
-            // A page may be empty although there are more: the node has stepped over many deleted keys.
+            // A page before the last can be empty if the node skipped many deleted keys.
             while (page.more && page.items.length === 0) page = await read(relative(page.next_path));
             if (turn !== this.#turn) return;
             this.#show(page, isFirst);
         } catch (failure) {
             if (turn !== this.#turn) return;
             this.#isUncertain = true;
-            warn(byId('list-state'), `Keys cannot be read: ${failure.message}.`,
+            warn(byId('list-state'), `Could not read the keys: ${failure.message}.`,
                 remedies(failure, () => this.#append(path, isFirst)));
         } finally {
             if (turn === this.#turn) this.isReading = false;
@@ -122,12 +122,12 @@ export class KeyList {
         this.on.listed(this.#prefix, page.index);
     }
 
-    /** How many keys are listed, in words. */
+    /** A sentence stating how many keys are listed. */
     #number() {
         const number = count(this.#rows.count, 'key');
         return (this.#next ? `The first ${number}.` : `${number}.`) + caveat();
     }
 }
 
-/** Paths of the node begin at its root, which may lie under a proxy's prefix. */
+/** The node's paths start at its root, which may be behind a proxy's prefix. */
 const relative = (path) => path.replace(/^\//, '');

@@ -1,4 +1,4 @@
-/** Reads Prometheus' text format: values by name and labels, as they are written there. */
+/** Parses the Prometheus text format into values keyed by name and labels, exactly as written. */
 export function parseMetrics(text) {
     const metrics = new Map();
     for (const line of text.split('\n')) {
@@ -10,9 +10,9 @@ export function parseMetrics(text) {
 }
 
 /**
- * What a histogram has counted between two readings: numbers by upper bound, each including those below it.
+ * The increase of a histogram between two readings, as cumulative counts by upper bound.
  *
- * @returns null if the metric is missing, or the process has started anew meanwhile
+ * @returns null if the metric is missing or the process restarted between the readings
  */
 export function increase(later, earlier, name) {
     const buckets = new Map();
@@ -25,7 +25,7 @@ export function increase(later, earlier, name) {
     return buckets.size > 0 ? buckets : null;
 }
 
-/** Histograms with the same buckets, added up. */
+/** Adds up histograms that have the same buckets. */
 export function sum(histograms) {
     const total = new Map();
     for (const histogram of histograms) {
@@ -34,13 +34,13 @@ export function sum(histograms) {
     return total;
 }
 
-/** Until its first look at the disk a node reports 2^64 - 1 free bytes. */
+/** A node reports 2^64 - 1 free bytes until it first checks the disk. */
 export const isMeasured = (bytes) => bytes < 2 ** 63;
 
-/** How many values a histogram has counted. */
+/** The number of observations in a histogram. */
 export const total = (histogram) => histogram.get(Infinity) ?? 0;
 
-/** An estimate like that of Prometheus: values lie evenly within their bucket. NaN without any. */
+/** Estimates a quantile as Prometheus does, assuming an even spread within each bucket. NaN if there are no values. */
 export function quantile(histogram, share) {
     const rank = share * total(histogram);
     let [below, numberBelow] = [0, 0];

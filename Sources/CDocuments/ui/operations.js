@@ -2,7 +2,7 @@ import { json } from './api.js';
 import { byId, element, fill, notify, warn } from './dom.js';
 import { sentence } from './words.js';
 
-/** Asks for a new member. */
+/** Opens the dialog for adding a member. */
 export function addMember() {
     open(byId('add'), (fields) => ({
         method: 'POST', path: 'cluster/members',
@@ -10,7 +10,7 @@ export function addMember() {
     }));
 }
 
-/** Offers what may be done with a member. */
+/** Opens the dialog with the actions available for a member. */
 export function changeMember(member) {
     const choices = choicesFor(member);
     const dialog = byId('change');
@@ -49,7 +49,7 @@ function choicesFor(member) {
         text: 'Remove it from the cluster', button: `Remove ${member.node_id}`, isRemoval: true, method: 'DELETE', path,
     };
     const transfer = { button: 'Change the leader', method: 'POST', path: 'cluster/leader' };
-    if (member.leads) return [{ ...transfer, text: 'Let another voter lead' }, removal];
+    if (member.leads) return [{ ...transfer, text: 'Transfer leadership to another voter' }, removal];
     if (member.role === 'voter') {
         return [{ ...transfer, text: 'Make it the leader', body: { node_id: member.node_id } }, removal];
     }
@@ -58,9 +58,9 @@ function choicesFor(member) {
 }
 
 /**
- * Opens a dialog whose form sends a request; it closes once that has succeeded.
+ * Opens a dialog whose form sends a request. The dialog closes when the request succeeds.
  *
- * @param requestOf makes the request from what was filled in, or throws a SyntaxError
+ * @param requestOf builds the request from the form data, or throws a SyntaxError
  */
 function open(dialog, requestOf) {
     const form = dialog.querySelector('form');
@@ -85,9 +85,9 @@ function open(dialog, requestOf) {
     dialog.showModal();
 }
 
-/** Operators sit at the node's own machine, or reach it by SSH. */
+/** Explains how to get admin access through an SSH tunnel to the node's machine. */
 function whereItWorks() {
     const port = location.port || (location.protocol === 'https:' ? 443 : 80);
-    return `\nThrough SSH this page comes from the node's own machine:\n`
+    return `\nTo connect from the node's own machine, use an SSH tunnel:\n`
         + `ssh -L ${port}:localhost:${port} ${location.hostname}\nThen open ${location.protocol}//localhost:${port}/ui`;
 }

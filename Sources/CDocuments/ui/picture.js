@@ -5,17 +5,17 @@ import { duration, size, whole } from './words.js';
 
 const roles = {
     'voter': 'Voter', 'learner': 'Learner', 'learner-to-voter': 'Learner, will be a voter',
-    'alone': 'Runs alone', 'none': 'No member',
+    'alone': 'Standalone', 'none': 'Not a member',
 };
 
-/** Draws the members as cards, the leader first, and lines along which it sends them the log. */
+/** Draws the members as cards, leader first, with a replication line from the leader to each of the others. */
 export class Picture {
     #cards = new Map();
     #vacancy = element('li', 'No leader', { class: 'vacancy' });
     #view = { members: [] };
     #drawing = '';
 
-    /** @param change what the button of a member does */
+    /** @param change the handler for a member's button */
     constructor(change) {
         this.change = change;
         new ResizeObserver(() => this.#drawLines()).observe(byId('members'));
@@ -29,7 +29,7 @@ export class Picture {
         const first = view.leader ? this.#card(view.leader) : this.#vacancy;
         const cards = others.map((member) => this.#card(member));
         arrange(byId('members'), isAlone ? cards : [first, ...cards]);
-        // The leader stands beside all others.
+        // The leader's card spans the rows of all the others.
         first.style.gridRow = `1 / span ${Math.max(1, others.length)}`;
         byId('members').classList.toggle('alone', isAlone || others.length === 0);
         this.#drawLines();
@@ -78,7 +78,7 @@ export class Picture {
             lines.push([`line${state}`, path], [`arrow${state}`, arrowAt(card)]);
             if (isLive) lines.push(['flow', path]);
         }
-        // New elements would begin their animation anew.
+        // Replacing the elements would restart their animation.
         const drawing = lines.join();
         if (drawing === this.#drawing) return;
         this.#drawing = drawing;
@@ -87,15 +87,15 @@ export class Picture {
 }
 
 function roleOf(member, view) {
-    if (member.leads) return isLeading(member) ? 'Leader' : 'Led last';
+    if (member.leads) return isLeading(member) ? 'Leader' : 'Last known leader';
     const isFollowing = isLeading(view.leader) && isHeard(member);
     return member.role === 'voter' && isFollowing ? 'Follower' : roles[member.role];
 }
 
-/** A value in words, if anybody knows it. */
+/** Formats a value that may be unknown. */
 const told = (value, inWords) => value === undefined ? 'unknown' : inWords(value);
 
-/** When the leader last heard it. A new leader only knows for how long it has not. */
+/** When the leader last heard from the member. A new leader may know only a lower bound. */
 function lastContact({ contact, silence }) {
     if (contact === undefined && silence >= 1000) return `> ${duration(Math.floor(silence / 1000))} ago`;
     return told(contact, (time) => `${duration(time / 1000)} ago`);

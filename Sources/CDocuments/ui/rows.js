@@ -3,7 +3,7 @@ import { byId, element } from './dom.js';
 
 const list = byId('list');
 
-/** The listed keys, a row each, in the order of the store. They are one stop of the tab key; arrows move within. */
+/** The listed keys, one per row, in key order. The list is a single tab stop; the arrow keys move within it. */
 export class Rows {
     #keys = [];
     #marked;
@@ -19,7 +19,7 @@ export class Rows {
         return this.#keys.length;
     }
 
-    /** Shows these keys, with how their values begin, in place of all others. */
+    /** Replaces all rows with these keys and their value previews. */
     replace(items) {
         const focused = list.contains(document.activeElement) && document.activeElement.dataset.key;
         this.#keys = items.map(({ key }) => key);
@@ -28,7 +28,7 @@ export class Rows {
         if (focused) keepFocus(list.querySelector(`[data-key="${focused}"]`) ?? list.querySelector('button'));
     }
 
-    /** Shows further keys, which come after the others. */
+    /** Appends keys that sort after those already listed. */
     append(items) {
         this.#keys.push(...items.map(({ key }) => key));
         const rows = items.map((item) => this.#row(item));
@@ -76,7 +76,7 @@ export class Rows {
         for (const { firstElementChild: button } of list.children) button.tabIndex = button === chosen ? 0 : -1;
     }
 
-    /** Where a key stands, or would stand. */
+    /** The position of a key, or its insertion point. */
     #placeOf(key) {
         let [first, end] = [0, this.count];
         while (first < end) {
@@ -102,7 +102,7 @@ export class Rows {
     }
 }
 
-/** Moves the focus because rows have changed. The user may look elsewhere, so nothing scrolls. */
+/** Moves the focus after rows change, without scrolling, since the user may be looking elsewhere. */
 const keepFocus = (button) => button?.focus({ preventScroll: true });
 
 function moveFocus(event) {

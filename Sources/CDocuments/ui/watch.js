@@ -1,24 +1,24 @@
 import { Failure, lines } from './api.js';
 import { isVisible } from './dom.js';
 
-/** A node that is well sends a line every ten seconds. */
+/** A healthy node sends a line every ten seconds. */
 const patience = 15_000;
 const shortestPause = 1000;
 const longestPause = 10_000;
-/** Browsers open few connections to a host, for all pages together, so a hidden page gives its own back. */
+/** Browsers limit the connections per host across all tabs, so a hidden tab releases its connection. */
 const hiddenAtMost = 30_000;
 
-/** Why nodes end a stream by themselves. */
+/** The reasons why a node ends a stream. */
 const endings = {
-    closing: 'the node stops',
-    gone: 'the node no longer has the changes that come next',
+    closing: 'the node is shutting down',
+    gone: 'the node no longer has the changes needed to resume',
     unavailable: 'the node does not know whether it is up to date, or has too many clients',
 };
 
 /**
- * Hears of the changes of all keys with a prefix, until it is stopped.
+ * Watches all keys with a prefix until it is stopped.
  *
- * It has one connection at most. Each goes on where the last one ended, so that no change is missing.
+ * It uses at most one connection at a time. Each resumes where the previous one ended, so no change is missed.
  */
 export class Watch {
     #prefix;
@@ -29,10 +29,10 @@ export class Watch {
     #isOver = false;
 
     /**
-     * @param prefix in Base64, as it stands in a query
-     * @param since the `index` of a range that was read: what came later is a change
-     * @param on `connected`; `changed` is called with an id and the changes of one log entry; `lost` with the cause,
-     * each time that there is no connection; `gone` once, at the end, if the node no longer has what comes next
+     * @param prefix in URL-safe Base64
+     * @param since the `index` of a range read; changes after it are reported
+     * @param on callbacks: `connected`; `changed`, with the id and changes of one log entry; `lost`, with the cause,
+     * whenever a connection fails or ends; `gone`, once and last, if the node no longer has the next changes
      */
     constructor(prefix, since, on) {
         this.#prefix = prefix;
@@ -61,7 +61,7 @@ export class Watch {
         }
     }
 
-    /** Follows one connection to its end, and tells why that came. */
+    /** Reads from one connection until it ends, and returns the reason. */
     async #hear() {
         this.#request = new AbortController();
         let origin;
@@ -81,7 +81,7 @@ export class Watch {
                 if (!document.hidden) seen = Date.now();
                 else if (Date.now() - seen > hiddenAtMost) return { cause: 'this page was hidden' };
             }
-            return { cause: 'the connection has ended' };
+            return { cause: 'the connection was closed' };
         } catch (failure) {
             if (!(failure instanceof Failure)) throw failure;
             return { code: failure.code, cause: endings[failure.code] ?? failure.message };

@@ -1,7 +1,6 @@
 import Foundation
 
-/// One operation of a client on one key, as a history records it; docs/testing.md, "Histories", has the format. A plain
-/// value.
+/// One client operation on one key, in the format described under "Histories" in docs/testing.md. A plain value.
 package struct HistoryOperation: Codable, Equatable, Sendable {
     package enum Kind: String, Codable, Sendable {
         case put
@@ -12,7 +11,7 @@ package struct HistoryOperation: Codable, Equatable, Sendable {
     package enum Outcome: String, Codable, Sendable {
         /// The write took effect between call and return; the read returned `value`.
         case ok
-        /// The write had no effect and never will; the read was not answered.
+        /// The write had no effect and never will; the read returned no result.
         case notApplied = "not_applied"
         /// The write may take effect at any time after its call, or never.
         case unknown
@@ -21,11 +20,11 @@ package struct HistoryOperation: Codable, Equatable, Sendable {
     package var client: Int
     package var kind: Kind
     package var key: String
-    /// What was written or read; nil for a delete, and for a read that found no such key.
+    /// The value written or read; nil for a delete or a read of a missing key.
     package var value: String?
     /// Nanoseconds on a clock that all clients share.
     package var call: UInt64
-    /// Nil if the client heard nothing.
+    /// Nil if the client received no response.
     package var `return`: UInt64?
     package var outcome: Outcome
     package var node: String
@@ -68,7 +67,7 @@ package struct History: Equatable, Sendable {
         self.operations = operations
     }
 
-    /// One operation a line.
+    /// One operation per line.
     package func jsonLines() throws -> String {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]

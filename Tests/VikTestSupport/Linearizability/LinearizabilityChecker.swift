@@ -1,9 +1,9 @@
-/// Judges whether a history is linearizable, key by key: linearizability is local, so a history is linearizable if what
-/// each key's clients saw is (Herlihy and Wing 1990, theorem 1).
+/// Checks a history for linearizability, key by key. Linearizability is local, so a history is linearizable if each
+/// key's subhistory is (Herlihy and Wing 1990, theorem 1).
 package struct LinearizabilityChecker {
     package enum Verdict: Equatable, Sendable {
         case linearizable
-        /// No order of the key's operations explains what its clients saw; the sentence names where it breaks.
+        /// No order of the key's operations explains what its clients saw; the message says where the search failed.
         case violation(key: String, String)
         /// The search for this key grew past its limit.
         case undecided(key: String)

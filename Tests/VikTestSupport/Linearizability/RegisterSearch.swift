@@ -1,9 +1,9 @@
-/// Searches an order of one key's operations in which every read returns what the last write before it wrote, and which
-/// keeps the order of operations that did not overlap. A plain value, used once.
+/// Searches for an order of one key's operations in which every read returns the latest write, and non-overlapping
+/// operations keep their real-time order. A plain value, used once.
 ///
-/// This is the algorithm of Wing and Gong (1993) with Lowe's memory of visited states (2017): walk through calls and
-/// returns in order of time, try each operation whose call was passed as the next one, go back at a return whose
-/// operation has found no place, and never visit the same set of placed operations with the same value twice.
+/// This is the algorithm of Wing and Gong (1993) with Lowe's memoization (2017): walk through calls and returns in time
+/// order, try each operation already called as the next one, backtrack at the return of an unplaced operation, and
+/// never visit the same set of placed operations with the same value twice.
 struct RegisterSearch {
     enum Outcome: Equatable {
         case found
@@ -15,13 +15,13 @@ struct RegisterSearch {
         let source: HistoryOperation
         /// The value written or read; 0 is "no such key".
         let value: Int
-        /// Nil: unknown outcome, may take effect at any time after its call or never.
+        /// Nil if the outcome is unknown: the operation may take effect at any time after its call, or never.
         let end: UInt64?
 
         var isRead: Bool { source.kind == .get }
     }
 
-    /// A call or a return, in a doubly linked list in order of time; 0 is the list's head.
+    /// A call or a return, in a doubly linked list in time order; 0 is the list's head.
     private struct Event {
         let operation: Int
         let isReturn: Bool
@@ -38,13 +38,13 @@ struct RegisterSearch {
     private var events: [Event] = []
     /// The return of each operation, or 0.
     private var returnEvent: [Int] = []
-    /// For each delete of unknown outcome the one called before it, or -1.
+    /// For each delete with an unknown outcome, the previously called such delete, or -1.
     private var earlierUnknownDelete: [Int] = []
     private let impossibleRead: HistoryOperation?
 
     init(_ all: [HistoryOperation]) {
-        // A write that surely had no effect, and a read that told nothing, constrain nothing. Nor does a write of
-        // unknown outcome whose value nobody read: if an order exists with it, one exists without.
+        // Writes known to have had no effect and failed reads impose no constraints. Nor does a write with an unknown
+        // outcome whose value was never read: if an order exists with it, one exists without it.
         let reads = all.filter { $0.kind == .get && $0.outcome == .ok }
         let seen = Set(reads.compactMap(\.value))
         let relevant = all.filter { operation in
@@ -86,7 +86,7 @@ struct RegisterSearch {
         }
     }
 
-    /// Deletes of unknown outcome differ in nothing but their call, so it is enough to try them in order of call.
+    /// Deletes with an unknown outcome differ only in their call time, so it is enough to try them in call order.
     private mutating func linkUnknownDeletes() {
         earlierUnknownDelete = Array(repeating: -1, count: operations.count)
         var last = -1
@@ -141,7 +141,7 @@ struct RegisterSearch {
         return .found
     }
 
-    /// The value after `index` took effect, or nil if it cannot be the next.
+    /// The value after `index` took effect, or nil if it cannot come next.
     private func result(of index: Int, on value: Int, _ placed: [UInt64]) -> Int? {
         let operation = operations[index]
         if operation.isRead { return operation.value == value ? value : nil }

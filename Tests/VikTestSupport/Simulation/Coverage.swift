@@ -1,4 +1,4 @@
-/// What happened in a run, or in many: a green suite says what it has seen. A plain value.
+/// Counts the events of one or more runs, so that a passing suite can report what it exercised. A plain value.
 package struct Coverage: Sendable {
     package enum Counter: String, CaseIterable, Sendable {
         case elections = "leaders elected"
@@ -106,7 +106,7 @@ package struct Coverage: Sendable {
         for index in counts.indices { counts[index] += other.counts[index] }
     }
 
-    /// What never happened.
+    /// The events that never occurred.
     package var missing: [Counter] {
         zip(Counter.allCases, counts).filter { $0.1 == 0 }.map(\.0)
     }

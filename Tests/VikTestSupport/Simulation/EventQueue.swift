@@ -1,5 +1,5 @@
-/// What will happen, in order of time; what is due at the same time happens in the order in which it was scheduled. A
-/// plain value: a binary heap.
+/// Pending events in time order; events due at the same time run in the order they were scheduled. A plain value: a
+/// binary heap.
 struct EventQueue {
     private struct Event {
         let time: UInt64

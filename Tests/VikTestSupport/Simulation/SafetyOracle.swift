@@ -2,8 +2,8 @@ import NIOCore
 import VikDB
 import VikWire
 
-/// Knows everything that all nodes ever did, and holds each step against what Raft promises (Ongaro and Ousterhout
-/// 2014, figure 3). A plain value.
+/// Records everything the nodes do, and checks each step against Raft's guarantees (Ongaro and Ousterhout 2014, figure
+/// 3). A plain value.
 struct SafetyOracle {
     private struct Place: Hashable {
         let index: LogIndex
@@ -13,7 +13,7 @@ struct SafetyOracle {
     private struct Known {
         let previousTerm: Term
         let entry: Entry
-        /// When the first log had it, in microseconds.
+        /// When the entry first appeared in any log, in microseconds.
         let since: UInt64
     }
 
@@ -26,27 +26,27 @@ struct SafetyOracle {
     private var ballots: [Ballot: MemberID] = [:]
     private var known: [Place: Known] = [:]
     private var base: LogIndex = 0
-    /// The one history after `base`.
+    /// The committed entries after `base`.
     private(set) var committed: [Entry] = []
     private(set) var model = StateModel()
     private var lives = TrueLifetimes()
     /// The newest committed configuration.
     private(set) var configuration: Configuration?
     private(set) var configurationIndex: LogIndex = 0
-    /// All that there ever were.
+    /// Every member id ever used.
     private var memberIDs: Set<MemberID> = []
     /// The highest index that a store, lost or not, acknowledged to the leader of a term.
     var acknowledged: [StoreID: [Term: LogIndex]] = [:]
-    /// The highest index of a write, or of a linearizable read, that a client knows the answer to.
+    /// The highest index of a write or linearizable read whose response has reached a client.
     var heardIndex: LogIndex = 0
     /// What clients did and saw.
     var history = History()
 
     init() {}
 
-    /// A cluster that begins with old data.
+    /// A cluster that starts with existing data.
     ///
-    /// - Parameter state: as it is at `index`, which its log follows.
+    /// - Parameter state: the state at `index`, after which the log starts.
     init(_ configuration: Configuration, after index: LogIndex, _ state: ClusterModel) {
         base = index
         self.configuration = configuration
@@ -85,7 +85,7 @@ struct SafetyOracle {
             return false
         }
         leaders[core.term] = core.id
-        // A late election may end when a later leader has committed already: it need not know of that.
+        // A delayed election may finish after a newer leader has committed entries; its winner need not have those.
         for entry in committed where entry.term < core.term {
             guard let term = core.termOfEntry(at: entry.index) else {
                 if entry.index <= core.lastIndex { continue }
@@ -102,23 +102,23 @@ struct SafetyOracle {
 
     // MARK: Logs
 
-    /// An entry stands in a log: log matching holds if index and term always mean the same entry after the same term.
+    /// Checks an entry in a log for log matching: an index and term always identify the same entry and previous term.
     mutating func contains(_ entry: Entry, after previousTerm: Term, at now: UInt64) throws(Violation) {
         let place = Place(index: entry.index, term: entry.term)
         guard let before = known[place] else {
             known[place] = Known(previousTerm: previousTerm, entry: entry, since: now)
             return
         }
-        // After a base whose term is not known any more there is nothing to compare.
+        // There is nothing to compare if the term of the base is no longer known.
         if before.previousTerm != previousTerm, previousTerm != .max {
             throw Violation("entry \(entry.index) of term \(entry.term) follows two different terms")
         }
         if before.entry != entry { throw Violation("two entries have index \(entry.index) and term \(entry.term)") }
     }
 
-    /// A node takes `index` for committed, with this term in its own log (nil: compacted).
+    /// Records that a node considers `index` committed, with `term` in its own log (nil if compacted).
     ///
-    /// - Returns: whether nobody did before.
+    /// - Returns: whether it is the first node to do so.
     mutating func commits(
         _ index: LogIndex, term: Term?, by member: MemberID, at now: UInt64
     ) throws(Violation) -> Bool {
@@ -153,7 +153,7 @@ struct SafetyOracle {
         return true
     }
 
-    /// Keys have ended by themselves. To clients that looks as if somebody had deleted them.
+    /// Records expired keys. To clients, expiry looks like a delete.
     private mutating func noteEnds(
         _ ends: [(key: [UInt8], cause: Change.Cause)], of known: Known, _ before: ClusterModel, at now: UInt64
     ) throws(Violation) {
@@ -191,7 +191,7 @@ struct SafetyOracle {
     }
 }
 
-/// When keys and leases may end at the earliest, by the only true clock of the simulation. A plain value.
+/// The earliest times at which keys and leases may expire, by the simulation's true clock. A plain value.
 struct TrueLifetimes {
     /// In microseconds.
     private var keys: [[UInt8]: UInt64] = [:]
@@ -199,7 +199,7 @@ struct TrueLifetimes {
 
     /// - Parameters:
     ///   - model: the state after the entry.
-    ///   - since: when the entry came to a log.
+    ///   - since: when the entry first appeared in a log.
     mutating func follow(_ entry: Entry, to model: StateModel, since: UInt64) {
         switch entry.kind {
         case .transaction:
@@ -226,7 +226,7 @@ struct TrueLifetimes {
         }
     }
 
-    /// Nil: it began with old data.
+    /// Nil if the lease was part of the cluster's initial data.
     func earliestEnd(of lease: LogIndex) -> UInt64? { leases[lease] }
 
     func earliestEnd(of key: [UInt8], in model: ClusterModel) -> UInt64? {

@@ -2,28 +2,28 @@ import NIOCore
 import VikDB
 import VikWire
 
-/// A request as its client sees it, until it knows how it ended.
+/// A pending request, as its client sees it.
 struct SimulatedRequest {
     enum Kind {
         /// The writes of one command; a nil value deletes.
         case write(command: ByteBuffer, items: [(key: String, value: String?)])
-        /// Its client may want to read something along.
+        /// A transaction with optional reads.
         case transaction(Transaction, TransactionReads?)
         case lease(LeaseCommand)
         case get(key: String, ReadConsistency)
         case range(start: String, end: String, limit: Int, ReadConsistency)
         /// A page of a range whose pages all show the state at `index`; nil for the first one.
         case page(start: String, end: String, limit: Int, Pin, index: LogIndex?)
-        /// The next part of a backup, of which these bytes came before.
+        /// The next part of a backup, with the bytes received so far.
         case backup(StreamStep, [UInt8], index: LogIndex?)
-        /// What the next entries did.
+        /// The changes made by the entries after an index.
         case changes(after: LogIndex, ReadConsistency)
     }
 
     let client: Int
     let kind: Kind
     let call: UInt64
-    /// The highest index that any client had heard of by then.
+    /// The highest index that any client had seen at the time of the call.
     let floor: LogIndex
     let node: SimulatedNode
     let process: Int
@@ -39,21 +39,21 @@ struct SimulatedRequest {
     }
 }
 
-/// What the clients know and wait for. A plain value.
+/// The clients' state and pending requests. A plain value.
 struct ClientState {
     let sinks = (0..<3).map { _ in SimulatedSink() }
     var pending: [UInt64: SimulatedRequest] = [:]
-    /// Requests that reached a process which has not answered yet, and that process.
+    /// The process that holds each request still awaiting a response.
     var unanswered: [UInt64: Int] = [:]
     var outcomes: [UInt64: Reply.Outcome] = [:]
-    /// Writes that the node said have no effect.
+    /// Writes that the node reported as not applied.
     var refused: Set<UInt64> = []
     var isIssuing = false
-    /// Those that clients were granted, and may be over.
+    /// Leases granted to clients; some may have ended.
     var leases: [LogIndex] = []
-    /// Transactions with an idempotency key whose clients do not know that they were refused.
+    /// Transactions that have an idempotency key and are not known to have been rejected.
     var repeatable: [Transaction] = []
-    /// Requests that repeat one of them.
+    /// Requests that retry one of those transactions.
     var repetitions: Set<UInt64> = []
     /// Where writes go first.
     var leaderHint = 0

@@ -6,7 +6,7 @@ import VikWire
 struct SimulatedNetwork {
     /// `isCut[a][b]`: nothing gets from a to b.
     private var isCut: [[Bool]]
-    /// `areAppendsCut[a][b]`: no entries get from a to b, all else does.
+    /// `areAppendsCut[a][b]`: no entries get from a to b, but other messages do.
     private var areAppendsCut: [[Bool]]
     /// Latest arrival by direction and channel, for links that keep order.
     private var lastArrival: [UInt64]
@@ -57,7 +57,7 @@ struct SimulatedNetwork {
         for index in isCut.indices { isCut[index] = Array(repeating: false, count: nodeCount) }
     }
 
-    /// Whether nothing waits behind a message that takes long, on links that keep order.
+    /// Whether no ordered link is held up by a delayed message.
     func isThrough(at now: UInt64) -> Bool { lastArrival.allSatisfy { $0 <= now } }
 
     /// When copies of a message sent now will arrive; none if it is lost.
@@ -87,7 +87,7 @@ struct SimulatedNetwork {
 }
 
 extension Message {
-    /// The message after its way through the real codec.
+    /// The message after a round trip through the real codec.
     func codecRoundTrip() throws(WireError) -> Message {
         var buffer = ByteBuffer()
         FrameEncoder.write(self, into: &buffer)

@@ -5,16 +5,16 @@ import VikWire
 /// A machine of the simulation: an address and a disk, and most of the time a process. Bound to its simulation.
 package final class SimulatedNode {
     package let position: Int
-    /// Where it is first; a process listens where the configuration in its store has it.
+    /// The initial address; a process listens on the address in its stored configuration.
     let address: String
-    /// Who it is; a spare is nobody until the cluster has added it.
+    /// The member id; a spare has none until the cluster adds it.
     var member: MemberID
-    /// Not any more once it was taken away: whatever it becomes then, it bootstraps nothing.
+    /// False once the machine is decommissioned: it never bootstraps again, even if it is reused.
     var isFounder: Bool
     var disk = MemoryFileSystem()
     var process: SimulatedProcess?
     var store = StoreID.zero
-    /// While paused, everything that should happen to the process is kept here.
+    /// While the process is paused, its events are queued in `kept`.
     var isPaused = false
     var kept: [() -> Void] = []
     /// Syncs take this many times as long.
@@ -22,18 +22,18 @@ package final class SimulatedNode {
     var isRestartDue = false
     /// The disk was told to fail: the node may stop.
     var expectsFailure = false
-    /// Its store is recorded, and holds the entry that says so: it remembers what it promises.
+    /// Its store is on record and holds the entry that says so, so it remembers its promises.
     var isTrusted = false
     /// Its disk was lost, and the new one is not trusted yet.
     var hasLostDisk = false
-    /// What was claimed of the disk's content, and must be found again.
+    /// The node's claims about its disk, which must still hold after a restart.
     var claims = Claims()
     /// The disk is an older copy of itself, and a leader may still notice.
     var rollback: Rollback?
     package var hasNoticedRollback: Bool { rollback?.isNoticed ?? false }
     /// It belongs to the cluster that has lost its majority, see ``Simulation/judging(_:_:)``.
     var isFormer = false
-    /// The disk that was replaced, on a shelf.
+    /// The replaced disk, kept for later.
     var formerStore: ShelvedStore?
 
     init(position: Int, isFounder: Bool) {
@@ -53,14 +53,14 @@ package final class SimulatedNode {
     static let tableDirectory = "/data/tables"
 }
 
-/// A disk that is in no machine at present, and what was claimed of it. A plain value but for the disk.
+/// A disk that is not currently in a machine, and the claims made about it. A plain value except for the disk.
 struct ShelvedStore {
     let disk: MemoryFileSystem
     let store: StoreID
     let claims: Claims
 }
 
-/// An older copy of a disk that has taken its place. A plain value but for the disk.
+/// The replacement of a disk by an older copy of it. A plain value except for the disk.
 struct Rollback {
     /// The disk that was there before.
     let newer: ShelvedStore
@@ -72,17 +72,17 @@ struct Rollback {
     var isNoticed = false
 }
 
-/// What a node has told others, or done, that must survive a crash. A plain value.
+/// The state that must survive a crash because the node has reported it or acted on it. A plain value.
 struct Claims {
     var term: Term = 0
-    /// The vote given in `term`.
+    /// The vote cast in `term`.
     var vote = MemberID.none
     /// The log is durable up to here.
     var durable: LogIndex = 0
     /// How the last process ended: its log and hard state, durable or not.
     private(set) var atEnd: (log: LogShadow, hardState: HardState)?
-    /// Up to here the disk may have counted for something, once its process has ended: a leader counts its own log
-    /// without telling anybody.
+    /// The highest index at which the disk may have counted towards a quorum, once its process has ended. A leader
+    /// counts its own log without sending an acknowledgement.
     var reach: LogIndex { max(durable, atEnd?.log.last ?? 0) }
 
     mutating func claim(term newTerm: Term) {
@@ -103,7 +103,7 @@ struct Claims {
     }
 }
 
-/// One life of a node, from start to crash or stop. Bound to its simulation.
+/// One run of a node, from start to crash or stop. Bound to its simulation.
 final class SimulatedProcess {
     let number: Int
     unowned let node: SimulatedNode
@@ -115,7 +115,7 @@ final class SimulatedProcess {
     let executor = SimulatedExecutor()
     let inbox = SimulatedInbox()
     private let sender = SimulatedSender()
-    /// Of its stored configuration, or of `-cluster`, or of the answer to its request to join.
+    /// From its stored configuration, from `-cluster`, or from the response to its join request.
     private let firstPeers: [MemberID: String]
     let shell: NodeShell
 
@@ -126,21 +126,20 @@ final class SimulatedProcess {
     var jobs: [[SimulatedExecutor.Job]] = Array(repeating: [], count: Lane.allCases.count)
     var laneIsFreeAt: [UInt64] = Array(repeating: 0, count: Lane.allCases.count)
     var lastPostOfLane: [UInt64] = Array(repeating: 0, count: Lane.allCases.count)
-    /// The process of each peer that a connection reaches, as far as this one knows.
+    /// For each peer, the process that this one believes it is connected to.
     var connected: [Int: Int] = [:]
-    /// The peers to whom a connection for entries is open, as far as this one knows.
+    /// The peers to which this process believes it has an open connection for entries.
     var appendLinks: Set<Int> = []
-    /// The same of connections for snapshots. A number of its own for each, because chunks arrive in order or not at
-    /// all.
+    /// Likewise for snapshots. Each connection has its own number, because chunks arrive in order or not at all.
     var snapshotLinks: [Int: (target: Int, number: Int, lastArrival: UInt64)] = [:]
     var shadow: LogShadow
     var seenTerm: Term = 0
     var seenCommit: LogIndex = 0
     var seenApplied: LogIndex = 0
     var wasLeader = false
-    /// Whether it led before its last turn.
+    /// Whether it was the leader before its last turn.
     var ledBefore = false
-    /// As of the turn before.
+    /// As of the previous turn.
     var seenConfiguration: Configuration?
 
     init(
@@ -178,16 +177,16 @@ final class SimulatedProcess {
 
     var snapshotReceivers: Set<MemberID> { sender.snapshotReceivers }
 
-    /// Whether it dials, and listens to, a member.
+    /// Whether it dials the member and accepts its connections.
     func knows(_ member: MemberID) -> Bool { address(of: member) != nil }
 
     /// Where it dials a member.
     func address(of member: MemberID) -> String? { (sender.peers ?? firstPeers)[member] }
 
-    /// Peers whose address has changed since the last call: the connections to the former one end.
+    /// Peers whose address has changed since the last call; connections to the old address are closed.
     func takeMovedPeers() -> Set<MemberID> { sender.takeMovedPeers() }
 
-    /// Whom it expects at an address.
+    /// The members it expects at an address.
     func members(at address: String) -> [MemberID] {
         (sender.peers ?? firstPeers).filter { $0.value == address }.map(\.key)
     }
@@ -204,7 +203,7 @@ final class SimulatedProcess {
         identity.refusal(to: hello, shell.localHello(to: hello.member))
     }
 
-    /// Why it refuses a hello, or the answer to its own.
+    /// The reason, if any, for rejecting a hello or the response to its own hello.
     func refusal(of hello: Hello, dialled: MemberID? = nil) -> HelloRefusal? {
         identity.refusal(
             of: hello, shell.localHello(to: hello.member), dialled: dialled.map { ($0, .control) }, isPeer: knows)
@@ -238,7 +237,7 @@ struct LogShadow {
         terms.removeLast(Int(last - index))
     }
 
-    /// What is at or before `index` is not in the log any more; nor anything, if the log does not go on from there.
+    /// Drops the entries through `index`, or all entries if the log does not match `term` at that index.
     mutating func begin(after index: LogIndex, _ term: Term) {
         if self.term(at: index) == term {
             terms.removeFirst(Int(index - base))

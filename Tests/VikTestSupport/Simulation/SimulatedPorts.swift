@@ -2,7 +2,7 @@ import Synchronization
 import VikDB
 import VikWire
 
-/// Gathers what the code under test hands out, until the simulation takes it and decides when it has its effect.
+/// Collects the output of the code under test until the simulation takes it and decides when it takes effect.
 final class Mailbox<Element: Sendable>: Sendable {
     private let elements = Mutex<[Element]>([])
 
@@ -18,7 +18,7 @@ final class Mailbox<Element: Sendable>: Sendable {
     }
 }
 
-/// Keeps jobs until the simulation runs them.
+/// Holds jobs until the simulation runs them.
 final class SimulatedExecutor: Executor {
     struct Job: Sendable {
         let lane: Lane
@@ -32,7 +32,7 @@ final class SimulatedExecutor: Executor {
     }
 }
 
-/// Keeps what jobs report until the simulation lets it arrive.
+/// Holds job results until the simulation delivers them.
 final class SimulatedInbox: NodeInbox {
     let posted = Mailbox<NodeInput>()
 
@@ -41,12 +41,12 @@ final class SimulatedInbox: NodeInbox {
     }
 }
 
-/// Keeps a node's messages until the simulation gives them to the network.
+/// Holds a node's messages until the simulation hands them to the network.
 final class SimulatedSender: PeerSender {
     private(set) var outgoing: [(message: Message, member: MemberID)] = []
-    /// Whom the node has a connection for a snapshot to, as it wants.
+    /// The members to which the node wants a snapshot connection.
     private(set) var snapshotReceivers: Set<MemberID> = []
-    /// Whom it dials, and where, and listens to; nil: those that it knew at its start.
+    /// The peers it dials and accepts, with their addresses; nil means the peers it knew at startup.
     private(set) var peers: [MemberID: String]?
     private var movedPeers: Set<MemberID> = []
 
@@ -74,7 +74,7 @@ final class SimulatedSender: PeerSender {
         snapshotReceivers.remove(member)
     }
 
-    /// What members said that no member can: where all are honest, there is none.
+    /// Protocol violations by other members; empty if all members are honest.
     private(set) var refusals: [(member: MemberID, reason: String)] = []
 
     func refuse(_ member: MemberID, reason: String) {
@@ -89,7 +89,7 @@ final class SimulatedSender: PeerSender {
     }
 }
 
-/// Keeps replies to clients.
+/// Collects replies to clients.
 final class SimulatedSink: ReplySink {
     let replies = Mailbox<Reply>()
 

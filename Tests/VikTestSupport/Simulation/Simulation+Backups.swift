@@ -2,9 +2,10 @@ import NIOCore
 import VikDB
 import VikWire
 
-/// Clients that read backups, while whatever else happens: each must be the committed state at its index.
+/// Clients that read backups concurrently with everything else. Each backup must equal the committed state at its
+/// index.
 extension Simulation {
-    /// - Returns: whether the client goes on reading.
+    /// - Returns: whether the client continues reading.
     func readNextPart(after request: SimulatedRequest, _ outcome: Reply.Outcome?) -> Bool {
         guard case .backup(_, let bytes, _) = request.kind, case .answered(.part(let part), let index) = outcome
         else {

@@ -2,7 +2,7 @@ import NIOCore
 import VikDB
 import VikWire
 
-/// Clients: what they ask, how it ends for them, and whether the answer is right.
+/// Clients: issuing requests, recording outcomes and checking responses.
 extension Simulation {
     func startClients() {
         clients.isIssuing = true
@@ -16,7 +16,7 @@ extension Simulation {
         }
     }
 
-    /// - Returns: whether there is a request now that the client waits for.
+    /// - Returns: whether the client now has a pending request.
     private func issueAny(_ client: Int) -> Bool {
         let dice = Int.random(in: 0..<100, using: &random)
         let isWrite = dice < 55
@@ -125,7 +125,7 @@ extension Simulation {
             clients.unanswered[token] = process.number
             arrive(input, at: process)
         }
-        // The client's patience is longer than the node's, but not endless: a node may be paused.
+        // The client's timeout is longer than the node's, but finite, because a node may be paused.
         let patience = UInt64(profile.nodeOptions.requestWaitTicks) * 10_000 * 2
         schedule(after: patience) { [unowned self] in
             if clients.pending[token] != nil { conclude(token, nil) }
@@ -133,14 +133,14 @@ extension Simulation {
         return token
     }
 
-    /// The process is gone, and with it the answers to what it was asked.
+    /// Gives up on the requests pending at a process that has ended.
     func abandonRequests(at process: SimulatedProcess) {
         let tokens = clients.pending.filter { $0.value.process == process.number }.map(\.key).sorted()
         for token in tokens { conclude(token, nil) }
         clients.unanswered = clients.unanswered.filter { $0.value != process.number }
     }
 
-    // MARK: Answers
+    // MARK: Responses
 
     func takeReplies() {
         for sink in clients.sinks {
@@ -151,7 +151,7 @@ extension Simulation {
                 if let request = clients.pending[reply.token] {
                     judging(request.node) { judge(reply, to: request) }
                 }
-                // Some answers never reach their client.
+                // Some responses never reach their client.
                 if isFaulty, chance(2) { continue }
                 schedule(after: draw(0...300)) { [unowned self] in
                     if clients.pending[reply.token] != nil { conclude(reply.token, reply.outcome) }
@@ -160,7 +160,7 @@ extension Simulation {
         }
     }
 
-    /// An answer is held against the committed history at once, whether or not it reaches its client.
+    /// Checks a response against the committed history immediately, whether or not it reaches its client.
     private func judge(_ reply: Reply, to request: SimulatedRequest) {
         trace.note(12, reply.token, text: "request \(reply.token): \(brief(reply.outcome))")
         switch reply.outcome {
@@ -201,7 +201,7 @@ extension Simulation {
         }
     }
 
-    /// A node that has passed a transaction on does not know the keys that it deleted.
+    /// A node that forwarded a transaction does not know which keys it deleted.
     private func matches(_ result: CommandResult, _ decision: Decision) -> Bool {
         guard case .decided(var result, _) = result else { return false }
         for (place, deletion) in result.deletions.enumerated() where deletion.keys.isEmpty {
@@ -244,7 +244,7 @@ extension Simulation {
         }
     }
 
-    /// The client knows how its request ended, or gives up (nil), and goes on.
+    /// The client learns the outcome of its request, or gives up (nil), and continues.
     private func conclude(_ token: UInt64, _ outcome: Reply.Outcome?) {
         let request = clients.pending.removeValue(forKey: token)!
         clients.outcomes[token] = outcome
@@ -270,7 +270,7 @@ extension Simulation {
         }
     }
 
-    /// Some clients read on in the state of the first page, as long as its node keeps that.
+    /// Some clients keep paging through the state pinned by the first page, for as long as the node retains it.
     private func readNextPage(after request: SimulatedRequest, _ outcome: Reply.Outcome?) -> Bool {
         guard clients.isIssuing, case .page(_, let end, let limit, _, _) = request.kind,
             case .answered(.page(let page), let index) = outcome, let next = page.next, let pin = page.pin,

@@ -2,7 +2,7 @@ import Glibc
 import VikDB
 import VikWire
 
-/// What goes wrong while a run is in its faulty time.
+/// The faults injected during the fault phase of a run.
 extension Simulation {
     func startFaults() {
         isFaulty = true
@@ -90,9 +90,9 @@ extension Simulation {
         return voters.count { $0 !== node && remembers($0) } >= quorum
     }
 
-    /// Whether a node's disk vouches for what the cluster knows of it and of the others. Without a majority of such
-    /// nodes no leader can be elected: a member does not recognize a store of which it does not know that it has
-    /// replaced another.
+    /// Whether a node is trusted and its disk has the current configuration as committed. No leader can be elected
+    /// without a majority of such nodes, because a member recognizes a replacement store only once it knows of the
+    /// replacement.
     private func remembers(_ node: SimulatedNode) -> Bool {
         node.isTrusted && (durableLog(on: node.disk)?.hardState.commit ?? 0) >= oracle.configurationIndex
     }
@@ -108,7 +108,7 @@ extension Simulation {
         schedule(after: draw(50_000...2_000_000)) { [unowned self] in network.heal() }
     }
 
-    /// The faults end: whole links, quick disks, and, unless those that are down are to stay so, all nodes up.
+    /// Ends the faults: heals the links, restores disk speed and, if `restarting`, starts the nodes that are down.
     func endFaults(restarting: Bool) {
         trace.note(14, text: "calm")
         isFaulty = false

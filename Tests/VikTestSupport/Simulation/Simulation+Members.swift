@@ -1,7 +1,7 @@
 import VikDB
 import VikWire
 
-/// Operators: they add machines, take them away, and move the office, whatever else goes on.
+/// Operators, who add and remove machines and transfer leadership concurrently with everything else.
 extension Simulation {
     /// Asks some node, most often the leader, for a change that may or may not make sense.
     func changeMembers() {
@@ -20,7 +20,7 @@ extension Simulation {
         ask(request)
     }
 
-    /// One member leaves for long; then a spare is added, and once it votes another founder is removed.
+    /// One member goes down for a long time. A spare is then added, and once it is a voter another founder is removed.
     func replaceMember() {
         guard let configuration = oracle.configuration, let leader = leaderPosition,
             let spare = nodes.first(where: { $0.member == .none }),
@@ -47,19 +47,19 @@ extension Simulation {
         }
     }
 
-    /// One voter leaves for long; then another gets a new address, and once it knows, it starts there.
+    /// One voter goes down for a long time. Another is then given a new address, and restarts there once it knows.
     func moveMember() {
         guard let configuration = oracle.configuration, let leader = leaderPosition else { return }
         let others = voters(of: configuration).nodes.filter { $0.position != leader && $0.process != nil }
             .shuffled(using: &random)
         guard let away = others.first else { return }
-        // The leader moves where there is nobody else.
+        // If there is no other voter to move, the leader moves.
         let moving = others.count > 1 ? others[1] : nodes[leader]
         crash(away, restartAfter: draw(3_000_000...8_000_000))
         move(moving, askedAt: leader)
     }
 
-    /// Asks for a new address of a node, which leaves its old one as soon as its disk has the entry that says so.
+    /// Requests a new address for a node, which leaves its old address as soon as that entry is on its disk.
     package func move(_ node: SimulatedNode, askedAt leader: Int) {
         nextPort += 1
         let address = "\(node.nodeName):\(nextPort)"
@@ -81,7 +81,7 @@ extension Simulation {
         }
     }
 
-    /// A leader with one other voter removes it while that one does not answer, and reads wait for it.
+    /// A leader removes the only other voter while that voter is unresponsive and reads are waiting for it.
     func shrinkQuorum() {
         guard let configuration = oracle.configuration, configuration.voterCount == 2, let leader = leaderPosition,
             let other = voters(of: configuration).nodes.first(where: { $0.position != leader && $0.process != nil })
@@ -116,8 +116,8 @@ extension Simulation {
         }
     }
 
-    /// Draws the consequences of a committed configuration for the machines: one that was added is started, one that
-    /// was removed is taken away some time later, and comes back, if at all, as another member with an empty disk.
+    /// Applies a committed configuration to the machines. An added machine is started. A removed machine is
+    /// decommissioned some time later, and can return only as a new member with an empty disk.
     func staff() {
         takeOperatorReplies()
         guard let configuration = oracle.configuration, oracle.configurationIndex > staffedIndex else { return }

@@ -4,7 +4,7 @@ import VikWire
 
 /// Messages and connections.
 extension Simulation {
-    /// Nil: nobody is that member any more, or yet.
+    /// Nil if no node currently has that member id.
     func node(_ member: MemberID) -> SimulatedNode? {
         nodes.first { $0.member == member }
     }
@@ -14,11 +14,11 @@ extension Simulation {
         noteClaims(of: message, by: process, to: member)
         guard let receiver = node(member) else { return }
         if message.channel == .snapshot { return sendChunk(message, from: process, to: receiver) }
-        // A message travels on a connection, and that reaches one process.
+        // A message travels on a connection, which leads to one specific process.
         guard let target = process.connected[receiver.position] else { return }
         var arrivals = network.arrivals(
             now: now, from: sender.position, to: receiver.position, on: message.channel, hostility, using: &random)
-        // No connection doubles what is sent on it. Raft's messages bear that, a client's write does not.
+        // Real connections never duplicate messages. Raft tolerates duplicates, but forwarded writes do not.
         if case .forwardedWrite = message { arrivals = Array(arrivals.prefix(1)) }
         if arrivals.isEmpty { coverage[.messagesLost] += 1 }
         if arrivals.count > 1 { coverage[.messagesDuplicated] += 1 }
@@ -30,7 +30,7 @@ extension Simulation {
         }
     }
 
-    /// Chunks arrive in order, all those before the connection breaks.
+    /// Chunks arrive in order and without loss until the connection breaks.
     private func sendChunk(_ message: Message, from process: SimulatedProcess, to receiver: SimulatedNode) {
         let position = receiver.position
         guard let link = process.snapshotLinks[position] else { return }
@@ -83,7 +83,7 @@ extension Simulation {
 
     // MARK: Connections
 
-    /// Dials, now and again, every peer that no connection reaches.
+    /// Periodically dials every peer that is not connected.
     func scheduleConnecting(_ process: SimulatedProcess, after delay: UInt64) {
         at(process, after: delay) { [unowned self] in
             for peer in nodes where peer !== process.node { connect(process, to: peer) }
@@ -93,7 +93,7 @@ extension Simulation {
         }
     }
 
-    /// A connection that carries entries is made, or breaks, some time after its link is whole or cut.
+    /// Opens or breaks a connection for entries some time after its link is healed or cut.
     private func followAppendLinks(of process: SimulatedProcess) {
         for peer in nodes where peer !== process.node && chance(30) {
             guard process.connected[peer.position] != nil else { continue }
@@ -109,13 +109,13 @@ extension Simulation {
     }
 
     private func cutAppendLink(of process: SimulatedProcess, to peer: SimulatedNode) {
-        // One that never opened does not break.
+        // A connection that never opened cannot break.
         guard process.appendLinks.remove(peer.position) != nil else { return }
         arrive(.appendsCutOff(peer.member), at: process)
     }
 
-    /// Whom the process expects where `target` listens. It dials where its log has a peer, and, if the peer is
-    /// connected to it, where that says that it is.
+    /// The member that the process expects at `target`'s address. It dials the address in its log and, if the peer has
+    /// connected to it, the address that the peer advertises.
     private func dialled(by process: SimulatedProcess, at target: SimulatedProcess) -> MemberID? {
         let member = target.node.member
         let isConnected = target.connected[process.node.position] == process.number
@@ -123,7 +123,7 @@ extension Simulation {
         return process.members(at: target.address).min()
     }
 
-    /// A handshake, judged as the transport does.
+    /// Performs a handshake with the same checks as the real transport.
     private func connect(_ process: SimulatedProcess, to peer: SimulatedNode) {
         guard let target = peer.process, !peer.isPaused, process.connected[peer.position] == nil,
             network.connects(process.node.position, peer.position), let member = dialled(by: process, at: target)
@@ -179,8 +179,8 @@ extension Simulation {
         }
     }
 
-    /// A founder whose store is empty has heard from a cluster that it does not know. It asks there who it is, and
-    /// starts anew if it is a member.
+    /// A founder with an empty store has heard from an unknown cluster. It asks that cluster for its identity, and
+    /// restarts if it is a member.
     private func findOutWhoThisIs(_ process: SimulatedProcess) {
         let node = process.node
         guard node.isFounder, !node.isFormer else { return }
@@ -193,7 +193,7 @@ extension Simulation {
         }
     }
 
-    /// Connections to and from those that are no peers any more end, and those to where a peer was before.
+    /// Closes connections to and from former peers, and to the old addresses of peers that have moved.
     func dropFormerPeers(of process: SimulatedProcess) {
         let moved = process.takeMovedPeers()
         for peer in nodes where moved.contains(peer.member) && process.connected[peer.position] != nil {
@@ -206,7 +206,7 @@ extension Simulation {
         }
     }
 
-    /// The connection from `process` to `peer` breaks, once it is noticed.
+    /// Breaks the connection from `process` to `peer` after a detection delay.
     func disconnect(_ process: SimulatedProcess, from peer: SimulatedNode, after delay: UInt64) {
         let number = process.connected[peer.position]
         at(process, after: delay) { [unowned self] in
@@ -221,7 +221,7 @@ extension Simulation {
         }
     }
 
-    /// Makes and breaks connections for snapshots as the node wants them.
+    /// Opens and closes snapshot connections as the node requests.
     func followSnapshotWishes(of process: SimulatedProcess) {
         for peer in nodes where peer !== process.node {
             let isWanted = process.snapshotReceivers.contains(peer.member)
@@ -237,7 +237,7 @@ extension Simulation {
         }
     }
 
-    /// Breaks the connections for snapshots of a process; it dials again.
+    /// Breaks a process's snapshot connections; it then redials.
     func cutSnapshotLinks(of process: SimulatedProcess) {
         for position in process.snapshotLinks.keys.sorted() { cutSnapshotLink(of: process, to: nodes[position]) }
     }
@@ -251,7 +251,7 @@ extension Simulation {
         arrive(.snapshotDisconnected(peer.member), at: process)
     }
 
-    /// Connections over cut links are noticed sooner or later, or not at all before the link is whole again.
+    /// A cut link is detected after a delay, or not at all before it heals.
     func noticeCuts() {
         for node in nodes {
             guard let process = node.process else { continue }

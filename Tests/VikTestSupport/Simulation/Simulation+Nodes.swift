@@ -1,7 +1,7 @@
 import VikDB
 import VikWire
 
-/// The life of nodes: start, turns of the loop, jobs, pause, stop, crash.
+/// The node lifecycle: start, turns of the loop, jobs, pause, stop, crash.
 extension Simulation {
     private static let tick: UInt64 = 10_000
 
@@ -16,7 +16,7 @@ extension Simulation {
 
     /// Opens the node's stores as production does, and begins to run it.
     func start(_ node: SimulatedNode) {
-        // A spare does not start before it is a member: until then it would only ask who it is.
+        // A spare does not start before it is a member: until then it would only ask for its identity.
         guard node.process == nil, violation == nil, node.member != .none else { return }
         node.isRestartDue = false
         replaceOlderCopy(of: node)
@@ -42,7 +42,7 @@ extension Simulation {
             let process = SimulatedProcess(
                 number: makeProcessNumber(), node: node, address: address(of: node, recovered), stores: stores,
                 recovered: recovered, cluster: node.isFounder ? cluster : [],
-                // Once there is a cluster, its operator takes the flag away.
+                // Once the cluster exists, the operator removes the flag.
                 bootstrapWithout: oracle.committedIndex > 0
                     ? [] : profile.founders[node.position]?.without.map { nodes[$0].address } ?? [],
                 joined: joined(node, recovered),
@@ -62,7 +62,7 @@ extension Simulation {
         }
     }
 
-    /// What a member answers when the node asks who it is.
+    /// The configuration that a member returns when the node asks for its identity.
     private func joined(_ node: SimulatedNode, _ recovered: RecoveredNode) -> Configuration? {
         node.isFounder || !recovered.state.configurations.isEmpty ? nil : oracle.configuration
     }
@@ -73,7 +73,7 @@ extension Simulation {
         return Dictionary(uniqueKeysWithValues: pairs)
     }
 
-    /// Where the node listens: where the newest configuration that it knows of has it.
+    /// The node's address in the newest configuration that it knows.
     private func address(of node: SimulatedNode, _ recovered: RecoveredNode) -> String {
         let known = recovered.state.configurations.last?.configuration ?? joined(node, recovered)
         return known?.member(node.member)?.address ?? node.address
@@ -85,7 +85,7 @@ extension Simulation {
             fileSystem: node.disk, logOptions: profile.logOptions, engineOptions: profile.engineOptions)
     }
 
-    /// Opening is itself cut short by a power loss, at any call.
+    /// Interrupts the opening of the stores with a power loss at a random call.
     private func crashInRecovery(_ node: SimulatedNode) {
         node.disk.crashAfter(calls: Int.random(in: 0..<40, using: &random))
         do throws(StorageError) {
@@ -106,7 +106,7 @@ extension Simulation {
     }
 
     private func scheduleTick(_ process: SimulatedProcess) {
-        // Timers of real machines are late now and then.
+        // Real timers occasionally fire late.
         let late = isFaulty && chance(2) ? draw(0...20_000) : 0
         at(process, after: Self.tick + late) { [unowned self] in
             arrive(.tick, at: process)
@@ -114,7 +114,7 @@ extension Simulation {
         }
     }
 
-    /// Something that happens to a process, if it still lives; kept while it is paused.
+    /// Schedules an action that runs only if the process is still alive, and is deferred while it is paused.
     func at(_ process: SimulatedProcess, after delay: UInt64, _ action: @escaping () -> Void) {
         schedule(after: delay) { [unowned self] in runIn(process, action) }
     }
@@ -130,7 +130,7 @@ extension Simulation {
 
     // MARK: Turns of the loop
 
-    /// An input reaches the node's loop; what else arrives before the turn shares it.
+    /// Delivers an input to the node's loop. Inputs that arrive before the next turn are handled together.
     func arrive(_ input: NodeInput, at process: SimulatedProcess) {
         process.inputs.append(input)
         guard !process.isTurnDue else { return }
@@ -154,7 +154,7 @@ extension Simulation {
         judging(process.node) { takeOutput(of: process) }
     }
 
-    /// Takes what a turn brought out of the shell, and judges where the node stands now.
+    /// Collects the shell's output from a turn, and checks the node's new state.
     private func takeOutput(of process: SimulatedProcess) {
         let core = process.shell.core
         trace.note(
@@ -185,7 +185,7 @@ extension Simulation {
             coverage[.cleanStops] += 1
             end(process, keep: .all, restartAfter: draw(10_000...500_000))
         } else if isFaulty, core.isInstalling, profile.faults.contains(.crash), chance(10) {
-            // Random crashes hardly ever hit so short a moment.
+            // Random crashes rarely hit such a short window.
             crash(process.node, restartAfter: draw(10_000...300_000))
         }
     }
@@ -210,7 +210,7 @@ extension Simulation {
             process.laneIsFreeAt[lane] = end
         }
         at(process, after: end - now) { [unowned self] in
-            // Reads run in any order, all other lanes in that of submission.
+            // Reads run in any order; all other lanes run in submission order.
             let next = job.lane == .read ? Int.random(in: 0..<process.jobs[lane].count, using: &random) : 0
             runJob(process.jobs[lane].remove(at: next), of: process)
         }
@@ -222,7 +222,7 @@ extension Simulation {
             text: "\(process.node.nodeName) \(job.lane) job")
         job.run()
         noteEngine(process)
-        // A job may have handed on to the next one.
+        // A job may have submitted a follow-up job.
         for job in process.executor.submitted.takeAll() { scheduleJob(job, of: process) }
         takeReplies()
         for input in process.inbox.posted.takeAll() {
@@ -244,7 +244,7 @@ extension Simulation {
         if process.log.bytesOnDisk >= UInt64(2 * profile.logOptions.segmentBytes) { coverage[.segmentsRotated] = 1 }
     }
 
-    // MARK: Ends
+    // MARK: Stops and crashes
 
     func drawKeep() -> MemoryFileSystem.Keep {
         [.none, .all, .random, .random].randomElement(using: &random)!
@@ -267,7 +267,7 @@ extension Simulation {
     private func end(_ process: SimulatedProcess, keep: MemoryFileSystem.Keep, restartAfter delay: UInt64?) {
         let node = process.node
         trace.note(5, UInt64(node.position), text: "\(node.nodeName) ends, keeping \(keep)")
-        // An answer that is out of the node has been given.
+        // Responses that have already left the node still count.
         takeReplies()
         node.claims.noteEnd(of: process)
         node.process = nil
@@ -287,7 +287,7 @@ extension Simulation {
             disconnect(peer, from: node, after: draw(0...5_000))
         }
         node.disk.crash(keep: keep, using: &random)
-        // Whoever still holds the process must not let it tidy up its disk when it goes.
+        // Detach the disk, so that the process cannot clean it up when its last reference is released.
         node.disk = node.disk.copy()
         if let delay { scheduleStart(of: node, after: delay) }
     }
@@ -310,17 +310,17 @@ extension Simulation {
         node.isPaused = false
         let kept = node.kept
         node.kept = []
-        // What came meanwhile is there at once, or comes in as fast as it is read.
+        // Inputs queued during the pause arrive either in one burst or as fast as they are read.
         let isBurst = chance(50)
         for action in kept { schedule(after: isBurst ? 0 : draw(0...500), action) }
     }
 
-    /// The node loses its disk, and starts anew with an empty one.
+    /// The node loses its disk and restarts with an empty one.
     package func wipe(_ node: SimulatedNode, restartAfter delay: UInt64?) {
         coverage[.wipes] += 1
         crash(node, restartAfter: delay)
         trace.note(8, UInt64(node.position), text: "\(node.nodeName) loses its disk")
-        // Nobody starts from an older copy again.
+        // An older copy is never reused.
         if node.store != .zero, node.rollback == nil {
             node.formerStore = ShelvedStore(disk: node.disk, store: node.store, claims: node.claims)
         }
@@ -332,8 +332,8 @@ extension Simulation {
         node.rollback = nil
     }
 
-    /// The disk that the node lost is back in the place of its present one, which goes on the shelf: a machine that was
-    /// replaced, or a volume that was not mounted. So the two take turns.
+    /// Swaps the node's current disk with the one it lost, as when a replaced machine or an unmounted volume comes
+    /// back. Repeated calls alternate between the two.
     package func bringBack(_ node: SimulatedNode, restartAfter delay: UInt64?) {
         guard let former = node.formerStore else { return }
         coverage[.zombies] += 1

@@ -1,25 +1,25 @@
 import VikDB
 import VikWire
 
-/// A member goes on alone, as `vikdb recover` lets it.
+/// Recovery of a cluster from a single member, as with `vikdb recover`.
 extension Simulation {
     private static let recoveryTime: UInt64 = 1_800_000_000
 
-    /// What if the others never came back? Now and then the disk of a node that has just crashed is copied, and goes on
-    /// alone as a cluster of its own. The simulated one knows nothing of it.
+    /// Occasionally, the disk of a node that has just crashed is copied and recovered as a separate cluster, as if the
+    /// others never came back. The simulated cluster is unaffected.
     func recoverCopy(of node: SimulatedNode) {
         guard node.process == nil, node.rollback == nil else { return }
         if recover(node, on: node.disk.copy()) != nil { coverage[.recoveries] += 1 }
     }
 
-    /// A power loss of all nodes; the disks of a majority seem to be lost for good, and an operator recovers the one of
-    /// the others that has most. The new cluster grows under faults, while former members come back, with their disks
-    /// or with empty ones, until their machines are needed. Neither cluster may ever hear the other.
+    /// All nodes lose power, a majority of the disks appear lost for good, and an operator recovers the most up-to-date
+    /// survivor. The new cluster grows under faults, while former members come back, with their old disks or empty
+    /// ones, until their machines are needed. Neither cluster may ever accept the other's messages.
     func loseMajority() {
         endFaults(restarting: false)
         clients.isIssuing = false
         for node in nodes { crash(node, restartAfter: nil) }
-        // What was to happen to the former cluster comes to nothing.
+        // Drain the events that were scheduled for the former cluster.
         run(for: 3_000_000)
         for node in nodes {
             crash(node, restartAfter: nil)
@@ -42,7 +42,7 @@ extension Simulation {
         startClients()
         isFaulty = true
         hostility = profile
-        // As everywhere: who is added, and whose disk is lost, must not be the same majority.
+        // As elsewhere, added members and lost disks must not combine into a majority.
         hostility.faults.removeAll { $0 == .wipe || $0 == .zombie }
         scheduleFault()
         scheduleGrowth()
@@ -65,7 +65,7 @@ extension Simulation {
         }
     }
 
-    /// The operator adds machines until the new cluster bears the loss of one.
+    /// The operator adds machines until the new cluster can tolerate losing one.
     private func scheduleGrowth() {
         schedule(after: draw(100_000...400_000)) { [unowned self] in
             guard isFaulty, let configuration = oracle.configuration else { return }
@@ -85,9 +85,9 @@ extension Simulation {
             logOptions: profile.logOptions, engineOptions: profile.engineOptions)
     }
 
-    /// Recovers a member's disk, sometimes with a power loss in between. It must have all that was committed.
+    /// Recovers a member's disk, sometimes interrupted by a power loss. No committed data may be missing.
     ///
-    /// - Returns: what is known of the new cluster; nil if there is nothing to go on with.
+    /// - Returns: the oracle for the new cluster; nil if there is nothing to recover.
     private func recover(_ node: SimulatedNode, on disk: MemoryFileSystem) -> SafetyOracle? {
         let last: LogPlace
         let index: LogIndex
@@ -123,7 +123,7 @@ extension Simulation {
             fail("the last member \(node.nodeName) is still one of several")
             return nil
         }
-        // Beyond what is committed, nobody else knows what its log holds.
+        // The oracle cannot check the state if the log ends in uncommitted entries.
         if oracle.committedEntry(at: last.index)?.term == last.term {
             let expected = oracle.model.range(from: "", to: "", at: last.index)
             guard state.values.count == expected.count,

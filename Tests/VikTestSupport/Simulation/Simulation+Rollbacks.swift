@@ -1,31 +1,32 @@
 import VikDB
 import VikWire
 
-/// Disks that are put back as they were a while ago: a restored backup, or the snapshot of a virtual machine.
+/// Disks that are rolled back to an earlier state, as by restoring a backup or a virtual machine snapshot.
 ///
-/// Raft promises nothing once a voter has forgotten votes and acknowledged entries: with a node that lacks an entry, it
-/// may elect a leader without it. A restarted node votes at once, so nobody can notice in time. Therefore a copy is put
-/// back at random only while a majority of the others keeps all that the store has promised since: see
-/// ``mayForget(_:since:)``. Each later quorum has one of those, so the store is no worse than one that was away, and
-/// every check of the simulation stands, whoever fails next and whether or not a leader notices.
+/// Raft guarantees nothing once a voter has forgotten votes and acknowledged entries: together with a node that lacks
+/// an entry, it may elect a leader without that entry. A restarted node votes immediately, so this cannot be detected
+/// in time. Random rollbacks therefore happen only while a majority, not counting this node, holds everything the store
+/// has promised since the copy: see ``mayForget(_:since:)``. Every later quorum includes one of those voters, so the
+/// store is no worse than one that was offline, and all checks remain valid, whichever node fails next and whether or
+/// not a leader notices.
 extension Simulation {
-    /// Longer than any message is under way: what the store said before has arrived, or never will.
+    /// Longer than any message is in flight, so the store's earlier messages have either arrived or been lost.
     private static let restoringTime: UInt64 = 600_000
     private static let pauseBetweenAttempts: UInt64 = 100_000
     private static let maxAttempts = 30
 
-    /// A copy of what is durable at a node, to be put back with ``rollBack(_:to:restartAfter:)``.
+    /// A copy of a node's durable data, to be restored with ``rollBack(_:to:restartAfter:)``.
     package func copyDisk(of node: SimulatedNode) -> MemoryFileSystem {
         node.disk.durableCopy()
     }
 
-    /// An older copy takes the place of the node's disk, whatever the others know.
+    /// Replaces the node's disk with an older copy, regardless of the other nodes' state.
     package func rollBack(_ node: SimulatedNode, to copy: MemoryFileSystem, restartAfter delay: UInt64) {
         crash(node, restartAfter: delay)
         putBack(copy, at: node, isLogAlone: false)
     }
 
-    /// Nothing is held against the copy that the newer disk had claimed.
+    /// The copy is not checked against the newer disk's claims.
     private func putBack(_ copy: MemoryFileSystem, at node: SimulatedNode, isLogAlone: Bool) {
         trace.note(
             20, UInt64(node.position), text: "\(node.nodeName)'s \(isLogAlone ? "log" : "disk") is an older copy")
@@ -41,14 +42,14 @@ extension Simulation {
         node.isTrusted = false
     }
 
-    // MARK: At random
+    // MARK: Random rollbacks
 
-    /// Saves the disk of some node, and a while later stops the node to put it back. One node at a time.
+    /// Copies a random node's disk, and later stops the node to restore the copy. Only one node is affected at a time.
     func scheduleBackup() {
         schedule(after: draw(50_000...800_000)) { [unowned self] in
             guard isFaulty else { return }
             let node = nodes.randomElement(using: &random)!
-            // A log and tables of different times are no backup of anything.
+            // A log and tables from different times are not a valid backup.
             guard node.rollback == nil else { return scheduleBackup() }
             let backup = ShelvedStore(disk: copyDisk(of: node), store: node.store, claims: Claims())
             schedule(after: draw(50_000...1_000_000)) { [unowned self] in
@@ -64,7 +65,7 @@ extension Simulation {
     }
 
     private func restore(_ backup: ShelvedStore, at node: SimulatedNode, attempts: Int) {
-        // Once the faults have ended, the node starts with what it has.
+        // Once the faults have ended, the node starts with its current disk.
         guard isFaulty, node.process == nil else { return scheduleBackup() }
         if mayForget(node, since: backup) {
             coverage[.rollbacks] += 1
@@ -79,16 +80,16 @@ extension Simulation {
         scheduleBackup()
     }
 
-    /// Whether a majority of the other voters keeps what a node that is down has promised since `backup`.
+    /// Whether enough other voters for a majority hold everything that a stopped node has promised since `backup`.
     ///
-    /// - **Entries**: all that its log ever had room for is committed and durable at each of them. So nothing that was
-    ///   committed with its help is lost, nor can a leader commit anything by an acknowledgement that it still counts.
-    /// - **Votes**: their disks have seen every term in which it has said something, and they follow a leader. So
-    ///   nobody can be elected in those terms any more, and it cannot vote twice.
-    /// - **Members**: the copy knows the present ones. Otherwise it might count a majority of those that are gone.
+    /// - **Entries**: every index that its log ever reached is committed and durable on each of them. So nothing
+    ///   committed with its help is lost, and a leader cannot commit anything on a stale acknowledgement.
+    /// - **Votes**: their disks have seen every term in which it sent a message, and they follow a leader. So no node
+    ///   can still be elected in those terms, and it cannot vote twice.
+    /// - **Members**: the copy knows the current members. Otherwise it might count a majority of former members.
     ///
-    /// The copy also holds nothing but committed entries. A leader takes others for what the store has acknowledged if
-    /// there are as many, and does not bring it up to date as long as it leads.
+    /// The copy must also hold only committed entries. If it held as many other entries as the store had acknowledged,
+    /// a leader would mistake them for the acknowledged ones, and would not repair the log during its term.
     private func mayForget(_ node: SimulatedNode, since backup: ShelvedStore) -> Bool {
         guard node.isTrusted, node.store == backup.store,
             let leader = leaderPosition.flatMap({ nodes[$0].process?.shell.core })
@@ -107,10 +108,10 @@ extension Simulation {
             && oracle.committedEntry(at: log.lastIndex)?.term == log.termRuns.last?.term ?? log.baseTerm
     }
 
-    // MARK: Who notices
+    // MARK: Detection
 
-    /// Notes whether there is a leader to which the store has acknowledged more than it has now. That one must not take
-    /// it for whole.
+    /// Records whether the store has acknowledged more to a leader than it now holds. That leader must not treat the
+    /// store as intact.
     private func noteWhoKnows(of node: SimulatedNode) {
         guard let process = node.process, let leader = leaderPosition.flatMap({ nodes[$0].process }),
             let known = leader.shell.core.acknowledgedLog(of: node.member), known.store == node.store,
@@ -119,7 +120,7 @@ extension Simulation {
         node.rollback?.knownInTerm = known.term
     }
 
-    /// Only leaders of terms in which the store has acknowledged something can notice that it has lost some of that.
+    /// A loss can be detected only by the leader of a term in which the store acknowledged entries.
     func noteCatchingUp(of node: SimulatedNode, _ core: borrowing RaftCore) {
         guard let newer = node.rollback?.newer.claims,
             node.claims.term > newer.term || core.applicable >= newer.durable
@@ -128,7 +129,7 @@ extension Simulation {
         node.rollback = nil
     }
 
-    /// A node has stopped because a leader knows what its store has lost. In a directed test, the test is the operator.
+    /// Handles a node that stopped because a leader detected its rollback. A directed test acts as the operator itself.
     func noticeRollback(of process: SimulatedProcess, _ failure: StorageError) {
         guard case .acknowledged? = process.shell.core.storeLoss else {
             return fail("\(process.node.nodeName) stopped, but no majority has lost anything: \(failure)")
@@ -138,9 +139,9 @@ extension Simulation {
         crash(process.node, restartAfter: profile.restoresBackups ? draw(10_000...500_000) : nil)
     }
 
-    /// Tables may hold what an older log beside them lacks. Then the node does not start.
+    /// A node refuses to start if its tables hold entries that its rolled-back log lacks.
     ///
-    /// - Returns: whether `error` says so.
+    /// - Returns: whether `error` reports that case.
     func noticeOlderLog(of node: SimulatedNode, _ error: StorageError) -> Bool {
         guard node.rollback?.isOfLogAlone == true, case .corrupt(SimulatedNode.logDirectory, _, _) = error else {
             return false
@@ -151,14 +152,14 @@ extension Simulation {
         return true
     }
 
-    /// Does what docs/replaced-and-restored.md says before a node starts that has stopped because of an older copy: the
-    /// newer directories are put back, or empty ones take their place if the others are well.
+    /// Follows docs/backup-and-recovery.md before restarting a node that stopped because of an older copy: restores the
+    /// newer directories, or uses empty ones if the other nodes are healthy.
     func replaceOlderCopy(of node: SimulatedNode) {
         guard let rollback = node.rollback, rollback.isNoticed else { return }
-        // No disk is lost where other members are taken away for good.
+        // Disks are never lost in runs that permanently remove members.
         if profile.spareCount == 0, chance(50), mayLoseDisk(node) { return wipe(node, restartAfter: nil) }
         trace.note(22, UInt64(node.position), text: "\(node.nodeName) has its newer disk again")
-        // Whatever the copy has said since is of a term that the newer disk knows, see noteCatchingUp.
+        // Every message that the copy has sent is from a term that the newer disk knows; see noteCatchingUp.
         node.disk = rollback.newer.disk
         node.claims = rollback.newer.claims
         node.rollback = nil

@@ -1,13 +1,13 @@
 import VikDB
 import VikWire
 
-/// A whole run: faults with all checks, then calm and proof that the cluster lives and lost nothing, then the judgement
-/// of what the clients saw.
+/// A complete run: a fault phase with all checks, a calm phase that proves liveness and durability, and a check of the
+/// client history.
 extension Simulation {
-    /// Far longer than an election and the catching up of the slowest node take.
+    /// Far longer than it takes to elect a leader and for the slowest node to catch up.
     private static let livenessBound: UInt64 = 15_000_000
 
-    /// Runs the world of a seed. What it found is in ``violation``, ``coverage`` and ``history``.
+    /// Runs the simulation for a seed. The results are in ``violation``, ``coverage`` and ``history``.
     package static func run(seed: UInt64, isPrinted: Bool = false) -> Simulation {
         CrashNote.running(seed)
         defer { CrashNote.running(nil) }
@@ -28,7 +28,7 @@ extension Simulation {
         if chance(75) { proveMajorityServes() }
         proveLiveness()
         if chance(50) {
-            // Power loss of the whole cluster: nothing that was acknowledged was only in memory.
+            // Cut power to the whole cluster, to show that no acknowledged write was only in memory.
             for node in nodes { crash(node, restartAfter: draw(10_000...100_000)) }
             proveLiveness()
         }
@@ -36,8 +36,8 @@ extension Simulation {
         judgeHistory()
     }
 
-    /// Ends all faults but one: what is down stays down, and nobody is restarted. If a majority is up that can know
-    /// what it needs to know, it elects a leader, takes a write, and each of it answers a linearizable read.
+    /// Ends all faults without restarting the nodes that are down. If a sufficiently up-to-date majority is running, it
+    /// must elect a leader and accept a write, and each of its nodes must serve a linearizable read.
     package func proveMajorityServes() {
         endFaults(restarting: false)
         clients.isIssuing = false
@@ -66,7 +66,7 @@ extension Simulation {
                 }
                 return true
             }
-        // A change of the members that was under way may have been committed meanwhile.
+        // A pending membership change may have been committed in the meantime.
         guard violation == nil, mustServe else { return }
         coverage[.majorityServed] += 1
         if machines.contains(where: { !isUp($0) && $0.member != .none }) { coverage[.majorityServedAlone] += 1 }
@@ -77,8 +77,8 @@ extension Simulation {
         }
     }
 
-    /// Just so many voters are left up as are a majority: one that knows who counts, if possible one that was added,
-    /// and else those that were down, which have missed most.
+    /// Leaves a bare majority of voters running. One knows the current configuration, and is an added member if
+    /// possible. The rest are preferably voters that were down, since they are furthest behind.
     private func leaveMajorityAlone() {
         guard let configuration = oracle.configuration else { return }
         var (left, quorum) = voters(of: configuration)
@@ -104,8 +104,8 @@ extension Simulation {
         node.process.map { !node.isPaused && !$0.isStopping } ?? false
     }
 
-    /// Whether those that are up must be able to elect a leader: the voter among them that has most of the log knows
-    /// who counts, and has a quorum of its own newest configuration beside it.
+    /// Whether the running nodes must be able to elect a leader: the running voter with the most up-to-date log knows
+    /// the committed configuration, and a quorum of its own newest configuration is running.
     private var mustServe: Bool {
         guard oracle.committedIndex > 0, violation == nil, let committed = oracle.configuration else { return false }
         func isUp(_ voter: Member) -> Bool {
@@ -131,12 +131,12 @@ extension Simulation {
         }
     }
 
-    /// Ends all faults; then there is one leader within a bound, all nodes agree, and all of them serve.
+    /// Ends all faults. Within a bounded time there must be one leader, and all nodes must agree and serve requests.
     package func proveLiveness() {
         endFaults(restarting: true)
         clients.isIssuing = false
         guard run(within: Self.livenessBound, until: { isSettled }) else {
-            // A bootstrap that a power loss of several nodes interrupted may need an operator.
+            // A bootstrap interrupted by a power loss on several nodes may need an operator.
             if oracle.committedIndex == 0, violation == nil, !profile.isBootstrapCalm { return }
             return fail("the cluster does not settle: \(nodes.map(describe).joined(separator: "; "))")
         }
@@ -157,14 +157,14 @@ extension Simulation {
         guard run(within: Self.livenessBound, until: { isSettled }) else {
             return fail("the cluster does not settle again: \(nodes.map(describe).joined(separator: "; "))")
         }
-        // One that a paused node got late, after its client had given up, may still wait for its time to be over.
+        // A request that reached a paused node after its client gave up may still be waiting to time out.
         guard run(within: Self.livenessBound, until: { clients.unanswered.isEmpty }) else {
             return fail("requests \(clients.unanswered.keys.sorted()) got no answer")
         }
         checkStates()
     }
 
-    /// Whatever must end by itself does, once nobody renews it.
+    /// Checks that everything with a TTL expires once it is no longer renewed.
     private func proveEndings() {
         guard violation == nil, oracle.committedIndex > 0 else { return }
         let hasEnded = run(within: Self.livenessBound) {
@@ -177,7 +177,7 @@ extension Simulation {
         checkStates()
     }
 
-    /// One leader whom all follow; all entries committed and applied everywhere; every store recorded.
+    /// All nodes follow one leader, all entries are committed and applied everywhere, and every store is on record.
     private var isSettled: Bool {
         guard clients.pending.isEmpty, network.isThrough(at: now + 20_000), let leader = leaderPosition,
             let core = nodes[leader].process?.shell.core, core.commit == core.lastIndex
@@ -191,12 +191,12 @@ extension Simulation {
         }
     }
 
-    /// Whether the process is through with what a slow disk had piled up.
+    /// Whether the process has cleared the backlog caused by a slow disk.
     private func isIdle(_ process: SimulatedProcess) -> Bool {
         process.laneIsFreeAt.allSatisfy { $0 <= now + 20_000 } && !process.engine.isStalled
     }
 
-    /// The node that leads in the highest term.
+    /// The leader with the highest term.
     package var leaderPosition: Int? {
         machines.filter { $0.process?.shell.core.isLeader ?? false }
             .max { $0.process!.shell.core.term < $1.process!.shell.core.term }?.position
@@ -235,7 +235,7 @@ extension Simulation {
         if Set(hashes).count > 1 { fail("the engines' states differ at \(index)") }
     }
 
-    /// What the clients of each cluster saw.
+    /// Checks the client history of each cluster.
     func judgeHistory() {
         for oracle in [otherOracle, oracle] where violation == nil { judgeHistory(of: oracle) }
     }

@@ -1,11 +1,11 @@
 import VikDB
 import VikWire
 
-/// What is checked after every step of a node, at every message, and at every restart.
+/// The checks that run after every step of a node, on every message and on every restart.
 extension Simulation {
     // MARK: Messages
 
-    /// A message claims something of the sender's disk (invariant 1).
+    /// Records what a message implies about the sender's disk (invariant 1).
     func noteClaims(of message: Message, by process: SimulatedProcess, to receiver: MemberID) {
         let node = process.node
         switch message {
@@ -85,7 +85,7 @@ extension Simulation {
         guard core.term >= process.seenTerm, core.commit >= process.seenCommit, applied >= process.seenApplied else {
             throw Violation("\(nodeName): term, commit or applied index went back")
         }
-        // A snapshot takes the place of the engine's state before that of the log.
+        // A snapshot replaces the engine's state before it replaces the log.
         guard applied <= core.commit || core.isInstalling, core.commit <= core.lastIndex,
             process.shell.applied <= applied
         else {
@@ -124,7 +124,7 @@ extension Simulation {
         }
     }
 
-    /// The log begins later: it was compacted, or a snapshot took its place.
+    /// The start of the log has advanced: the log was compacted or replaced by a snapshot.
     private func observeBase(_ process: SimulatedProcess, _ core: borrowing RaftCore) throws(Violation) {
         let (base, node) = (core.baseIndex, process.node)
         guard base > process.shadow.base, let term = core.termOfEntry(at: base), base <= core.commit else {
@@ -142,7 +142,7 @@ extension Simulation {
         } else {
             coverage[.snapshotsInstalled] += 1
             if process.shadow.last > process.seenCommit { coverage[.conflictReplaced] += 1 }
-            // What the log held after its commit index is gone, and was not committed: observeCommit sees to that.
+            // The entries after the log's commit index are gone. They were not committed, which observeCommit verifies.
             node.claims.durable = base
         }
         process.shadow.begin(after: base, term)
@@ -151,7 +151,7 @@ extension Simulation {
     private func observeCommit(_ process: SimulatedProcess, _ core: borrowing RaftCore) throws(Violation) {
         guard core.commit > process.seenCommit else { return }
         var isNew = false
-        // What a snapshot brought was committed before it was sent.
+        // A snapshot's contents were committed before it was sent.
         guard core.baseIndex <= oracle.committedIndex else {
             throw Violation("\(process.node.nodeName) has a snapshot through \(core.baseIndex), which nobody committed")
         }
@@ -165,8 +165,8 @@ extension Simulation {
         process.seenCommit = core.commit
         guard isNew else { return }
         let entry = oracle.committed.last!
-        // Every acknowledgement in the entry's term was the leader's, so that it vouches for the entry itself.
-        // A change of the members may have been proposed in the same turn, after the commit.
+        // Every acknowledgement in the entry's term went to this leader, so it refers to this very entry. A membership
+        // change may have been proposed in the same turn, after the commit.
         let before = process.seenConfiguration
         var holders = 0
         for configuration in [core.configuration, before].compactMap({ $0 }) {
@@ -175,7 +175,7 @@ extension Simulation {
                 voter.id == core.id ? core.applicable >= entry.index : hasAcknowledged(entry, voter.id)
             }
             guard holders >= quorum else { continue }
-            // Machines that a former cluster has lost have other disks now.
+            // Machines taken from a former cluster have different disks now.
             if chance(5), !process.node.isFormer {
                 try lookUpOnDisks(entry, of: voters(of: configuration).nodes, quorum)
             }
@@ -184,8 +184,8 @@ extension Simulation {
         throw Violation("entry \(entry.index) is committed, but only \(holders) nodes said that it is durable")
     }
 
-    /// Whether the store that counts for a member said that it has `entry`. It may be lost since: then the others elect
-    /// no leader without each other's help until it is replaced.
+    /// Whether the store on record for a member acknowledged `entry`. The store may have been lost since; until it is
+    /// replaced, the other members need each other's votes to elect a leader.
     private func hasAcknowledged(_ entry: Entry, _ member: MemberID) -> Bool {
         guard let store = oracle.configuration?.member(member)?.store ?? node(member)?.store else { return false }
         return oracle.acknowledged[store]?[entry.term] ?? 0 >= entry.index
@@ -219,7 +219,7 @@ extension Simulation {
 
     // MARK: Restarts
 
-    /// A disk must still hold what its node said of it, and may hold nothing that was never written.
+    /// A disk must still hold everything its node claimed, and nothing that was never written.
     func checkRecovered(_ recovered: RecoveredNode, of node: SimulatedNode, _ store: StoreID) {
         check { () throws(Violation) in
             if node.store != .zero, node.store != store { throw Violation("\(node.nodeName) forgot who its store is") }
@@ -240,7 +240,7 @@ extension Simulation {
                         "\(node.nodeName) claimed that its log is durable up to \(claims.durable), its disk ends at "
                             + "\(log.last)")
                 }
-                // A snapshot has replaced a log that lacked the entry it ends with; a crash came before the node knew.
+                // A snapshot replaced a log that lacked its last entry, and the node crashed before learning of it.
                 let isReplaced =
                     recovered.engine.installedIndex == log.base && before.term(at: log.base) != log.baseTerm
                 for index in max(log.base, before.base)..<max(log.base, before.base, claims.durable + 1)
@@ -268,7 +268,7 @@ extension Simulation {
         if state.hardState.term != hardState.term || state.hardState.vote != hardState.vote { coverage[.voteLost] += 1 }
     }
 
-    /// Every entry on the disk is one that was once appended, byte for byte.
+    /// Every entry on the disk must match a previously appended entry byte for byte.
     private func readBack(_ recovered: RecoveredNode, _ log: LogShadow) throws(Violation) {
         var next = log.base + 1
         while next <= log.last {

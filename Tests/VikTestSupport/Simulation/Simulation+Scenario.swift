@@ -1,7 +1,7 @@
 import VikDB
 import VikWire
 
-/// What directed tests do to a cluster that is otherwise calm. Nodes go by position.
+/// Actions for directed tests on an otherwise fault-free cluster. Nodes are identified by position.
 extension Simulation {
     /// Starts all nodes and waits for a leader that can serve.
     ///
@@ -16,24 +16,24 @@ extension Simulation {
         start(nodes[position])
     }
 
-    /// Asks the leader for a change of the members, and waits until it is committed.
+    /// Asks the leader for a membership change and waits until it is committed.
     package func change(_ request: AdminRequest, at leader: Int) -> Bool {
         let before = oracle.configurationIndex
         ask(request, at: leader)
         return run(within: 5_000_000) { oracle.configurationIndex > before }
     }
 
-    /// The role of a node, as the newest committed configuration has it.
+    /// A node's role in the newest committed configuration.
     package func role(of position: Int) -> MemberRole? {
         oracle.configuration?.member(nodes[position].member)?.role
     }
 
-    /// No entries get from one node to others; heartbeats do.
+    /// Blocks entries from `sender` to `receivers`; heartbeats still get through.
     package func cutAppends(from sender: Int, to receivers: [Int]) {
         for receiver in receivers { network.cutAppends(from: sender, to: receiver) }
     }
 
-    /// Waits until some node leads that is none of `others` and has committed an entry of its own term.
+    /// Waits for a leader that is not in `others` and has committed an entry in its own term.
     package func awaitLeader(otherThan others: [Int] = [], within time: UInt64 = 5_000_000) -> Int? {
         run(within: time) { servingLeader(otherThan: others) != nil }
         return servingLeader(otherThan: others)
@@ -61,15 +61,15 @@ extension Simulation {
         issue(.get(key: key, .linearizable), client: .max, at: nodes[position])
     }
 
-    /// How a request ended; nil while it has not.
+    /// The outcome of a request; nil while it is pending.
     package func outcome(of token: UInt64) -> Reply.Outcome? {
         clients.outcomes[token]
     }
 
-    /// Waits for the end of a request.
+    /// Waits for a request to complete.
     package func awaitOutcome(of token: UInt64, within time: UInt64 = 5_000_000) -> Reply.Outcome? {
         run(within: time) { clients.pending[token] == nil }
-        // What begins now begins after this request's end, not at the same instant.
+        // Advance the clock, so that the next request starts strictly after this one ended.
         run(for: 1)
         return outcome(of: token)
     }
@@ -84,7 +84,7 @@ extension Simulation {
         schedule(after: 10_000) { [unowned self] in start(node) }
     }
 
-    /// Only the nodes of one group hear each other; a node may be in several groups.
+    /// Partitions the network so that nodes communicate only within a group; a node may be in several groups.
     package func split(_ groups: [[Int]]) {
         network.split(groups)
     }
@@ -102,18 +102,18 @@ extension Simulation {
         nodes[position].slowness = factor
     }
 
-    /// A node's disk takes no more than it has.
+    /// Limits a node's disk to the space it already uses.
     package func fillDisk(of position: Int) {
         nodes[position].disk.capacity = nodes[position].disk.usedBytes
     }
 
-    /// It takes whatever there is.
+    /// Removes the limits on a node's disk.
     package func makeRoom(on position: Int) {
         nodes[position].disk.capacity = .max
         nodes[position].disk.fileCapacity = .max
     }
 
-    /// The disk of a node takes no further file, whatever room it has.
+    /// Prevents new files on a node's disk, regardless of free space.
     package func useUpFiles(of position: Int) {
         nodes[position].disk.fileCapacity = nodes[position].disk.fileCount
     }
@@ -123,13 +123,13 @@ extension Simulation {
         startClients()
     }
 
-    /// Holds what the clients saw against the order that it must have.
+    /// Proves liveness, then checks the client history.
     package func finish() {
         proveLiveness()
         judgeHistory()
     }
 
-    /// Gives a node, in one append that `sender` may send as its leader, all that is committed and that it lacks.
+    /// Delivers all committed entries that a node lacks, in one append that `sender` could send as its leader.
     package func deliverCommitted(from sender: Int, to receiver: Int) {
         guard let process = nodes[receiver].process, let leader = core(of: sender), let core = core(of: receiver) else {
             return

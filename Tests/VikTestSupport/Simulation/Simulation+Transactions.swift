@@ -1,7 +1,7 @@
 import VikDB
 import VikWire
 
-/// Clients that write under conditions, most of which hold when they are made.
+/// Clients that issue conditional writes. Most conditions hold at the time they are issued.
 extension Simulation {
     func issueTransaction(on key: String, client: Int, at node: SimulatedNode) {
         let token = clients.makeToken()
@@ -43,17 +43,17 @@ extension Simulation {
             judging(node) { since = max(1, oracle.committedIndex) }
             transaction.idempotencyKey = .random(
                 Array("\(token)".utf8), for: transaction, since: since, &random)
-            // Only so is it certain that none runs twice.
+            // Only this guarantees that no transaction runs twice.
             transaction.idempotencyKey!.since = since
         }
-        // Without them, what another client wanted to read at the same place of the log would show.
+        // A transaction without reads would expose reads that another client requested at the same log index.
         let reads = chance(50) ? readsAlong(transaction) : nil
         issue(.transaction(transaction, reads), client: client, at: node, token: token)
     }
 
-    /// Sends a transaction again that was carried out, or of which its client does not know what became.
+    /// Retries a transaction that was executed, or whose outcome is unknown to its client.
     ///
-    /// - Returns: whether there is one.
+    /// - Returns: whether there was a transaction to retry.
     func repeatTransaction(client: Int, at node: SimulatedNode) -> Bool {
         guard !node.isFormer, let transaction = clients.repeatable.suffix(20).randomElement(using: &random) else {
             return false
@@ -66,7 +66,7 @@ extension Simulation {
         return true
     }
 
-    /// Most leases that are renewed are still there: their clients renew them in time.
+    /// Most renewals find their lease alive, because clients renew in time.
     func issueLease(client: Int, at node: SimulatedNode) {
         let known = clients.leases.suffix(8)
         let command: LeaseCommand =
@@ -90,13 +90,13 @@ extension Simulation {
         }
     }
 
-    /// The clock of a process. It runs a little fast or slow, and only the time that passes on it means anything.
+    /// A process's clock. It runs slightly fast or slow, and only differences between readings are meaningful.
     func makeClock() -> () -> UInt64 {
         let (start, speed) = (draw(1...1 << 40), draw(999_200...1_000_800))
         return { [unowned self] in start + now * speed / 1_000 }
     }
 
-    /// Its client reads the key of the condition before everything, and after it.
+    /// Reads the condition's key before and after the transaction's operations.
     private func readsAlong(_ transaction: Transaction) -> TransactionReads {
         let key = transaction.conditions[0].key
         return TransactionReads(
@@ -115,11 +115,11 @@ extension Simulation {
         return reads == [index - 1, index].map { .value(oracle.model.get(key, at: $0)) }
     }
 
-    /// What a client knows of the keys that its transaction wrote. Without an answer either side may have taken effect.
+    /// A transaction's writes, as far as its client knows. Without a response, either branch may have taken effect.
     func effects(
         of transaction: Transaction, _ token: UInt64, _ outcome: Reply.Outcome?
     ) -> [(key: String, value: String?)] {
-        // The first one has what it did.
+        // The effects are recorded with the first attempt.
         if clients.repetitions.contains(token) {
             noteRepetition(outcome)
             return []
@@ -130,7 +130,7 @@ extension Simulation {
         guard case .written(let version, .decided(let answer, _)) = outcome else {
             return items(transaction.then) + items(transaction.otherwise)
         }
-        // The answer does not name the keys that were deleted if the transaction was passed on.
+        // The response does not list the deleted keys if the transaction was forwarded.
         let decision = oracle.model.decisions[version] ?? answer
         switch decision.outcome {
         case .leaseOver:
@@ -152,7 +152,7 @@ extension Simulation {
         return newest.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
     }
 
-    /// Whatever a transaction that never ran did later would be news to the history of its clients.
+    /// Retrying a transaction that never ran would have effects that the client history does not record.
     private func mayHaveRun(_ outcome: Reply.Outcome?) -> Bool {
         switch outcome {
         case .notApplied: false

@@ -2,7 +2,7 @@ import NIOCore
 import VikDB
 import VikWire
 
-/// Clients that watch: any node tells what the entries after any place did, in order, or that it does not know.
+/// Watchers: every node must report the changes after any index, in order, or report that it does not have them.
 extension Simulation {
     func issueWatch(client: Int, at node: SimulatedNode) {
         var start: LogIndex = 0
@@ -13,7 +13,7 @@ extension Simulation {
         issue(.changes(after: start, chance(50) ? .linearizable : .stale), client: client, at: node)
     }
 
-    /// - Parameter index: the node had applied so much when it answered.
+    /// - Parameter index: the node's applied index when it responded.
     func areChanges(_ batch: ChangeBatch?, after start: LogIndex, at index: LogIndex) -> Bool {
         guard let batch, (start...index).contains(batch.through), batch.through > start || index == start else {
             return false
@@ -28,7 +28,7 @@ extension Simulation {
         return batch.entries == entries
     }
 
-    /// A node may not have got so far, or no longer have the entries.
+    /// A node may not have reached the start index yet, or may no longer have the entries.
     func mayLackChanges(_ request: SimulatedRequest, at index: LogIndex) -> Bool {
         guard case .changes(let start, _) = request.kind, let process = request.node.process else { return false }
         coverage[.changesGone] += 1

@@ -1,18 +1,18 @@
 import VikDB
 import VikWire
 
-/// A cluster of real node shells, logs and engines in a world made of a seed: time, network, disks, threads and clients
-/// are simulated, and every step is held against what Raft and the API promise.
+/// A cluster of real node shells, logs and engines in an environment generated from a seed. Time, network, disks,
+/// threads and clients are simulated, and every step is checked against the guarantees of Raft and the API.
 ///
-/// Owns all of it; one thread. One seed is one run: nothing here depends on anything else.
+/// Owns all of these and runs on one thread. A run depends only on its seed.
 package final class Simulation {
     package let profile: SimulationProfile
     package internal(set) var coverage = Coverage()
-    /// The first promise that was broken; nothing happens after it.
+    /// The first violation, which ends the run.
     package internal(set) var violation: String?
-    /// What clients did and saw, at the last cluster that there was.
+    /// The client history of the most recent cluster.
     package var history: History { oracle.history }
-    /// The same of the one before, if that had lost its majority.
+    /// The client history of the previous cluster, if one lost its majority.
     package var formerHistory: History { otherOracle.history }
 
     var random: SplitMix64
@@ -22,27 +22,27 @@ package final class Simulation {
     package internal(set) var now: UInt64 = 0
     package let nodes: [SimulatedNode]
     var network: SimulatedNetwork
-    /// Of the cluster that is judged at present, see ``judging(_:_:)``.
+    /// The oracle of the cluster currently being checked; see ``judging(_:_:)``.
     var oracle = SafetyOracle()
-    /// Of the one that has lost its majority, or of its successor.
+    /// The oracle of the other cluster: either the one that lost its majority or its successor.
     private(set) var otherOracle = SafetyOracle()
     private(set) var isJudgingFormer = false
-    /// Where answers to operators go.
+    /// Receives the responses to operator requests.
     let operatorSink = SimulatedSink()
-    /// The configuration whose consequences were drawn for machines: those added start, those removed are taken away.
+    /// The index of the last configuration applied to the machines, by starting added ones and retiring removed ones.
     var staffedIndex: LogIndex = 0
-    /// As last seen of each member; and who was removed.
+    /// Each member's last seen role, and the removed members.
     var roles: [MemberID: MemberRole] = [:]
     var removed: Set<MemberID> = []
     var clients: ClientState
-    /// The network's and the disks' hostility at present: the profile's, or none.
+    /// The current network and disk fault settings: the profile's, or none.
     var hostility: SimulationProfile
     var isFaulty = false
     private var nextProcessNumber = 1
-    /// Of the address that the next member moves to.
+    /// The port for the next member that moves.
     var nextPort = 7_001
     var nextLinkNumber = 0
-    /// The chunks of snapshots that were ever sent, to notice what is sent again.
+    /// All snapshot chunks sent so far, to detect retransmissions.
     var chunksSent: Set<ChunkKey> = []
 
     struct ChunkKey: Hashable {
@@ -66,12 +66,12 @@ package final class Simulation {
     package var traceHash: UInt64 { trace.hash }
     var cluster: [String] { nodes.prefix(profile.nodeCount).map(\.address) }
 
-    /// The machines that the cluster which is judged at present has, or may get.
+    /// The machines that belong to, or may join, the cluster currently being checked.
     var machines: [SimulatedNode] {
         nodes.filter { $0.isFormer == isJudgingFormer }
     }
 
-    /// The nodes that vote in a configuration, and how many of them it takes.
+    /// The voters of a configuration, and its quorum size.
     func voters(of configuration: Configuration?) -> (nodes: [SimulatedNode], quorum: Int) {
         guard let voters = configuration?.voters else {
             let founders = machines.filter(\.isFounder)
@@ -86,8 +86,8 @@ package final class Simulation {
         return machines.filter { configuration.member($0.member) != nil }
     }
 
-    /// Holds what a node does against the history of its own cluster. There are two clusters if one member of the first
-    /// has gone on alone, and others have come back.
+    /// Checks a node's actions against the history of its own cluster. There are two clusters if one member was
+    /// recovered as a new cluster and other members have come back.
     func judging(_ node: SimulatedNode, _ body: () -> Void) {
         let isOther = node.isFormer != isJudgingFormer
         if isOther { judgeOther() }
@@ -100,12 +100,12 @@ package final class Simulation {
         isJudgingFormer.toggle()
     }
 
-    /// All nodes but `survivor` belong to a former cluster from now on, and that one to a new one.
+    /// Assigns `survivor` to a new cluster, and all other nodes to the former cluster.
     func begin(_ successor: SafetyOracle, with survivor: SimulatedNode) {
         for node in nodes where node !== survivor && node.member != .none { node.isFormer = true }
         otherOracle = oracle
         oracle = successor
-        // Each history begins with what its own clients write.
+        // Each history starts with its own clients' writes.
         clients.repeatable = []
     }
 
@@ -120,7 +120,7 @@ package final class Simulation {
         queue.push(at: now + delay, action)
     }
 
-    /// Runs until `time` has passed, or a promise is broken.
+    /// Runs until `time` has passed or a violation occurs.
     package func run(for time: UInt64) {
         run(until: now + time) { false }
     }
@@ -142,7 +142,7 @@ package final class Simulation {
         now = max(now, violation == nil && !condition() ? end : now)
     }
 
-    // MARK: Judging
+    // MARK: Checks
 
     func fail(_ text: String) {
         guard violation == nil else { return }
@@ -150,7 +150,7 @@ package final class Simulation {
         trace.note(1, text: "VIOLATION \(text)")
     }
 
-    /// Runs a check; what it throws ends the run.
+    /// Runs a check; a thrown violation ends the run.
     func check(_ body: () throws(Violation) -> Void) {
         do throws(Violation) { try body() } catch { fail(error.description) }
     }

@@ -1,7 +1,7 @@
 import VikDB
 
-/// What one run is made of: sizes, limits, and how hostile its world is. A plain value, drawn from the seed; each run
-/// has some of the faults, so that all combinations occur over many seeds. Times are microseconds.
+/// The parameters of one run: sizes, limits and faults. A plain value, drawn from the seed. Each run uses a subset of
+/// the faults, so that all combinations occur over many seeds. Times are in microseconds.
 package struct SimulationProfile: Sendable {
     package var seed: UInt64
     package var nodeCount = 3
@@ -13,20 +13,20 @@ package struct SimulationProfile: Sendable {
     package var faultPause: ClosedRange<UInt64> = 50_000...600_000
     /// Faults begin only once the cluster is bootstrapped.
     package var isBootstrapCalm = true
-    /// Founders that come late, or do not wait for others, by position.
+    /// Founders that start late, or do not wait for others, by position.
     package var founders: [Int: Founder] = [:]
 
     package struct Founder: Sendable {
         package var delay: UInt64
-        /// Whom it does not wait for (`-bootstrap-without`).
+        /// The founders it does not wait for (`-bootstrap-without`).
         package var without: [Int]
     }
-    /// Disks are saved, and put back later: see ``Simulation/scheduleBackup()``.
+    /// Disks are copied, and restored later: see ``Simulation/scheduleBackup()``.
     package var restoresBackups = false
-    /// In the end most disks seem to be lost for good: see ``Simulation/loseMajority()``.
+    /// At the end, a majority of the disks appear lost for good: see ``Simulation/loseMajority()``.
     package var losesMajority = false
 
-    // The network. Chances are in a thousand.
+    // The network. Probabilities are per thousand.
     package var lossChance = 0
     package var duplicationChance = 0
     package var delay: ClosedRange<UInt64> = 50...400
@@ -48,11 +48,11 @@ package struct SimulationProfile: Sendable {
     package var nodeOptions = NodeOptions()
     package var syncTime: ClosedRange<UInt64> = 100...2_000
 
-    /// What may go wrong, in seeded order.
+    /// The possible faults, injected in seeded order.
     package enum Fault: CaseIterable, Sendable {
         case crash
         case crashMany
-        /// Down for long: others may be added, removed and replaced meanwhile.
+        /// A long outage, during which other members may be added, removed and replaced.
         case leave
         case stop
         case pause
@@ -65,19 +65,20 @@ package struct SimulationProfile: Sendable {
         case wipe
         case zombie
         case cutSnapshots
-        /// Entries do not get through, all else does.
+        /// Entries are blocked, but other messages get through.
         case cutAppends
         case changeMembers
-        /// While one member is away for long, another is replaced by a new one.
+        /// While one member is down for a long time, another is replaced by a new one.
         case replaceMember
-        /// While one voter is away for long, another moves to a new address.
+        /// While one voter is down for a long time, another moves to a new address.
         case moveMember
         /// The only other voter is removed while reads wait for its confirmation.
         case shrinkQuorum
         case handOver
     }
 
-    /// A calm world of `nodeCount` nodes with small files and caches, for scenarios that bring their own faults.
+    /// A fault-free profile of `nodeCount` nodes with small files and caches, for scenarios that inject their own
+    /// faults.
     package init(seed: UInt64, nodeCount: Int) {
         self.seed = seed
         self.nodeCount = nodeCount
@@ -113,7 +114,7 @@ package struct SimulationProfile: Sendable {
         nodeOptions.snapshotPatienceTicks = 300
     }
 
-    /// Each founder comes when it likes, and waits for whom it likes.
+    /// Each founder starts at a random time and waits for a random subset of the others.
     package mutating func scatterFounders() {
         var random = SplitMix64(seed: seed ^ 0xf0_0d_e5)
         for position in 0..<nodeCount {
@@ -124,7 +125,7 @@ package struct SimulationProfile: Sendable {
         }
     }
 
-    /// The world of a seed.
+    /// The profile for a seed.
     package init(seed: UInt64) {
         var random = SplitMix64(seed: seed ^ 0x5eed_0f_ca11)
         self.init(seed: seed, nodeCount: [3, 3, 3, 3, 3, 2, 5, 5, 7, 2, 1, 2].randomElement(using: &random)!)
@@ -135,7 +136,7 @@ package struct SimulationProfile: Sendable {
         if nodeCount == 1 { faults.removeAll { $0 == .replaceMember } }
         let changes: [Fault] = [.changeMembers, .replaceMember, .shrinkQuorum]
         if faults.contains(where: changes.contains), nodeCount > 1 {
-            // Who is taken away for good, and whose disk is lost, must not be the same majority.
+            // Permanently removed members and lost disks must not combine into a majority.
             faults.removeAll { $0 == .wipe || $0 == .zombie }
             spareCount = .random(in: 1...2, using: &random)
         } else {
@@ -180,7 +181,7 @@ package struct SimulationProfile: Sendable {
         nodeOptions.leaderWaitTicks = min(40, nodeOptions.requestWaitTicks)
         syncTime = [10...100, 100...2_000, 1_000...20_000].randomElement(using: &random)!
         nodeOptions.slowedBytesPerSecond = [20 << 10, 200 << 10, 16 << 20].randomElement(using: &random)!
-        // It takes a majority without the store that forgets.
+        // There must be a majority without the store that is rolled back.
         restoresBackups = nodeCount > 2 && chance(50)
         losesMajority = nodeCount > 2 && chance(25)
         if isBootstrapCalm, nodeCount > 1, chance(30) { scatterFounders() }

@@ -1,7 +1,7 @@
 import NIOCore
 import VikWire
 
-/// What the key-value store must hold at every index, from the committed commands alone. A plain value.
+/// The expected contents of the store at every index, derived only from the committed commands. A plain value.
 struct StateModel {
     private struct Version {
         let index: LogIndex
@@ -11,21 +11,21 @@ struct StateModel {
     private var versions: [String: [Version]] = [:]
     /// Keys ever written, sorted.
     private var keys: [String] = []
-    /// The newest state, as transactions find it.
+    /// The newest state, as transactions see it.
     private(set) var newest = ClusterModel()
-    /// The idempotency keys of transactions that named a place since when there can have been none.
+    /// The idempotency keys of executed transactions that specified a `since` index.
     private var keysOfRuns: Set<[UInt8]> = []
-    /// What each transaction, and each lease command, came to.
+    /// The outcome of each transaction and each lease command.
     private(set) var decisions: [LogIndex: Decision] = [:]
     private(set) var leaseOutcomes: [LogIndex: LeaseOutcome] = [:]
-    /// What entries ended that are no transactions.
+    /// The keys that ended through entries other than transactions.
     private(set) var ends: [LogIndex: [(key: [UInt8], cause: Change.Cause)]] = [:]
-    /// Where the cluster's clock was from an entry on.
+    /// The cluster's clock as of each entry.
     private var times: [(index: LogIndex, time: UInt64)] = []
 
     init() {}
 
-    /// A cluster that begins with old data.
+    /// A cluster that starts with existing data.
     init(_ model: ClusterModel, at index: LogIndex) {
         times = [(index, model.time)]
         adopt(model, at: index)
@@ -113,7 +113,7 @@ struct StateModel {
         return versions[key]?.last { $0.index <= index }?.value?.told(at: time)
     }
 
-    /// The existing keys in `[start, end)`; an empty `end` means to the last.
+    /// The existing keys in `[start, end)`; an empty `end` means no upper bound.
     func range(from start: String, to end: String, at index: LogIndex) -> [(key: String, value: [UInt8])] {
         keys[position(of: start)..<(end.isEmpty ? keys.count : max(position(of: start), position(of: end)))]
             .compactMap { key in get(key, at: index).map { (key, $0.bytes) } }
@@ -122,7 +122,7 @@ struct StateModel {
     var allKeys: [String] { keys }
 }
 
-/// A promise of the database that was broken.
+/// A violation of one of the database's guarantees.
 package struct Violation: Error, CustomStringConvertible {
     package let description: String
 

@@ -1,5 +1,5 @@
-/// Everything that a run did, as one number: two runs of a seed are the same exactly if their traces are. Prints itself
-/// when asked to. A plain value.
+/// A hash of everything a run did: two runs of a seed are identical if and only if their traces are. Optionally prints
+/// each event. A plain value.
 struct Trace {
     private(set) var hash: UInt64 = 0xcbf2_9ce4_8422_2325
     let isPrinted: Bool
@@ -9,7 +9,7 @@ struct Trace {
         self.isPrinted = isPrinted
     }
 
-    /// - Parameter text: what it means to a reader; only made when the trace is printed.
+    /// - Parameter text: a readable description, evaluated only when the trace is printed.
     mutating func note(_ words: UInt64..., text: @autoclosure () -> String) {
         mix(now)
         for word in words { mix(word) }

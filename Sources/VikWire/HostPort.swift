@@ -3,12 +3,12 @@
 /// Only characters that are valid in a host are accepted, so that an address from a peer can be copied into a
 /// `Location` header or a log line (invariant 13).
 package struct HostPort: Hashable, Sendable, CustomStringConvertible {
-    /// A name or an address, without brackets. Empty, for all interfaces, only in an address to listen on.
+    /// A name or an address, without brackets. Only a listen address may have an empty host, meaning all interfaces.
     package let host: String
-    /// 0, for any free port, only in an address to listen on.
+    /// Only a listen address may have port 0, meaning any free port.
     package let port: Int
 
-    /// Maximum length of a host name, in bytes: that of a domain name in DNS (RFC 1035).
+    /// The maximum length of a host name in bytes, as in DNS (RFC 1035).
     package static let maxHostBytes = 253
 
     package init(host: String, port: Int, forListening: Bool = false) throws(WireError) {
@@ -30,18 +30,18 @@ package struct HostPort: Hashable, Sendable, CustomStringConvertible {
         guard bytes.count <= WireLimits.maxAddressBytes else {
             throw .tooLarge(field: "address", value: UInt64(bytes.count), limit: UInt64(WireLimits.maxAddressBytes))
         }
-        guard let colon = bytes.lastIndex(of: UInt8(ascii: ":")) else { throw .invalid("an address is host:port") }
+        guard let colon = bytes.lastIndex(of: UInt8(ascii: ":")) else { throw .invalid("an address must be host:port") }
         let digits = text[bytes.index(after: colon)...]
         guard (1...5).contains(digits.utf8.count), digits.utf8.allSatisfy(isDigit), let port = Int(digits) else {
-            throw .invalid("an address ends with a port number")
+            throw .invalid("an address must end with a port number")
         }
         var host = text[..<colon]
         if host.utf8.first == UInt8(ascii: "["), host.utf8.last == UInt8(ascii: "]") {
-            // By bytes: a combining character after a bracket would go with it, and stay in the text that is copied.
+            // Drop bytes, not characters: a combining mark would be dropped with its bracket, and so escape validation.
             host = Substring(host.utf8.dropFirst().dropLast())
             guard host.utf8.contains(UInt8(ascii: ":")) else { throw .invalid("only IPv6 addresses have brackets") }
         } else if host.utf8.contains(UInt8(ascii: ":")) {
-            throw .invalid("an IPv6 address has brackets")
+            throw .invalid("an IPv6 address needs brackets")
         }
         return try HostPort(host: String(host), port: port, forListening: forListening)
     }
@@ -145,7 +145,7 @@ extension HostPort {
         return UInt32(address)
     }
 
-    /// The eight groups of an IPv6 address, or nil if `text` is none.
+    /// The eight groups of an IPv6 address, or nil if `text` is not one.
     private static func groups(_ text: Substring) -> [UInt16]? {
         let marks = text.indices.filter { text[$0...].hasPrefix("::") }
         guard let mark = marks.first else {
@@ -177,7 +177,7 @@ extension HostPort {
     }
 }
 
-/// Where a node serves clients, as it announces it (invariant 13).
+/// A node's advertised API address (invariant 13).
 package struct APIAddress: Hashable, Sendable {
     /// `host:port`.
     package let authority: String

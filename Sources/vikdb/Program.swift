@@ -2,7 +2,7 @@ import ArgumentParser
 import Glibc
 import VikDB
 
-/// The program `vikdb`: runs a node, or does what its first argument names.
+/// The `vikdb` program: runs a node, or the command named by its first argument.
 @main
 enum Program {
     static let version = "0.2.0"
@@ -11,7 +11,7 @@ enum Program {
         fillStandardStreams()
         StandardError.answerForOutput()
         guard !Arguments.all.isEmpty else {
-            refuse("its arguments cannot be found: start it without LD_PRELOAD, or with /proc", status: EX_USAGE)
+            refuse("cannot read the arguments: start without LD_PRELOAD, or with /proc mounted", status: EX_USAGE)
         }
         var arguments = Arguments.all.dropFirst().map { String(decoding: $0, as: UTF8.self) }
         let signals = AllCommands.areForNode(arguments) ? EndingSignals() : nil
@@ -36,15 +36,15 @@ enum Program {
         }
     }
 
-    /// Opens those that whoever started the program has closed. Otherwise a file would get the number of standard
-    /// output, and what is printed would end in it.
+    /// Opens any standard stream that the parent process closed. Otherwise a file could get the descriptor of standard
+    /// output, and printed text would end up in it.
     private static func fillStandardStreams() {
         for descriptor in [STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO] where fcntl(descriptor, F_GETFD, 0) < 0 {
             _ = open("/dev/null", O_WRONLY)
         }
     }
 
-    /// Swift replaces what is not UTF-8, so that another key would be meant.
+    /// Rejects arguments that are not valid UTF-8. Swift would replace the invalid bytes, which names a different key.
     private static func requireText() throws(Misuse) {
         for (position, argument) in Arguments.all.enumerated().dropFirst()
         where String(validating: argument, as: UTF8.self) == nil {
@@ -58,7 +58,7 @@ enum Program {
     }
 }
 
-/// The arguments, or the settings in their place, make no sense.
+/// A usage error: the arguments, or the settings that stand in for them, are invalid.
 struct Misuse: Error {
     let sentence: String
 }

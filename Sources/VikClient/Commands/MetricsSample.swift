@@ -1,4 +1,4 @@
-/// What a node answered to `/metrics` at one moment: values by name with labels.
+/// One scrape of a node's `/metrics`: values keyed by name and labels.
 package struct MetricsSample {
     private var values: [Substring: Double] = [:]
     private let time = Instant.now
@@ -15,14 +15,14 @@ package struct MetricsSample {
     /// The metric with this name, labels included; nil if there is none.
     package subscript(name: String) -> Double? { values[name[...]] }
 
-    /// How much a counter has grown a second.
+    /// A counter's increase per second.
     package func rate(of name: String, since earlier: MetricsSample) -> Double? {
         guard let now = self[name], let then = earlier[name], now >= then, time > earlier.time else { return nil }
         return (now - then) / ((time - earlier.time) / .seconds(1))
     }
 
-    /// The quantile `part` of what a histogram has observed in between, within its bucket by interpolation, as
-    /// Prometheus' histogram_quantile does it. Nil if there was nothing.
+    /// The quantile `part` of a histogram's observations since `earlier`, interpolated within its bucket like
+    /// Prometheus's histogram_quantile. Nil if there were no observations.
     package func quantile(_ part: Double, of name: String, since earlier: MetricsSample) -> Double? {
         let prefix = "\(name)_bucket{le=\""
         let buckets: [(bound: Double, count: Double)] = values.compactMap { key, value in

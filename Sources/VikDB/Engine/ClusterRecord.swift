@@ -1,30 +1,29 @@
 import NIOCore
 import VikWire
 
-/// What the state says of the cluster itself, in ``KeySpace/system``. Only applying an entry writes it, so that it is
-/// there no sooner than the ``Level`` of that entry. Like clients' keys it is in every snapshot, backup and hash of the
-/// state.
+/// A record of cluster metadata in ``KeySpace/system``. Records are written only by applying an entry, so none exists
+/// before the ``Level`` of that entry. Like user keys, they are part of every snapshot, backup and state hash.
 package enum ClusterRecord: Equatable {
     /// The newest configuration.
     case configuration
-    /// Of keys that live with a lease. One that was put anew without it, or deleted, may still be listed.
+    /// A key attached to a lease. The record may remain after the key is deleted or overwritten without the lease.
     case leasedKey(LogIndex, [UInt8])
     /// A ``LeaseRecord``.
     case lease(LogIndex)
     /// A ``ClusterClock``.
     case clock
-    /// A list of what ends, in the order of the times. A key that has another end by now may still be listed.
+    /// An item in the list of deadlines, which is ordered by time. It may remain after the key's expiry has changed.
     case deadline(Deadline)
     /// The ``FirstRun`` of the write with this idempotency key.
     case firstRun([UInt8])
-    /// The ``RememberedKey`` of the write with this entry. The list begins with the oldest ones.
+    /// The ``RememberedKey`` of the write at this log index. These records sort oldest first.
     case idempotencyKey(LogIndex)
     /// An ``IdempotencyMemory``.
     case idempotencyMemory
 
     /// The first byte of a key.
     private enum Tag: UInt8 {
-        /// Here it is the first letter of the word.
+        /// The first letter of the key "configuration".
         case configuration = 0x63
         case deadline = 0x64
         case firstRun = 0x66
@@ -36,7 +35,7 @@ package enum ClusterRecord: Equatable {
     }
 
     private static let configurationKey = Array("configuration".utf8)
-    /// How much longer the longest key is than that of a client.
+    /// How many bytes longer than a user key a record's key can be.
     static let maxOverhead = 1 + Deadline.headerBytes
 
     /// Its key in the system space.
@@ -59,7 +58,7 @@ package enum ClusterRecord: Equatable {
         return key
     }
 
-    /// Nil: no record that this build knows has this key.
+    /// Returns nil if this build knows no record with this key.
     package init?(key: UnsafeRawBufferPointer) {
         var rest = ByteBuffer(bytes: key)
         switch rest.readInteger().flatMap(Tag.init) {
@@ -84,7 +83,7 @@ package enum ClusterRecord: Equatable {
         self = record
     }
 
-    /// Whether `value` is what such a record holds.
+    /// Whether `value` is valid for this kind of record.
     func mayHold(_ value: UnsafeRawBufferPointer) -> Bool {
         switch self {
         case .configuration: true
@@ -97,7 +96,7 @@ package enum ClusterRecord: Equatable {
         }
     }
 
-    /// From which level on there may be the record that has this internal key.
+    /// The lowest level at which the record with this internal key can exist.
     static func level(ofKey key: UnsafeRawBufferPointer) -> Level {
         switch Tag(rawValue: key[1]) {
         case .configuration: .first
@@ -107,26 +106,26 @@ package enum ClusterRecord: Equatable {
         }
     }
 
-    /// What the keys of all deadlines have in common, and those from a time on are not before.
+    /// The lower bound of the keys of all deadlines at or after `time`.
     static func deadlines(from time: UInt64 = 0) -> [UInt8] {
         key(.deadline, time)
     }
 
-    /// What the keys of all leases have in common.
+    /// The key prefix of all leases.
     static let leases = [Tag.lease.rawValue]
 }
 
-/// How the cluster counts time: by the entries of its log alone.
+/// The cluster's clock, which only log entries advance.
 package struct ClusterClock: Equatable, Sendable {
-    /// Milliseconds in which leaders were able to serve, as far as the log says.
+    /// Milliseconds during which leaders were able to serve, according to the log.
     package private(set) var time: UInt64 = 0
-    /// The term of the entry that moved it last, and what that entry said.
+    /// The term and the serving time of the last entry that advanced the clock.
     private var term: Term = 0
     private var served: UInt64 = 0
 
     init() {}
 
-    /// Where it will be once the leader of `term` says in the log that it has served for so long.
+    /// The clock's value once the leader of `term` has logged a serving time of `served`.
     package func time(after served: UInt64, in term: Term) -> UInt64 {
         let known = term == self.term ? min(served, self.served) : 0
         return min(time + served - known, WireLimits.maxTime)
@@ -142,7 +141,7 @@ package struct ClusterClock: Equatable, Sendable {
         [UInt8](bigEndian: time, term, served)
     }
 
-    /// Nil: these are not its bytes.
+    /// Returns nil if the encoding is invalid.
     package init?(_ bytes: some Collection<UInt8>) {
         var buffer = ByteBuffer(bytes: bytes)
         guard buffer.readableBytes == 24,
@@ -153,10 +152,10 @@ package struct ClusterClock: Equatable, Sendable {
     }
 }
 
-/// A lease. Renewing it changes its deadline alone, so the list of deadlines may have an earlier one.
+/// A lease. A renewal changes only this record, so the list of deadlines may hold an earlier deadline.
 package struct LeaseRecord: Equatable {
     static let maxKeys: UInt64 = 1_000
-    /// To count the keys takes reads, so it is done again only after so many were added, or after so many entries.
+    /// Counting the keys costs reads, so a recount happens only after this many added keys or this many entries.
     private static let addedBetweenCounts: UInt64 = 100
     private static let entriesBetweenCounts: LogIndex = 1_000
 
@@ -164,9 +163,9 @@ package struct LeaseRecord: Equatable {
     package let milliseconds: UInt64
     package internal(set) var deadline: UInt64
     package internal(set) var listedDeadline: UInt64
-    /// It has no more keys than these, and may have fewer.
+    /// An upper bound on the number of attached keys.
     var keys: UInt64 = 0
-    /// How many there were when they were counted last, and the entry that did so; 0: none.
+    /// The result of the last count, and the entry that made it; 0 if there was none.
     private var countedKeys: UInt64 = 0
     private var countedAt: LogIndex = 0
 
@@ -190,7 +189,7 @@ package struct LeaseRecord: Equatable {
         [UInt8](bigEndian: milliseconds, deadline, listedDeadline, keys, countedKeys, countedAt)
     }
 
-    /// Nil: these are not its bytes.
+    /// Returns nil if the encoding is invalid.
     package init?(_ bytes: some Collection<UInt8>) {
         guard bytes.count == 48 else { return nil }
         func number(_ place: Int) -> UInt64 { bytes.dropFirst(8 * place).prefix(8).reduce(0) { $0 << 8 | UInt64($1) } }

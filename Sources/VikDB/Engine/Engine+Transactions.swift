@@ -2,13 +2,13 @@ import NIOCore
 import Synchronization
 import VikWire
 
-/// Entries on the apply lane that depend on what is there.
+/// Applies entries whose effect depends on the current state. Runs on the apply lane.
 extension Engine {
-    /// Decides a transaction, and writes what it comes to, with a record of that for this node alone.
+    /// Evaluates a transaction, applies the result, and writes a node-local record of its effects.
     ///
     /// - Parameters:
-    ///   - along: what the client wants to read along, if it asked this node.
-    ///   - reads: grows by the keys that were looked up.
+    ///   - along: the transaction's reads, if the client sent it to this node.
+    ///   - reads: incremented by the number of keys looked up.
     /// - Throws: ``StorageError`` if a table cannot be read or is damaged. Nothing may be applied then.
     func apply(
         _ transaction: Transaction, _ along: TransactionReads?, at index: LogIndex, _ writer: inout Writer,
@@ -16,7 +16,7 @@ extension Engine {
     ) throws(StorageError) -> CommandResult {
         let clock = try clock(&writer)
         var evaluation = try evaluation(at: index, clock, &writer)
-        // Handed over and back, because a copy would cost more than it saves.
+        // Swapped in and out, because copying the gaps would cost more than they save.
         swap(&evaluation.gaps, &writer.gaps)
         let decision = try evaluation.decideOnce(transaction, along)
         swap(&evaluation.gaps, &writer.gaps)
@@ -27,7 +27,7 @@ extension Engine {
         return .decided(decision, evaluation.results)
     }
 
-    /// Moves the cluster's clock, and ends what is due by then.
+    /// Advances the cluster's clock and expires everything that is due.
     func apply(
         _ entry: ClockEntry, at index: LogIndex, _ term: Term, _ writer: inout Writer, _ reads: inout Int
     ) throws(StorageError) {
@@ -101,7 +101,7 @@ extension Engine {
         if let memory = evaluation.memory { (writer.memory, writer.hasNews) = (memory, true) }
     }
 
-    /// The first deadline that was listed since the last call; the maximum if there was none. For any thread.
+    /// The earliest deadline added since the last call, or `.max` if there was none. Thread-safe.
     package func takeFirstNewDeadline() -> UInt64 {
         let deadline = firstNewDeadline.exchange(.max, ordering: .acquiring)
         return deadline == .max ? .max : UInt64(deadline)
@@ -118,7 +118,7 @@ extension Engine {
         }
     }
 
-    /// So many bytes that a client reads along count as much as one key looked up.
+    /// This many bytes of read results count as one key lookup.
     private static let resultBytesPerRead = 8_192
 
     private func insert(_ write: TransactionEvaluation.Write, at index: LogIndex, into memtable: Memtable) {
@@ -126,7 +126,7 @@ extension Engine {
             guard let value = write.value else {
                 return memtable.insert(.user, key, nil, index: index, ordinal: write.ordinal)
             }
-            // A key that begins with this write, and lasts, needs no head.
+            // A key that this write creates and that never expires needs no head.
             let isFirst = value.created == index && value.writes == 1 && value.ending == nil
             let stored =
                 isFirst
@@ -138,8 +138,7 @@ extension Engine {
         }
     }
 
-    /// Looks up the keys of entries that are not applied yet, so that their blocks are in the cache by then. For a
-    /// thread that may block.
+    /// Looks up the keys of unapplied entries, so that their blocks are cached when they are applied. May block.
     package func warm(_ entries: [Entry]) throws(StorageError) {
         let view = view()
         for entry in entries where entry.kind.readsState {
@@ -154,9 +153,9 @@ extension Engine {
         }
     }
 
-    /// What an applied entry did to clients' keys.
+    /// The changes that an applied entry made to user keys.
     ///
-    /// - Parameter view: of this index, or a later one while the log still has the entry.
+    /// - Parameter view: a view at the entry's index, or at a later one while the log still has the entry.
     func changes(of entry: Entry, _ view: EngineView) throws(StorageError) -> [Change] {
         do throws(WireError) {
             switch entry.kind {
@@ -172,7 +171,7 @@ extension Engine {
                 throw WireError.invalid("\(error)")
             }
             let effects = stored.map { stored in stored.bytes.withUnsafeBytes { TransactionEffects($0) } }
-            if case .some(nil) = effects { throw .invalid("what it did is damaged") }
+            if case .some(nil) = effects { throw .invalid("the record of its effects is damaged") }
             guard entry.kind == .transaction else { return effects??.ends ?? [] }
             let transaction = try Transaction(from: entry.payload)
             return transaction.changes(effects??.outcome ?? .then, effects??.deletions ?? [])
@@ -181,7 +180,7 @@ extension Engine {
         }
     }
 
-    /// The log no longer has the entries up to `index`, so nobody can ask what their transactions did. For any thread.
+    /// Allows the effects of entries up to `index` to be dropped, because the log no longer has them. Thread-safe.
     package func forgetEffects(through index: LogIndex) {
         effectsFloor.store(index, ordering: .relaxed)
     }
@@ -207,12 +206,12 @@ extension Transaction {
     }
 }
 
-/// What a transaction did that its entry does not tell: which side took effect, and what was in the ranges that it
-/// deleted. Whoever reads the log later needs it, because merges drop the versions that could tell. Most transactions
-/// leave none: they did what their entry says, no more and no less.
+/// The effects of a transaction that its entry does not show: which branch ran, and which keys its range deletes
+/// removed. Later readers of the log need this record, because merges drop the versions it could be derived from. Most
+/// transactions have none, because they did exactly what their entry says.
 ///
-/// For any other entry that has ended keys, the first deletion has those whose time was over, and the second one those
-/// whose lease was.
+/// For any other entry that removed keys, the first deletion lists the keys that expired, and the second the keys whose
+/// lease ended.
 ///
 ///     offset size
 ///     0      1    layout, 1
@@ -226,7 +225,7 @@ struct TransactionEffects: Equatable {
     /// The keys of each range that was deleted.
     var deletions: [[[UInt8]]]
 
-    /// Nil: these are no effects in the layout that this build knows.
+    /// Returns nil unless the bytes are valid in the layout that this build knows.
     init?(_ stored: UnsafeRawBufferPointer) {
         var bytes = ByteBuffer(bytes: stored)
         guard let (layout, outcome, count) = bytes.readMultipleIntegers(as: (UInt8, UInt8, UInt16).self),
@@ -250,7 +249,7 @@ struct TransactionEffects: Equatable {
 
     /// - Returns: nil if the conditions held and no range was deleted.
     init?(_ decision: Decision) {
-        // The first run has them.
+        // A retry has no effects: they belong to the first run.
         guard decision.firstRun == 0 else {
             (outcome, deletions) = (.refused, [])
             return
@@ -260,14 +259,14 @@ struct TransactionEffects: Equatable {
         deletions = decision.deletions.map(\.keys)
     }
 
-    /// - Returns: nil if nothing has ended.
+    /// - Returns: nil if no key was removed.
     init?(expired: [[UInt8]], leased: [[UInt8]]) {
         guard !expired.isEmpty || !leased.isEmpty else { return nil }
         outcome = .then
         deletions = [expired, leased]
     }
 
-    /// What an entry did that is no transaction.
+    /// The changes made by an entry that is not a transaction.
     fileprivate var ends: [Change] {
         zip(deletions, [Change.Cause.expired, .lease]).flatMap { keys, cause in
             keys.map { Change(key: ByteBuffer(bytes: $0), value: nil, cause: cause) }

@@ -1,6 +1,6 @@
 import VikWire
 
-/// What clients are told of leases, and the leader of what ends next.
+/// Reads leases for clients, and upcoming deadlines for the leader.
 extension EngineView {
     func clock() throws(StorageError) -> ClusterClock {
         guard let stored = try get(.system, ClusterRecord.clock.key) else { return ClusterClock() }
@@ -27,7 +27,7 @@ extension EngineView {
         return LeaseState(id: id, record, at: try clock().time, keys: keys)
     }
 
-    /// - Returns: as many leases as there may be on a page, and the id at which the next one begins.
+    /// - Returns: a page of up to `limit` leases, and the id at which the next page begins.
     func leases(from first: LogIndex, limit: Int) throws(StorageError) -> ([LeaseState], next: LogIndex?) {
         var leases: [LeaseState] = []
         let time = try clock().time
@@ -43,10 +43,10 @@ extension EngineView {
         return (leases, nil)
     }
 
-    /// The first deadlines that are listed from `place` on, at most `limit` of them, and the first one that is not due
-    /// once the leader of `term` has served for so long.
+    /// Returns up to `limit` deadlines, starting at `place`, that are due once the leader of `term` has served for
+    /// `served` milliseconds, and the deadline that follows them.
     ///
-    /// - Parameter place: the key of a ``ClusterRecord/deadline(_:)``, or how it begins.
+    /// - Parameter place: the key of a ``ClusterRecord/deadline(_:)``, or a prefix of one.
     package func deadlines(
         from place: [UInt8], after served: UInt64, in term: Term, limit: Int, maxBytes: Int
     ) throws(StorageError) -> ListedDeadlines {
@@ -72,14 +72,14 @@ extension EngineView {
     }
 }
 
-/// What a leader finds in the list of deadlines.
+/// The result of a leader's scan of the list of deadlines.
 package struct ListedDeadlines: Sendable {
-    /// That of the state that has the list.
+    /// The clock of the state that was scanned.
     package var clock: ClusterClock
     package var due: [Deadline] = []
-    /// The one behind them; nil if there are no more.
+    /// The first deadline after ``due``; nil if there are no more.
     package var next: Deadline?
-    /// That one is due too.
+    /// Whether ``next`` is due too.
     package var isCut = false
 
     init(clock: ClusterClock) { self.clock = clock }
@@ -87,7 +87,7 @@ package struct ListedDeadlines: Sendable {
     /// Where the list begins.
     package static let start = place(from: 0)
 
-    /// A place before all deadlines from `time` on, and behind all others.
+    /// The position just before the first deadline at or after `time`.
     static func place(from time: UInt64) -> [UInt8] { ClusterRecord.deadlines(from: time) }
 
     static func place(of deadline: Deadline) -> [UInt8] { ClusterRecord.deadline(deadline).key }

@@ -1,8 +1,8 @@
 import VikWire
 
-/// Writes that clients may send several times: the first run is remembered, and the others are answered from that.
+/// Idempotent writes: the result of the first run is stored, and replayed for retries.
 extension TransactionEvaluation {
-    /// So many old keys make way for a new one, so that the memory shrinks if it has too many.
+    /// How many old keys are evicted for a new one. More than one, so that a memory over its limit shrinks.
     private static let forgottenForOne = 2
 
     mutating func decideOnce(
@@ -22,7 +22,7 @@ extension TransactionEvaluation {
             forgotten = try forget(&memory, atMost: Self.forgottenForOne) { $0.time < least }
             guard !forgotten.isEmpty else { return Decision(.tooManyKeys) }
         }
-        // Refused or not: from here on this is what became of it.
+        // From here on the outcome is remembered, even if the transaction is rejected.
         let decision = try decide(transaction, along)
         for record in forgotten { set(record, nil) }
         let remembered = RememberedKey(key.bytes, time: time, end: time + UInt64(key.memory.milliseconds))
@@ -37,7 +37,7 @@ extension TransactionEvaluation {
         return decision
     }
 
-    /// Nobody remembers what was read along.
+    /// Replays the first run's decision. Read results are not stored, so they are omitted.
     private mutating func repeated(_ first: FirstRun, _ along: TransactionReads?) -> Decision {
         var decision = first.decision
         decision.firstRun = first.index
@@ -51,7 +51,7 @@ extension TransactionEvaluation {
         return decision
     }
 
-    /// The oldest keys are due.
+    /// Forgets the oldest keys, which have expired.
     mutating func forgetIdempotencyKeys(due deadline: Deadline) throws(StorageError) {
         set(.deadline(deadline), nil)
         var memory = try idempotencyMemory()
@@ -61,7 +61,7 @@ extension TransactionEvaluation {
         keep(memory)
     }
 
-    /// - Returns: the records that go.
+    /// - Returns: the records to delete.
     private mutating func forget(
         _ memory: inout IdempotencyMemory, atMost limit: Int, where mayGo: (RememberedKey) -> Bool
     ) throws(StorageError) -> [ClusterRecord] {

@@ -1,7 +1,6 @@
 import VikWire
 
-/// Keys that end by themselves, and leases. All of it happens when an entry is applied: no read, flush or merge decides
-/// that something has ended.
+/// Expiring keys and leases. They expire only when an entry is applied, never during a read, flush or merge.
 extension TransactionEvaluation {
     // MARK: Records
 
@@ -27,15 +26,15 @@ extension TransactionEvaluation {
 
     // MARK: Keys
 
-    /// Why a key cannot live with a lease.
+    /// Why a key cannot be attached to a lease.
     struct LeaseRefusal: Error {
         let outcome: Decision.Outcome
         let lease: LogIndex
     }
 
-    /// Notes when a key ends that is being put.
+    /// Records the expiry of a key that is being put.
     ///
-    /// - Parameter before: when it would have ended.
+    /// - Parameter before: its previous expiry.
     mutating func ending(
         of key: [UInt8], before: Ending?, _ lifetime: Lifetime
     ) throws(StorageError) -> Result<Ending?, LeaseRefusal> {
@@ -76,9 +75,9 @@ extension TransactionEvaluation {
         return nil
     }
 
-    /// Plain writes do not say that they take a key from a lease. So the list may have keys that live without it.
+    /// Recounts a lease's keys. Plain writes detach a key without updating the list, so it may have stale items.
     private mutating func countKeys(of id: LogIndex, _ lease: inout LeaseRecord) throws(StorageError) {
-        // As of before the entry, which may still be refused.
+        // Count in the state before the entry, which may still be rejected.
         var before = TransactionEvaluation(state, at: index, level)
         let (living, others) = try before.keys(of: id)
         reads += before.reads
@@ -91,7 +90,7 @@ extension TransactionEvaluation {
             record.countedKeys(living.count, at: index)
             counted[ClusterRecord.lease(id).key] = record.bytes
         }
-        // Keys that this entry has put with the lease, or taken from it.
+        // Account for keys that this entry has attached to the lease or detached from it.
         let added = records.filter { $0.value != nil && $0.key.starts(with: start) }
         let listed = Set(living).union(added.map { Array($0.key.dropFirst(start.count)) })
         let count = listed.count { key in
@@ -103,7 +102,7 @@ extension TransactionEvaluation {
 
     // MARK: Leases
 
-    /// Takes a command of a client. What ends is in ``writes``.
+    /// Executes a client's lease command. Deleted keys are added to ``writes``.
     mutating func carryOut(_ command: LeaseCommand) throws(StorageError) -> LeaseOutcome {
         switch command {
         case .grant(let milliseconds):
@@ -128,7 +127,7 @@ extension TransactionEvaluation {
         }
     }
 
-    /// - Returns: the keys that end with the lease; nil if there is no such lease.
+    /// - Returns: the keys deleted with the lease; nil if there is no such lease.
     private mutating func end(_ id: LogIndex) throws(StorageError) -> [[UInt8]]? {
         guard let lease = try lease(id) else { return nil }
         let (living, others) = try keys(of: id)
@@ -139,7 +138,7 @@ extension TransactionEvaluation {
         return living
     }
 
-    /// The keys that live with a lease, and others that are still listed.
+    /// The keys attached to a lease, and the detached keys that are still listed.
     mutating func keys(of id: LogIndex) throws(StorageError) -> (living: [[UInt8]], others: [[UInt8]]) {
         let start = ClusterRecord.leasedKey(id, []).key
         var listed = try storedRecords(from: start, while: { $0.starts(with: start) }).map(\.key)
@@ -159,15 +158,15 @@ extension TransactionEvaluation {
 
     // MARK: Time
 
-    /// Ends what has one of these deadlines, if the clock is past it. It counts whole milliseconds, so at a deadline a
-    /// fraction may be missing.
+    /// Expires the subjects of the deadlines that the clock has passed. The comparison is strict because the clock
+    /// counts whole milliseconds, so at the deadline itself a fraction may remain.
     ///
-    /// - Returns: the keys whose time was over, and those whose lease was.
+    /// - Returns: the keys that expired, and the keys whose lease expired.
     mutating func end(_ due: [Deadline]) throws(StorageError) -> (expired: [[UInt8]], leased: [[UInt8]]) {
         var (expired, leased): ([[UInt8]], [[UInt8]]) = ([], [])
         // A renewed lease changes three records: itself, its old deadline and its new one.
         records.reserveCapacity(3 * due.count + 1)
-        // A lease may have many keys. What is left is listed, and ends with the next entry.
+        // A lease may have many keys. Deadlines beyond the limit stay listed for the next entry.
         for deadline in due where deadline.time < time && expired.count + leased.count < level.maxDeletedKeys {
             switch deadline.subject {
             case .key(let key):

@@ -1,9 +1,9 @@
 import VikWire
 
-/// Decides what one entry does, from the state before it, and collects what it writes. Used by the apply lane.
+/// Evaluates one entry against the state before it, and collects its writes. Used by the apply lane.
 ///
-/// Only keys that exist decide, never how they are stored. So every node comes to the same result, whatever its tables
-/// and memtables look like (invariant 39).
+/// The result depends only on the live keys, never on how they are stored. Every node therefore reaches the same
+/// result, whatever its tables and memtables look like (invariant 39).
 struct TransactionEvaluation {
     struct Write {
         var key: [UInt8]
@@ -14,39 +14,39 @@ struct TransactionEvaluation {
     }
 
     let state: ReadState
-    /// That of the entry.
+    /// The entry's index.
     let index: LogIndex
     let level: Level
-    /// What the cluster's clock says, in milliseconds.
+    /// The cluster's clock, in milliseconds.
     let time: UInt64
     private(set) var writes: [Write] = []
-    /// What it writes of the cluster's own records, by their keys; nil deletes one.
+    /// The cluster records that the entry writes, by key; nil deletes the record.
     var records: [[UInt8]: [UInt8]?] = [:]
-    /// Of those that it lists.
+    /// The earliest deadline that the entry adds.
     var firstDeadline = UInt64.max
-    /// What was found out about leases, which is to be written even if the entry is refused.
+    /// The results of recounting leases' keys, which are written even if the entry is rejected.
     var counted: [[UInt8]: [UInt8]?] = [:]
     /// For each key that was written, the position of its newest version in ``writes``. Empty while there are so few
     /// that a search is faster.
     private var written: [[UInt8]: Int] = [:]
     private static let fewWrites = 8
-    /// The newest key that was looked up in the state, and how many bytes of its value were wanted. Most conditional
-    /// writes ask for one key twice.
+    /// Caches the last lookup in the state, with the number of value bytes requested. Most conditional writes look up
+    /// the same key twice.
     private var lastFound: (key: [UInt8], value: StoredValue?, bytes: Int)?
-    /// Which idempotency keys are remembered from here on, if that has changed.
+    /// The new state of the idempotency memory, if the entry changed it.
     var memory: IdempotencyMemory?
-    /// Where nothing exists in the state.
+    /// Key ranges known to be empty in the state.
     var gaps = KeyGaps()
-    /// Keys looked up or deleted so far, with what it took to find them.
+    /// The work done so far: keys looked up or deleted, plus the cost of finding them.
     var reads = 0
-    /// So many steps over deleted keys take as long as one look-up.
+    /// Skipping this many deleted keys costs as much as one lookup.
     private static let stepsPerRead = 4
     private static let recordSteps = 1_000
-    /// What the client wanted to read along.
+    /// The results of the transaction's reads.
     var results: [ReadAlong] = []
     private(set) var resultBytes = 0
 
-    /// - Parameter level: that of the cluster before the entry, which decides what a transaction may do.
+    /// - Parameter level: the cluster's level before the entry, which determines what a transaction may do.
     init(_ state: ReadState, at index: LogIndex, _ level: Level, time: UInt64 = 0) {
         self.state = state
         self.index = index
@@ -54,8 +54,8 @@ struct TransactionEvaluation {
         self.time = time
     }
 
-    /// - Throws: ``StorageError`` if a table cannot be read or is damaged. The node must stop then, because a missing
-    ///   key would decide otherwise.
+    /// - Throws: ``StorageError`` if a table cannot be read or is damaged. The node must then stop, because treating
+    ///   the key as missing could change the outcome.
     mutating func decide(
         _ transaction: Transaction, _ along: TransactionReads? = nil
     ) throws(StorageError) -> Decision {
@@ -108,7 +108,7 @@ struct TransactionEvaluation {
         return decision
     }
 
-    /// The entry is refused.
+    /// Rolls back a rejected entry, keeping only `counted`.
     private mutating func takeBack(_ counted: [[UInt8]: [UInt8]?]) {
         (writes, results, records, firstDeadline) = ([], [], counted, .max)
     }
@@ -150,19 +150,19 @@ struct TransactionEvaluation {
         return value
     }
 
-    /// What the state before the entry has at `key` in the system space.
+    /// The value of `key` in the system space, as of before the entry.
     mutating func storedRecord(_ key: [UInt8]) throws(StorageError) -> [UInt8]? {
         reads += 1
         let target = SearchKey(.system, key, bound: index - 1)
         return try state.find(target)?.bytes
     }
 
-    /// The records there from `start` on, until `isIncluded` is false.
+    /// The stored system records from `start` until `isIncluded` returns false.
     mutating func storedRecords(
         from start: [UInt8], atMost limit: Int = .max, while isIncluded: (UnsafeRawBufferPointer) -> Bool
     ) throws(StorageError) -> [(key: [UInt8], value: [UInt8])] {
         var records: [(key: [UInt8], value: [UInt8])] = []
-        // It pauses, so that it does not step over all that was deleted behind those that are wanted.
+        // The cursor pauses, so that it does not scan all the tombstones after the wanted records.
         var cursor = VisibleCursor(state.cursor(fillCache: true), bound: index - 1, maxSkipped: Self.recordSteps)
         try cursor.seek(.system, start)
         while records.count < limit, cursor.isValid || cursor.isPaused {
@@ -184,7 +184,7 @@ struct TransactionEvaluation {
         from start: [UInt8], to end: [UInt8], atMost limit: Int
     ) throws(StorageError) -> [[UInt8]] {
         let written = newestWrites
-        // Some of those that are stored may be deleted by now, and others may have come between them.
+        // This entry may have deleted some stored keys, and inserted others between them.
         let deleted = written.values.count { writes[$0].value == nil }
         var keys = try storedKeys(from: start, to: end, atMost: limit + deleted)
         guard !written.isEmpty else { return keys }
@@ -196,7 +196,7 @@ struct TransactionEvaluation {
         return Array(keys.prefix(limit))
     }
 
-    /// The same in the state before the entry.
+    /// Like ``keys(from:to:atMost:)``, but in the state before the entry.
     private mutating func storedKeys(
         from start: [UInt8], to end: [UInt8], atMost limit: Int
     ) throws(StorageError) -> [[UInt8]] {
@@ -217,9 +217,9 @@ struct TransactionEvaluation {
         return keys
     }
 
-    /// Goes on from deleted key to deleted key until one exists, or the range ends, and remembers the gap.
+    /// Skips deleted keys up to the next live key or the end of the range, and remembers the gap.
     ///
-    /// - Parameter start: nothing exists from here to where `cursor` has paused.
+    /// - Parameter start: no key exists between here and where `cursor` has paused.
     private mutating func cross(
         _ cursor: inout VisibleCursor, from start: [UInt8], to end: [UInt8]
     ) throws(StorageError) {
@@ -233,13 +233,13 @@ struct TransactionEvaluation {
         } while cursor.isPaused
         reads += steps / Self.stepsPerRead
         if !cursor.isPaused { reached = cursor.isValid ? [UInt8](cursor.userKey) : [] }
-        // A single pause may be due to deleted keys here and there.
+        // A single pause may be due to scattered deleted keys.
         if steps > gaps.minSteps { gaps.insert(from: start, to: reached, steps: steps) }
     }
 }
 
 extension Transaction.Test {
-    /// How much of a value decides it: one byte more than it is compared with tells which one is longer.
+    /// How many bytes of a value the test needs. One more than the operand has is enough to tell which is longer.
     var neededBytes: Int {
         if case .value(_, let operand) = self { operand.count + 1 } else { 0 }
     }

@@ -2,8 +2,8 @@ import Logging
 import NIOCore
 import VikWire
 
-/// The gateway on one event loop: its connections, the tokens of their requests, and the clock of their timeouts. Bound
-/// to that loop, except for ``deliver(_:)``, which the node calls from its own threads.
+/// The gateway's state on one event loop: connections, request tokens and the clock for timeouts. Bound to that loop,
+/// except for ``deliver(_:)``, which the node calls from its own threads.
 ///
 /// A token is a connection's slot and that slot's generation, which changes with each request, with its reply, and when
 /// the connection closes. A reply that comes too late finds another generation and is dropped.
@@ -17,7 +17,7 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
         var generation: UInt64 = 0
         /// The generation at the last ``GatewayLoop/renewSeats()``.
         var renewedGeneration: UInt64 = 0
-        /// A page that waits for its turn.
+        /// A queued page read.
         var page: (query: Query, options: ReadOptions)?
     }
 
@@ -49,24 +49,25 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
     private var freeSlots: [Int] = []
     private var connectionCount = 0
     private var sweeper: RepeatedTask?
-    /// Large bodies that are arriving, and large answers that clients have yet to take: bytes by slot.
+    /// Bytes held per slot for large incoming bodies, and for large responses that clients have not read yet.
     private var bodies: Quota<Int>
     private var answers: Quota<Int>
     private var pages: PageQueue
     let feed: ChangeFeed
-    /// Connections whose clients have sent more requests than one, in the order of their turns.
+    /// Connections with pipelined requests, in the order of their turns.
     private var turns = CircularBuffer<HTTPConnection>()
     private var isRoundDue = false
-    /// Between two rounds of turns: the event loop looks at its sockets only once no task is due any more.
+    /// The pause between rounds of turns. It is needed because the event loop polls its sockets only when no task is
+    /// due.
     private static let roundPause = TimeAmount.microseconds(50)
-    /// The turns of one round, so that thousands of such clients hold up the others no longer than a few do.
+    /// Turns per round, limited so that thousands of pipelining clients delay the others no more than a few do.
     private static let maxTurns = 64
-    /// What the loop spends on answers and turns, in nanoseconds, before it looks at its sockets again. Each large
-    /// answer takes milliseconds, and the next ones may be there before it is done.
+    /// How long the loop may spend on responses and turns before it polls its sockets again. A large response takes
+    /// milliseconds, and more may arrive before it is done.
     private static let maxBusyNanoseconds: UInt64 = 5_000_000
     /// Spent since the last round.
     private var busyNanoseconds: UInt64 = 0
-    /// Replies that wait for the next round, and when the node delivered them.
+    /// Replies deferred to the next round, and when the node delivered them.
     private var heldReplies = CircularBuffer<(replies: ArraySlice<Reply>, since: UInt64)>()
 
     /// Set when this loop stops. Succeeds once its last connection is closed.
@@ -96,8 +97,7 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
     /// Whether this serves `-admin-addr`.
     var isAdmin: Bool { options.adminAccess == .everyone }
 
-    /// Logs that clients cannot be redirected to the leader, because of the address that it announces. Once for each
-    /// address.
+    /// Logs that clients cannot be redirected to the address that the leader announces. Logs once per address.
     func warn(ofLeaderAt address: String) {
         guard warnedAddress != address else { return }
         warnedAddress = address
@@ -108,7 +108,7 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
             """, metadata: ["address": "\(address)"])
     }
 
-    /// Logs that a client was cut off because of ``GatewayOptions/minTransferRate``: at once, and then rarely.
+    /// Logs that a client was disconnected for falling below ``GatewayOptions/minTransferRate``. Rate-limited.
     func warn(ofSlowReaderAt address: SocketAddress?) {
         guard slowReaders.isDue("", at: now) else { return }
         logger.warning(
@@ -118,7 +118,7 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
             """, metadata: ["address": "\(address?.ipAddress ?? "unknown")"])
     }
 
-    /// The request is being answered; logs it if that took long.
+    /// Called when a response is sent. Logs the request if it was slow.
     func note(_ timer: RequestTimer, _ method: RequestMethod, _ endpoint: Endpoint, _ status: HTTPStatus) {
         slowRequests?.note(timer, method, endpoint, status)
     }
@@ -128,7 +128,7 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
         eventLoop.execute { [self] in complete(replies[...], since: delivery) }
     }
 
-    /// Answers requests in the order of their replies, and leaves those for the next round for which there is no time.
+    /// Sends responses in the order of the replies. When the time budget runs out, defers the rest to the next round.
     private func complete(_ replies: ArraySlice<Reply>, since delivery: UInt64) {
         let (start, before) = (MonotonicClock.nanoseconds, busyNanoseconds)
         var writes = 0
@@ -149,14 +149,14 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
         busyNanoseconds = before + end - start
         if writes > 0 { service.observeAnswers(writes, nanoseconds: end - delivery) }
         readWaitingPages()
-        // At the end of the turn the next round may be due before that is done, and the loop not get to its sockets.
+        // Hand over now. At the end of the turn, the next round could become due first and starve the sockets.
         service.handOver()
     }
 
     private func complete(_ reply: Reply) {
         pages.end(reply.token)
         guard let slot = slot(of: reply.token) else {
-            // Its client has gone, but the node keeps what it was reading.
+            // The client is gone, but the node still holds the state it was streaming.
             if case .answered(.part(let part), _) = reply.outcome { abandonStream(part.id) }
             return
         }
@@ -170,7 +170,7 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
         return slots[slot].generation == token >> Self.slotBits ? slot : nil
     }
 
-    /// The node's status, as clients may be told it (invariant 36).
+    /// The node's status as reported to clients (invariant 36).
     var status: NodeStatus { service.status.told }
 
     /// Adds the handlers of a client's connection.
@@ -179,7 +179,8 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
         try channel.pipeline.syncOperations.addHandlers([decoder, HTTPConnection(loop: self, decoder: decoder)])
     }
 
-    /// Gives a connection a slot, and says whether it is in the reserve of the budget. Nil: there is no room, close it.
+    /// Assigns a slot to a connection, and returns whether it uses the budget's reserve. Returns nil if there is no
+    /// room, and the connection must be closed.
     func admit(_ connection: HTTPConnection, from source: SourceAddress) -> (slot: Int, isReserved: Bool)? {
         eventLoop.preconditionInEventLoop()
         guard !isStopping, slots.count < 1 << Self.slotBits || !freeSlots.isEmpty else { return nil }
@@ -216,7 +217,8 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
         finishStoppingIfDrained()
     }
 
-    /// Connections lose their places after those that have been idle for longer: without requests to the node.
+    /// Marks active connections as recently used, so that those longest without a request to the node are evicted
+    /// first.
     private func renewSeats() {
         var used: [ConnectionBudget.Seat] = []
         for slot in slots.indices where slots[slot].generation != slots[slot].renewedGeneration || feed.has(slot) {
@@ -233,9 +235,9 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
         service.write(proposal, for: nextCaller(slot: slot))
     }
 
-    /// Proposes it once more after a pause. Unless the node was frozen meanwhile, and the client has gone.
+    /// Retries a write after a pause, unless the client has left by then, as it may if the node was suspended.
     ///
-    /// - Returns: false if there is no room for the write until then.
+    /// - Returns: false if there is no room to hold the write until then.
     func repeatWrite(_ proposal: Proposal, slot: Int, in pause: TimeAmount) -> Bool {
         guard proposal.bytes < GatewayOptions.countedBodyBytes || collect(proposal.bytes, slot: slot) else {
             return false
@@ -297,7 +299,7 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
         service.ask(subject, of: nodeName, for: nextCaller(slot: slot))
     }
 
-    /// The token of the next request on `slot`; all earlier ones of this slot are void from now on.
+    /// Returns the token for the next request on `slot`, and invalidates the slot's earlier tokens.
     private func nextToken(slot: Int) -> UInt64 {
         slots[slot].generation += 1
         return slots[slot].generation << Self.slotBits | UInt64(slot)
@@ -305,35 +307,35 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
 
     private func nextCaller(slot: Int) -> Caller { Caller(self, token: nextToken(slot: slot)) }
 
-    /// Drops the reply to the request in progress on `slot`, if one ever comes, and what was to be proposed once more.
+    /// Drops any future reply to the request in progress on `slot`, and cancels its pending retry.
     func voidToken(slot: Int) {
         slots[slot].generation += 1
         slots[slot].page = nil
         releaseBody(slot: slot)
     }
 
-    // MARK: What clients share
+    // MARK: Shared resources
 
     private func source(of slot: Int) -> SourceAddress {
         slots[slot].seat?.source ?? SourceAddress(nil)
     }
 
-    /// Makes room for so many more bytes of the body that arrives at `slot`. False: there is none.
+    /// Reserves `count` more bytes for the body arriving at `slot`. Returns false if there is no room.
     func collect(_ count: Int, slot: Int) -> Bool {
         guard let displaced = bodies.take(count, for: slot, of: source(of: slot)) else { return false }
         for slot in displaced { slots[slot].connection?.giveUpBody() }
         return true
     }
 
-    /// The body is complete, or given up.
+    /// Releases the reservation of a body that is complete or abandoned.
     func releaseBody(slot: Int) {
         bodies.remove(slot)
     }
 
-    /// Makes room for an answer of so many bytes, until ``releaseAnswer(_:slot:)``. False: there is none.
+    /// Reserves `count` bytes for a response until ``releaseAnswer(_:slot:)``. Returns false if there is no room.
     func holdAnswer(_ count: Int, slot: Int) -> Bool {
         guard let displaced = answers.take(count, for: slot, of: source(of: slot)) else { return false }
-        // Their answers are sent in part, so nothing else can follow.
+        // Their responses are partly sent, so no error response can follow.
         for slot in displaced { slots[slot].connection?.close() }
         return true
     }
@@ -342,7 +344,7 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
         answers.release(count, of: slot)
     }
 
-    /// Gives a connection a turn after all others that wait for one.
+    /// Queues a connection for a turn.
     func awaitTurn(_ connection: HTTPConnection) {
         turns.append(connection)
         scheduleRound()
@@ -367,7 +369,7 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
         }
     }
 
-    /// Closes each connection behind its next answer, and soon those that ask nothing.
+    /// Closes each connection after its next response, and idle connections after a short delay.
     ///
     /// - Returns: succeeds once the last connection is closed.
     func stop() -> EventLoopFuture<Void> {
@@ -395,7 +397,7 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
             feed.tick()
             for (position, slot) in slots.enumerated() {
                 slot.connection?.checkDeadline()
-                // In turn, so that no tick asks the kernel about all connections.
+                // Staggered, so that no single tick queries the kernel about every connection.
                 if (now + UInt64(position)) % ticksBetweenChecks == 0 { slot.connection?.checkAcknowledgements() }
             }
         }
@@ -416,7 +418,7 @@ private final class Nobody: ReplySink {
 extension HTTPExchange.Times {
     /// - Parameter tick: the length of a tick.
     init(_ options: GatewayOptions, tick: TimeAmount) {
-        /// After this many ticks `time` is surely over.
+        /// The number of ticks after which `time` is certain to have elapsed.
         func ticks(_ time: TimeAmount) -> UInt64 {
             UInt64(max(0, time.nanoseconds) / tick.nanoseconds) + 2
         }

@@ -48,10 +48,10 @@ package final class GatewayServer: Sendable {
     ///
     /// - Parameters:
     ///   - host: an address, or a name, whose first address is used. Nil: all interfaces.
-    ///   - port: 0: any that is free.
+    ///   - port: 0 picks a free port.
     ///   - budget: shared with the node's other listener.
     ///   - credentials: for HTTPS; nil: HTTP.
-    /// - Throws: why the address cannot be listened at.
+    /// - Throws: ``GatewayError`` if the address cannot be bound.
     package static func bind(
         host: String?, port: Int, options: GatewayOptions, budget: ConnectionBudget,
         credentials: Rotating<APICredentials>? = nil, auditLog: AuditLog? = nil, group: any EventLoopGroup,
@@ -75,8 +75,8 @@ package final class GatewayServer: Sendable {
         }
     }
 
-    /// Of a name only the first address counts. What is an address already is not looked up: on a machine without IPv6
-    /// the system does not even find `::`.
+    /// Resolves a host name to its first address. IP addresses bypass the resolver, which fails even for `::` on a
+    /// machine without IPv6.
     private static func addresses(_ host: String?, _ port: Int) throws -> [SocketAddress] {
         guard let host else { return try ["::", "0.0.0.0"].map { try SocketAddress(ipAddress: $0, port: port) } }
         if let address = try? SocketAddress(ipAddress: host, port: port) { return [address] }
@@ -111,12 +111,11 @@ package final class GatewayServer: Sendable {
         boundAddress?.port ?? 0
     }
 
-    /// Starts to accept connections. If there was another service before, its connections end behind the answers that
-    /// they wait for.
+    /// Starts accepting connections. Connections to a previous service close after their pending responses.
     ///
     /// - Parameters:
-    ///   - address: this node's API address as it is announced, to which it never redirects.
-    ///   - other: another address of this node, by whose host operators may call it.
+    ///   - address: this node's advertised API address, to which it never redirects.
+    ///   - other: another address of this node, whose host name operators may use to reach it.
     package func serve(_ service: any KeyValueService, announcedAs address: String?, alsoAt other: String? = nil) {
         var options = options
         for address in [address, other].compactMap(\.self) { options.browserRules.addHost(of: address) }
@@ -164,7 +163,7 @@ extension NIOBSDSocket.Option {
 package struct ReceiveBuffers: RecvByteBufferAllocator {
     private static let keptBytes = 2 << 10
     private static let maxBytes = 64 << 10
-    /// TLS keeps a buffer for the most that it ever decrypted at once. A record has no more than this.
+    /// TLS keeps a buffer as large as the most it ever decrypted at once. This is the maximum size of a record.
     private static let maxSecureBytes = 16 << 10
 
     private var sizes: AdaptiveRecvByteBufferAllocator
@@ -186,20 +185,21 @@ package struct ReceiveBuffers: RecvByteBufferAllocator {
     }
 }
 
-/// Tells who speaks no TLS to a port of HTTPS that it does. TLS would close the connection without a word.
+/// Sends an error response to a client that speaks plain HTTP to an HTTPS port. TLS would close the connection
+/// silently.
 ///
-/// Stands in front of TLS until the first bytes have come. Bound to its event loop.
+/// Sits in front of the TLS handler until the first bytes arrive. Bound to its event loop.
 final class PlainHTTPRefusal: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    /// The type of a record that holds a handshake, which TLS begins with.
+    /// The record type of a handshake, which is the first byte of a TLS connection.
     private static let handshake: UInt8 = 0x16
 
     private var hasRefused = false
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        // Read on all the same: the kernel would answer with a reset, which may overtake the answer.
+        // Keep reading, or the kernel would send a reset that may overtake the response.
         guard !hasRefused else { return }
         let bytes = unwrapInboundIn(data)
         if bytes.getInteger(at: bytes.readerIndex) == Self.handshake {
@@ -212,7 +212,7 @@ final class PlainHTTPRefusal: ChannelInboundHandler, RemovableChannelHandler {
         response.write("this port speaks HTTPS: use https://\n")
         let answer = response.encoded(ResponseFraming(.close), CommonFields())
         context.writeAndFlush(wrapOutboundOut(answer), promise: nil)
-        // The client closes the rest, or the time for its first request ends.
+        // The connection ends when the client closes its side, or when its first request times out.
         context.close(mode: .output, promise: nil)
     }
 }

@@ -2,12 +2,12 @@ import NIOCore
 import NIOHTTP1
 import VikWire
 
-/// One client's connection: reports to ``HTTPExchange`` what happens, and does what it says. Bound to its event loop.
-/// Only this type and ``RequestDecoder`` know the HTTP server.
+/// One client connection. It reports events to ``HTTPExchange`` and performs the resulting actions. Bound to its event
+/// loop. Only this type and ``RequestDecoder`` depend on the HTTP server.
 ///
-/// One request at a time is with the node. Parts of later requests wait in a queue, and nothing more is read or parsed
-/// until it is empty. Each of them begins in a turn of its own, so that a client that sends many holds up nobody. A
-/// response goes out as one buffer, so the pipeline has no encoder.
+/// The node handles one request of a connection at a time. Parts of later requests wait in a queue, and nothing more is
+/// read or parsed until it is empty. Each request starts in its own turn, so that a pipelining client does not delay
+/// others. A response is written as one buffer, so the pipeline has no encoder.
 final class HTTPConnection: ChannelDuplexHandler {
     typealias InboundIn = HTTPServerRequestPart
     typealias OutboundIn = ByteBuffer
@@ -20,7 +20,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     private var slot: Int?
     /// The connection is in the reserve, which is for probes and operators.
     private var isReserved = false
-    /// Who the audit log says it is; nil without one.
+    /// The client's identity in the audit log; nil if there is no audit log.
     private var client: AuditRecord.Client?
 
     private var exchange: HTTPExchange
@@ -28,16 +28,16 @@ final class HTTPConnection: ChannelDuplexHandler {
     private var request: ClientRequest?
     /// Its body so far, counted by ``GatewayLoop/collect(_:slot:)`` once it is large.
     private var body: ByteBuffer?
-    /// In how many pieces it comes, apart from one for each read, and how many bytes these have.
+    /// The number of pieces in the body, less one per read, and their total size.
     private var pieces = (count: 0, bytes: 0)
-    /// The origin of the page that sent it, if its pages may read the answer.
+    /// The request's origin, if that origin may read the response.
     private var allowedOrigin: String?
-    /// The request in progress is a write whose header fields were refused.
+    /// The request in progress is a write whose header fields were rejected.
     private var isRefusedWrite = false
     private var isHTTP10 = false
-    /// Of the request in progress; nil without `-slow-request`.
+    /// Times the request in progress; nil without `-slow-request`.
     private var timer: RequestTimer?
-    /// Where an answer comes from whose first parts have been sent. Nothing else can be answered then.
+    /// The source of the response being streamed. While it is set, no other response can be sent.
     private var source: PartSource?
 
     private enum PartSource {
@@ -47,9 +47,9 @@ final class HTTPConnection: ChannelDuplexHandler {
 
     /// Starts small, because few clients pipeline requests.
     private var queue = CircularBuffer<HTTPServerRequestPart>(initialCapacity: 1)
-    /// Why the parser refused what follows.
+    /// Why the parser rejected the remaining input.
     private var malformation: HTTPFailure?
-    /// What the `Upgrade` of the request that is arriving means for the parser.
+    /// How the incoming request's `Upgrade` field affects the parser.
     private var upgrade = UpgradeEffect.none
     private var readIsHeld = false
     /// A request has begun in this turn, so the next one waits for another.
@@ -57,7 +57,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     /// The loop will call ``takeTurn()``.
     private var awaitsTurn = false
     private var needsFlush = false
-    /// Bytes of all answers.
+    /// The total size of all responses.
     private var writtenBytes = 0
 
     init(loop: GatewayLoop, decoder: RequestDecoder) {
@@ -84,7 +84,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         resume()
     }
 
-    /// The answer comes once others have written something, which is no fault of the node's.
+    /// Marks the request as waiting for other clients' writes, so that it does not count as slow.
     func waitsForOthers() {
         timer = nil
         perform(report(.longWait))
@@ -106,29 +106,29 @@ final class HTTPConnection: ChannelDuplexHandler {
         if slot != nil { resume() }
     }
 
-    /// Another connection gets the place of this one.
+    /// Evicts this connection to make room for another.
     func makeWay() {
         perform(report(.displaced))
     }
 
-    /// Another client's body gets the room of this one.
+    /// Drops this request's body to make room for another client's.
     func giveUpBody() {
-        // It may be waiting to be passed on again.
+        // The request may be waiting to be forwarded again.
         if let slot { loop.voidToken(slot: slot) }
         refuseBody()
-        // What follows has a turn of its own: it may need room too, while the other client's request is being handled.
+        // Continue in a later turn: the next request may need room too, and the other client's is still being handled.
         guard !awaitsTurn else { return }
         awaitsTurn = true
         loop.awaitTurn(self)
     }
 
-    /// Closes behind the next answer, or soon if there is no request.
+    /// Closes the connection after the next response, or shortly if it is idle.
     func stop() {
         perform(report(.stop))
         resume()
     }
 
-    /// Closes the connection if the client's machine no longer acknowledges answers, whatever else it sends.
+    /// Closes the connection if the client's machine no longer acknowledges responses, even if it still sends data.
     func checkAcknowledgements() {
         guard let context else { return }
         ClientSocket.ifUnacknowledged(context.channel, repeated: loop.options.maxRepetitions) { [self] in close() }
@@ -160,7 +160,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     func handlerRemoved(context: ChannelHandlerContext) {
         if let client {
             switch exchange.state {
-            // The node does it all the same.
+            // The node executes the request anyway.
             case .waiting, .sending:
                 request?.audit(by: client, nil, because: "the connection ended before the answer")
             case .idle, .receiving, .discarding, .lingering: break
@@ -175,14 +175,14 @@ final class HTTPConnection: ChannelDuplexHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let part = unwrapInboundIn(data)
-        // The parser should have stopped, so it may read these bytes in another way than the client means them.
+        // The parser should have stopped, so it may interpret these bytes differently than the client intended.
         guard !decoder.isRestartDue else { return close() }
         if case .head(let head) = part { upgrade = UpgradeEffect(head.headers) }
         if case .end = part {
             switch upgrade {
             case .none: break
             case .stopsParser: decoder.restart()
-            // The connection closes behind the answer.
+            // The connection closes after the response.
             case .unclear: decoder.ignoreRest()
             }
         }
@@ -195,14 +195,14 @@ final class HTTPConnection: ChannelDuplexHandler {
     }
 
     func channelReadComplete(context: ChannelHandlerContext) {
-        // The client's packets end pieces, too, whatever its chunks are.
+        // The end of a read also ends a piece, regardless of the client's chunk sizes.
         if pieces.count > 0 { pieces.count -= 1 }
         flush()
         endTurn()
     }
 
-    /// Reading continues while the node has a request, and pauses only if the client sends more before its answer. So a
-    /// client that waits for answers costs no change of the selector.
+    /// Reading continues while the node handles a request, and pauses only if the client sends more before the
+    /// response. A client that does not pipeline therefore causes no selector updates.
     func read(context: ChannelHandlerContext) {
         if queue.isEmpty {
             context.read()
@@ -266,7 +266,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         }
     }
 
-    /// Continues with what has waited: the rest of a request, and the next one.
+    /// Processes queued input: the rest of the current request, and the next one.
     private func resume() {
         while let part = queue.first, mayHandle(part) {
             queue.removeFirst()
@@ -301,7 +301,7 @@ final class HTTPConnection: ChannelDuplexHandler {
             decoder.dueBodyBytes -= bytes.readableBytes
             pieces.count += 1
             pieces.bytes += bytes.readableBytes
-            // Parsing each of them costs as much as a kilobyte in one piece.
+            // Parsing one piece costs as much as parsing a contiguous kilobyte.
             let most = GatewayOptions.maxSmallPieces + pieces.bytes / GatewayOptions.leastPieceBytes
             let areTooSmall = pieces.count > most
             switch report(.body(bytes.readableBytes)) {
@@ -317,7 +317,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         }
     }
 
-    /// Decides from the head alone whatever can be decided: redirects, refusals, and what `Expect` is answered.
+    /// Makes every decision that needs only the head: redirects, rejections, and the response to `Expect`.
     private func begin(_ head: HTTPRequestHead) {
         isHTTP10 = head.version.minor == 0
         pieces = (0, 0)
@@ -335,7 +335,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         var awaitsContinue = false
         if case .success(let fields) = fields {
             decoder.dueBodyBytes = fields.contentLength ?? 0
-            // No tunnel is opened, but a client that does not wait for the answer already speaks into it.
+            // No tunnel is opened, but the client may send tunnel data without waiting for the response.
             if head.method == .CONNECT || fields.asksUpgrade && UpgradeEffect(head.headers) == .unclear {
                 framing.connection = .close
             }
@@ -382,10 +382,10 @@ final class HTTPConnection: ChannelDuplexHandler {
     }
 
     private func refuseBody() {
-        answer(.tryAgain(.overloaded, "the node has as many bodies arriving as it may, try again"))
+        answer(.tryAgain(.overloaded, "the node is receiving too many request bodies, try again"))
     }
 
-    /// The request is complete: answers it, or hands it to the node.
+    /// Responds to a complete request, or hands it to the node.
     private func serve() {
         guard let slot else { return close() }
         timer?.start = MonotonicClock.nanoseconds
@@ -412,13 +412,13 @@ final class HTTPConnection: ChannelDuplexHandler {
         }
     }
 
-    /// Whether the client no longer waits for the answer to its request.
+    /// Whether the client has stopped waiting for the response.
     var hasGivenUp: Bool { context.map { ClientSocket.hasGivenUp($0.channel) } ?? true }
 
     /// Whether the client is on this machine. NIO asked the system for the address when it accepted the connection.
     private var isLocal: Bool { context?.channel.remoteAddress?.isLoopback ?? false }
 
-    // MARK: Answers
+    // MARK: Responses
 
     private func answer(_ failure: HTTPFailure) {
         var failure = failure
@@ -444,7 +444,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         _ = takeBody()
     }
 
-    /// Sends a part of an answer, and asks for the next one once the kernel has taken it.
+    /// Sends part of a response, and requests the next part once the kernel has accepted this one.
     private func send(_ part: ByteBuffer, isLast: Bool, from next: PartSource, at index: LogIndex, slot: Int) {
         let isFirst = source == nil
         source = isLast ? nil : next
@@ -469,7 +469,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         linger()
     }
 
-    /// Whether there is room for an answer until the client has taken it.
+    /// Reserves memory for a response until the client has read it. Returns false if there is no room.
     private func hold(_ bytes: ByteBuffer, slot: Int) -> Bool {
         let count = bytes.readableBytes
         return count < GatewayOptions.countedAnswerBytes || loop.holdAnswer(count, slot: slot)
@@ -492,7 +492,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         writtenBytes += count
         needsFlush = true
         context.write(wrapOutboundOut(bytes), promise: written)
-        // TLS writes a large answer piece by piece, and what was reported meanwhile is about the first ones alone.
+        // TLS writes a large response in pieces, and the writability reported meanwhile covers only the first ones.
         if written != nil, !context.channel.isWritable { perform(report(.writable(false))) }
     }
 
@@ -502,14 +502,14 @@ final class HTTPConnection: ChannelDuplexHandler {
         context?.flush()
     }
 
-    /// Bytes of answers that the kernel has not taken, because the client reads slowly.
+    /// Response bytes that the kernel has not accepted yet, because the client reads slowly.
     private var untakenBytes: Int {
         (try? context?.channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0
     }
 
     private var takenBytes: Int { writtenBytes - untakenBytes }
 
-    /// After the last answer: drops what has not been handled, and waits until the kernel has all answers.
+    /// After the last response, drops unhandled input and waits until all output is flushed to the kernel.
     private func linger() {
         request = nil
         queue.removeAll()
@@ -520,7 +520,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         hasHadTurn = false
         let flushed = loop.eventLoop.makePromise(of: Void.self)
         flushed.futureResult.assumeIsolated().whenComplete { [self] _ in
-            // Later, because during a flush TLS could not say goodbye before the connection closes.
+            // Deferred, because during a flush TLS could not send its close_notify before the connection closes.
             loop.eventLoop.assumeIsolated().execute { [self] in perform(report(.flushed)) }
         }
         context.writeAndFlush(wrapOutboundOut(ByteBuffer()), promise: flushed)

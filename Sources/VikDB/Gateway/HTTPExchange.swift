@@ -1,5 +1,5 @@
-/// The order of requests and answers on one client's connection: a state machine that is told what happened and says
-/// what to do next. It knows neither the channel nor the node, and no clock but the ticks that it is given.
+/// The state machine that sequences requests and responses on one client connection. It takes events and returns
+/// actions. It has no access to the channel or the node, and its only clock is the ticks it is given.
 ///
 ///                 ┌────────────── answer ──────────────┐
 ///                 ▼                                    │
@@ -7,24 +7,24 @@
 ///                 ▲                │ answer
 ///                 └──end── discarding
 ///
-///     any of them ──► lingering, behind an answer that closes the connection
+///     any of them ──► lingering, after a response that closes the connection
 ///
-/// | state | the client | ends by itself after |
+/// | state | the client | times out after |
 /// |---|---|---|
-/// | idle | may send a request, or has yet to take its answers | the idle time, less at a stop; a stalled transfer |
+/// | idle | may send a request, or has unread responses | the idle timeout, shorter at shutdown; a stalled transfer |
 /// | receiving | sends the body of a request | a stalled transfer: 408 |
-/// | waiting | waits for the node | the time that the node may take: 503 |
-/// | sending | takes a part of a long answer, and then waits for the next one | a stalled transfer |
+/// | waiting | waits for the node | the node's response timeout: 503 |
+/// | sending | reads part of a long response, and then waits for the next one | a stalled transfer |
 /// | discarding | sends the rest of a body that was answered early | a stalled transfer |
-/// | lingering | has its last answer, and may still be sending | a moment; a stalled transfer |
+/// | lingering | has its last response, and may still be sending | the linger timeout; a stalled transfer |
 ///
-/// A connection lingers, instead of closing at once, because the kernel answers bytes that nobody reads with a reset,
-/// which may overtake the answer.
+/// A connection lingers instead of closing immediately, because unread input makes the kernel send a reset, which may
+/// overtake the response.
 ///
-/// The machine owns the framing of the answer that is due, the counts of bytes and the one deadline. Its owner,
-/// ``HTTPConnection``, has the bytes, the request itself, and the parts of later requests: it reports a part only while
-/// ``takesInput``, and ``Event/drained`` when none is left. What the parser refused and the client's end of input come
-/// after all parts, so they take effect then.
+/// The state machine holds the framing of the pending response, the byte counts and a single deadline. Its owner,
+/// ``HTTPConnection``, holds the bytes, the request and the parts of later requests. The owner reports a part only
+/// while ``takesInput`` is true, and reports ``Event/drained`` when none is left. Parse errors and the end of input
+/// follow all parts, so they take effect only then.
 package struct HTTPExchange: Sendable {
     package enum State: Equatable, Sendable {
         case idle
@@ -40,8 +40,8 @@ package struct HTTPExchange: Sendable {
         package var terms: Terms
         /// Bytes of the body so far.
         package var bytes = 0
-        /// Whether the client will send the rest of the body after an early answer. Not if it waits for a 100 that
-        /// never comes, nor if it stalls: then nobody knows where the next request begins.
+        /// Whether the client will send the rest of the body after an early response. False if it is waiting for a 100
+        /// that never comes, or has stalled: the start of the next request is then unknown.
         package var isRestCertain: Bool
 
         package init(_ framing: ResponseFraming, _ terms: Terms, isRestCertain: Bool) {
@@ -54,9 +54,9 @@ package struct HTTPExchange: Sendable {
     package struct Lingering: Equatable, Sendable {
         /// The rest of a body that was answered early is still to come.
         package var isRestDue = false
-        /// The kernel has taken the last answer, and this side is closed.
+        /// The kernel has accepted the last response, and the output side is closed.
         package var isFlushed = false
-        /// Bytes of bodies since the answer.
+        /// Body bytes received since the response.
         package var bytes = 0
 
         package init(isRestDue: Bool = false, isFlushed: Bool = false) {
@@ -65,13 +65,13 @@ package struct HTTPExchange: Sendable {
         }
     }
 
-    /// What a request needs, as its head says.
+    /// A request's requirements, derived from its head.
     package struct Terms: Equatable, Sendable {
         /// Bytes.
         package var maxBody: Int
-        /// Whether the request reads its body; else it is thrown away.
+        /// Whether the request needs its body. If not, the body is discarded.
         package var keepsBody: Bool
-        /// Whether the node reads all that it has for the answer.
+        /// Whether the node must read its whole state to respond.
         package var takesLong: Bool
 
         package init(maxBody: Int, keepsBody: Bool, takesLong: Bool = false) {
@@ -86,33 +86,33 @@ package struct HTTPExchange: Sendable {
     package enum Event: Equatable, Sendable {
         /// A request begins. `awaitsContinue`: its client sends the body only after a 100.
         case head(ResponseFraming, awaitsContinue: Bool)
-        /// The request will be served, if its body keeps to `Terms`.
+        /// The request will be served if its body stays within `Terms`.
         case accepted(Terms)
-        /// This many bytes of its body came.
+        /// This many body bytes arrived.
         case body(Int)
         /// The request is complete.
         case end
-        /// The node may take longer for the answer than for others.
+        /// This response may take longer than usual.
         case longWait
-        /// There is an answer. `closes`: nothing that follows can be trusted.
+        /// A response is ready. `closes`: further input cannot be trusted.
         case answer(closes: Bool)
-        /// There is a part of an answer, and not the last one.
+        /// Part of a response is ready, and more will follow.
         case part
-        /// The kernel has taken it.
+        /// The kernel has accepted that part.
         case partTaken
-        /// The kernel has taken all answers, after ``Action/linger``.
+        /// The kernel has accepted all responses, after ``Action/linger``.
         case flushed
-        /// Whether the channel takes more answers without buffering too much.
+        /// Whether the channel can take more responses without buffering too much.
         case writable(Bool)
-        /// The parser refused what follows.
+        /// The parser rejected the remaining input.
         case malformed
         /// The client has closed its side.
         case inputClosed
         /// No part of a request is left to report.
         case drained
-        /// The node stops: close behind the next answer, or soon if no request comes.
+        /// The node is stopping: close after the next response, or shortly if no request arrives.
         case stop
-        /// Another connection gets the place of this one.
+        /// The connection is being evicted to make room for another.
         case displaced
         /// Time has passed.
         case tick
@@ -128,15 +128,15 @@ package struct HTTPExchange: Sendable {
         case keepBody
         /// Serve the request.
         case serve
-        /// Ask the node for the next part of the answer.
+        /// Ask the node for the next part of the response.
         case askForPart
-        /// Send the answer that was reported, framed so; if that closes, then as ``linger``.
+        /// Send the reported response with this framing. If it closes the connection, continue as for ``linger``.
         case respond(ResponseFraming)
-        /// Answer with a failure, and report that as ``Event/answer(closes:)``.
+        /// Send an error response, and report it as ``Event/answer(closes:)``.
         case refuse(Reason)
-        /// Flush all answers, drop what has not been handled, and report ``Event/flushed``.
+        /// Flush all responses, drop unhandled input, and report ``Event/flushed``.
         case linger
-        /// Close this side of the connection alone.
+        /// Close only the output side of the connection.
         case closeOutput
         case close
     }
@@ -147,11 +147,11 @@ package struct HTTPExchange: Sendable {
         case bodyTooSlow
         /// The node has not replied in time.
         case noReply
-        /// A connection in the reserve asked nothing.
+        /// A connection in the reserve sent no request.
         case noRequest
     }
 
-    /// How long things may take, in ticks of ``GatewayLoop``; see ``GatewayOptions``.
+    /// Timeouts, in ticks of ``GatewayLoop``; see ``GatewayOptions``.
     package struct Times: Equatable, Sendable {
         package var head: UInt64
         package var reservedHead: UInt64
@@ -186,7 +186,7 @@ package struct HTTPExchange: Sendable {
     package private(set) var state = State.idle
     package private(set) var deadline: TransferDeadline
     private let times: Times
-    /// No request has come on a connection in the reserve of the node's connections.
+    /// The connection is in the node's reserve and has not sent a request yet.
     private var isReserved: Bool
     private var isWritable = true
     private var isMalformed = false
@@ -210,19 +210,19 @@ package struct HTTPExchange: Sendable {
         }
     }
 
-    /// Whether the answer that is due, or was given last, has no body.
+    /// Whether the pending or most recent response has no body.
     package private(set) var omitsBody = false
 
-    /// Whether the last request has come and been answered: nothing that follows means anything.
+    /// Whether the final request has been received and answered, so that further input is ignored.
     package var ignoresInput: Bool {
         if case .lingering(let lingering) = state { !lingering.isRestDue } else { false }
     }
 
     /// - Parameters:
     ///   - now: in ticks.
-    ///   - taken: bytes of all answers that the kernel has taken. Rarely looked at.
-    /// - Returns: what to do. An event that cannot come in this state closes the connection, because what the client
-    ///   means is unknown.
+    ///   - taken: the total response bytes that the kernel has accepted. Rarely evaluated.
+    /// - Returns: the action to perform. An event that is invalid in the current state closes the connection, because
+    ///   the client's intent is unknown.
     package mutating func handle(_ event: Event, at now: UInt64, taken: @autoclosure () -> Int) -> Action {
         switch event {
         case .head(let framing, let awaitsContinue):
@@ -261,7 +261,8 @@ package struct HTTPExchange: Sendable {
             }
             return .none
         case .displaced:
-            // What the node was asked cannot be taken back, so it has a moment to answer. Clients have none.
+            // A request to the node cannot be cancelled, so the node gets a moment to reply. Clients get no grace
+            // period.
             guard case .waiting = state else { return .close }
             isStopping = true
             deadline = TransferDeadline(fixed: min(deadline.tick, now + times.linger))
@@ -334,7 +335,7 @@ package struct HTTPExchange: Sendable {
         }
     }
 
-    /// After the last part of the last request that was well-formed.
+    /// Called after the last part of the last well-formed request.
     private mutating func settle(_ now: UInt64, _ taken: @autoclosure () -> Int) -> Action {
         switch state {
         case .waiting, .sending: return .none
@@ -348,7 +349,7 @@ package struct HTTPExchange: Sendable {
         return linger(isRestDue: false, now, taken())
     }
 
-    // MARK: Answers
+    // MARK: Responses
 
     private mutating func answer(closes: Bool, _ now: UInt64, _ taken: @autoclosure () -> Int) -> Action {
         var framing: ResponseFraming
@@ -374,7 +375,7 @@ package struct HTTPExchange: Sendable {
         return .respond(framing)
     }
 
-    /// A node that stops has no time for the rest.
+    /// Closes the connection if the node is stopping, because there is no time for the remaining parts.
     private mutating func sendPart(_ now: UInt64, _ taken: @autoclosure () -> Int) -> Action {
         guard case .waiting(let framing) = state, !isStopping else { return .close }
         state = .sending(framing)
@@ -407,10 +408,10 @@ package struct HTTPExchange: Sendable {
 
     // MARK: Time
 
-    /// While no request is in progress: for the next one, or for the client to take its answers.
+    /// Sets the deadline between requests: for the next request to arrive, or for the client to read its responses.
     ///
-    /// Most clients that are busy learn from their next answer that a node stops, and lose nothing. Had the connection
-    /// ended at once, a request could have been on its way.
+    /// At shutdown the connection stays open briefly, because a request may be in flight. Most busy clients then learn
+    /// of the shutdown from their next response, and lose nothing.
     private mutating func beginIdleTime(_ now: UInt64, _ taken: @autoclosure () -> Int) {
         if isStopping {
             deadline = TransferDeadline(fixed: min(deadline.tick, now + times.farewell))

@@ -1,7 +1,7 @@
 import NIOCore
 import NIOHTTP1
 
-/// Turns what a client sends into parts of requests, with NIO's parser. Bound to its event loop.
+/// Decodes a client's bytes into request parts with NIO's parser. Bound to its event loop.
 ///
 /// It parses a piece at a time, and nothing while a request waits (``pause()``). Parsing all that a client has sent
 /// ahead would hold up other clients, and the parts would take far more memory than the bytes.
@@ -12,16 +12,16 @@ package final class RequestDecoder: ChannelInboundHandler {
     package typealias InboundIn = ByteBuffer
     package typealias InboundOut = HTTPServerRequestPart
 
-    /// Parsed at a time, unless more of a body is due.
+    /// Bytes parsed at a time, unless more body bytes are expected.
     private static let pieceBytes = 4 << 10
 
     private var context: ChannelHandlerContext?
     private var parser = makeParser()
-    /// What is not parsed, behind the first part of a field that has not ended.
+    /// Unparsed input, preceded by the start of an incomplete field.
     private var rest = ByteBuffer()
-    /// The length of that part: the parser has seen it.
+    /// The length of that incomplete field, which the parser has already seen.
     private var seenBytes = 0
-    /// How much of the body that is arriving is still to come; 0 or less if its length is unknown.
+    /// The remaining bytes of the incoming body; 0 or less if its length is unknown.
     var dueBodyBytes = 0
     /// The parser has stopped at the end of a request, and the next one has yet to take over.
     private(set) var isRestartDue = false
@@ -55,12 +55,12 @@ package final class RequestDecoder: ChannelInboundHandler {
         decode()
     }
 
-    /// To be called while the end of a request after which the parser stops is being handled.
+    /// Schedules a new parser. Call it while handling the end of a request that stops the current one.
     func restart() {
         isRestartDue = true
     }
 
-    /// Drops what follows. Takes effect at ``resume()``, or with the next bytes.
+    /// Drops all further input. Takes effect at ``resume()``, or with the next bytes.
     func ignoreRest() {
         isOver = true
     }
@@ -104,7 +104,7 @@ package final class RequestDecoder: ChannelInboundHandler {
     // MARK: Parsing
 
     private func decode() {
-        // A part that is being handled may lead here again.
+        // Handling a part may re-enter this method.
         guard let context, !isDecoding else { return }
         isDecoding = true
         defer { isDecoding = false }
@@ -154,7 +154,7 @@ enum UpgradeEffect: Equatable {
     case none
     /// It stops.
     case stopsParser
-    /// It may stop or not, because of the spelling: nothing after this request can be trusted.
+    /// The spelling is ambiguous, so it may or may not stop. No input after this request can be trusted.
     case unclear
 
     init(_ headers: HTTPHeaders) {
@@ -192,7 +192,7 @@ enum UpgradeEffect: Equatable {
 }
 
 extension HTTPFailure {
-    /// The answer to what the parser refuses.
+    /// The error response for a parse error.
     static func unparsable(_ error: HTTPParserError) -> HTTPFailure {
         if error == .headerOverflow { return .headersTooLarge }
         let sentence =
@@ -202,7 +202,7 @@ extension HTTPFailure {
             case .invalidURL: "the target is not a URL, expected percent-encoded ASCII"
             case .invalidHeaderToken, .lfExpected: "a header field is malformed, expected \"Name: value\""
             case .unexpectedContentLength, .invalidContentLength:
-                "header \"Content-Length\" is not one number, or not the only statement of the body's length"
+                "header \"Content-Length\" is not a single number, or conflicts with another header"
             case .invalidChunkSize: "a chunk of the body has no valid size"
             case .invalidEOFState: "the request ends early"
             case .unknown:

@@ -1,16 +1,16 @@
 import VikWire
 
-/// The cluster's clock, at its leader.
+/// The leader's side of the cluster's clock.
 extension NodeShell {
     private static let renewal = Proposal(LeaseCommand.renew([1]))
 
-    /// Once a tick, and after all renewals that have come so far were proposed.
+    /// Called once per tick, after all renewals received so far have been proposed.
     func keepTime() {
         guard core.isLeader, level >= .lifetimes else { return }
         let isServing =
             core.leadsMajority && !core.isTransferringLeadership && refusalOfWrite(Self.renewal) == nil
         countTime(isServing: isServing)
-        // The state must have what earlier leaders said.
+        // Earlier leaders' clock entries must be applied first.
         guard phase == .running, core.termOfEntry(at: applied) == core.term else { return }
         switch time.step(applied: applied, firstNew: lanes.engine.takeFirstNewDeadline()) {
         case .look(let place):
@@ -30,14 +30,14 @@ extension NodeShell {
         status.metrics.endsLateMilliseconds = late
     }
 
-    /// Says in the log how late it is. What follows it there counts its time from then on.
+    /// Proposes a clock entry with the current time. Lifetimes in later entries count from that time.
     func sayTime(_ due: [Deadline] = []) {
         countTime(isServing: nil)
         guard let (index, _) = core.propose([Proposal(ClockEntry(served: time.served, due: due))]) else { return }
         time.hasSaid(ending: due.isEmpty ? nil : index)
     }
 
-    /// - Parameter isServing: nil: as before.
+    /// - Parameter isServing: nil if unchanged.
     private func countTime(isServing: Bool?) {
         let lost = time.count(to: clock(), in: core.term, isServing: isServing)
         status.metrics.clockStandstillNanoseconds += lost

@@ -9,29 +9,34 @@ import VikWire
 struct BackupCommand: Subcommand {
     static let configuration = CommandConfiguration(
         commandName: "backup",
-        abstract: "Writes the whole state of a running cluster, at one moment, to a file.",
+        abstract: "Saves a consistent backup of a running cluster.",
         discussion: """
-            Any node will do, and goes on serving. It gives backups to callers on its own machine and at its \
-            -admin-addr alone. If it gives none, or stops in the middle, the next of -endpoints is asked for all of \
-            it. The file is verified as it is written, and gets its name once it is complete. "-" is standard output. \
-            vikdb restore makes a new cluster from it. The exit status is 1 if there is no good backup, and 2 if \
-            nothing could be begun.
+            Any node can provide the backup, and keeps serving while it does. The request must come from the node's \
+            own machine or go to its -admin-addr. If a node refuses or fails partway, the backup restarts from the \
+            next of the -endpoints.
+
+            The backup is verified as it is written, and the file appears only when it is complete. Use vikdb restore \
+            to create a new cluster from it.
+
+            The exit status is 1 if the backup fails or is invalid, and 2 if the command could not start.
             """)
 
-    @Argument(help: ArgumentHelp("The file.", valueName: "file"), completion: .file(), transform: FlagValues.file)
+    @Argument(
+        help: ArgumentHelp("The backup file, or \"-\" for standard output.", valueName: "file"), completion: .file(),
+        transform: FlagValues.file)
     var file: String
 
     @OptionGroup var cluster: ClusterFlags
 
-    @Flag(name: .both("stale"), help: "Take what the node has, also without a majority. The file says so.")
+    @Flag(name: .both("stale"), help: "Allow a stale backup, which needs no majority. The file is marked as stale.")
     var stale = false
 
     @Option(
-        name: .both("rate"), help: .value("bytes", "Bytes of the file per second at most.", default: "no limit"),
+        name: .both("rate"), help: .value("bytes", "Maximum transfer rate, in bytes per second.", default: "no limit"),
         transform: FlagValues.number(64 << 10...1 << 40))
     var rate: Int?
 
-    @Flag(name: .both("verify"), help: "Only verify an existing file. Needs no node.")
+    @Flag(name: .both("verify"), help: "Verify an existing backup file without contacting a node.")
     var verify = false
 
     func execute() -> Int32 {
@@ -45,18 +50,18 @@ struct BackupCommand: Subcommand {
         print(try read { () throws(BackupError) in try input.nextOfBackup() })
     }
 
-    /// How long a node may take to begin, and be silent later, while there are others to ask. One that waits for a
-    /// majority gives up earlier than that.
+    /// Timeouts for the start of the response and for later pauses, used while there are other nodes to try. A node
+    /// that is waiting for a majority gives up sooner.
     private static let patience: (atFirst: UInt64, later: UInt64) = (6_000, 20_000)
 
     private enum Trouble: Error {
-        /// Another one may do better.
+        /// Another node may succeed.
         case withNode(CommandFailure)
         case withFile(CommandFailure)
     }
 
-    /// Takes the backup from the first node that gives a whole one. No two nodes have the same state, so each begins
-    /// with an empty file.
+    /// Takes the backup from the first node that delivers a complete one. Nodes differ in their state, so each attempt
+    /// starts with an empty file.
     private func write() throws(CommandFailure) {
         let (targets, trust) = try cluster.nodes()
         var output = try OutputStream(file)
@@ -74,7 +79,7 @@ struct BackupCommand: Subcommand {
                 case .withNode(let failure) where !isLast && (output.isHidden || written == 0):
                     StandardError.writeProgress("")
                     StandardError.write(
-                        line: "vikdb backup: \(LogText.escaped(failure.sentence)); beginning anew with "
+                        line: "vikdb backup: \(LogText.escaped(failure.sentence)); starting over with "
                             + "\(targets[number + 1])")
                     if written > 0 { output = try OutputStream(file) }
                     continue
@@ -88,7 +93,7 @@ struct BackupCommand: Subcommand {
         }
     }
 
-    /// Whether nothing may follow the backup there: "-", or a name such as /dev/stdout.
+    /// Whether `file` is "-" or a name such as /dev/stdout, in which case nothing may be printed after the backup.
     private func isStandardOutput(_ file: String) -> Bool {
         var (named, output) = (stat(), stat())
         return file == "-"
@@ -96,10 +101,10 @@ struct BackupCommand: Subcommand {
                 && (named.st_dev, named.st_ino) == (output.st_dev, output.st_ino)
     }
 
-    /// Passes on a node's backup, and verifies it on its way.
+    /// Streams a node's backup to `write`, verifying it along the way.
     ///
-    /// - Parameter hasTime: whether to wait for the node as long as it may ever take.
-    /// - Returns: what the backup is.
+    /// - Parameter hasTime: whether to wait for the node's full timeout.
+    /// - Returns: a summary of the backup.
     private func read(
         from target: APITarget, _ trust: APITrust?, hasTime: Bool,
         _ write: @escaping (ByteBuffer) throws(CommandFailure) -> Void
@@ -122,7 +127,7 @@ struct BackupCommand: Subcommand {
         }
         if let refusal {
             throw .withNode(
-                CommandFailure("\(target) refuses: \(ClusterClient.reason(in: refusal))", status: 2))
+                CommandFailure("\(target) rejected the request: \(ClusterClient.reason(in: refusal))", status: 2))
         }
         var pace = Pace(bytesPerSecond: rate)
         var trouble: Trouble?
@@ -148,7 +153,7 @@ struct BackupCommand: Subcommand {
         }
     }
 
-    /// Verifies a backup, and says what it is.
+    /// Verifies a backup and returns its summary.
     private func read(_ source: @escaping BackupReader.Source) throws(CommandFailure) -> String {
         do throws(BackupError) {
             var reader = try BackupReader(source)
@@ -169,7 +174,7 @@ struct BackupCommand: Subcommand {
     }
 }
 
-/// Keeps a transfer to a rate, on average since it began.
+/// Limits the average rate of a transfer, measured from its start.
 private struct Pace {
     private let bytesPerSecond: Int?
     private let start = MonotonicClock.nanoseconds
@@ -191,7 +196,7 @@ private struct Pace {
 }
 
 extension InputStream {
-    /// The same, for a ``BackupReader``.
+    /// ``next()`` with the error type that a ``BackupReader`` expects.
     func nextOfBackup() throws(BackupError) -> ByteBuffer {
         do throws(CommandFailure) {
             return try next()

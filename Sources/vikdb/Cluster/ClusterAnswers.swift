@@ -1,7 +1,7 @@
 import VikClient
 import VikDB
 
-/// The answer to `GET /cluster/status`.
+/// The response to `GET /cluster/status`.
 struct ClusterAnswer: Decodable {
     struct Member: Decodable, Comparable {
         let nodeId: String
@@ -9,21 +9,21 @@ struct ClusterAnswer: Decodable {
         let apiUrl: String?
         let role: String
         let leads: Bool
-        /// The leader alone knows these, about the others.
+        /// Only the leader reports these fields, and only for the other members.
         let matchIndex: UInt64?
         let lag: UInt64?
-        /// How long it has been silent, at most since this leader was elected; a node of version 0.2 does not say.
+        /// How long the member has been silent, capped at the time since this leader's election. Version 0.2 omits it.
         let silentMs: UInt64?
         let lastContactMs: UInt64?
         let snapshotPercent: Int?
 
-        /// By name, as lists show them.
+        /// Orders members by name, for display.
         static func < (one: Member, other: Member) -> Bool { one.nodeId < other.nodeId }
 
-        /// Its place in the API.
+        /// The member's API path.
         var path: String { Self.path(of: nodeId) }
 
-        /// The same by its name alone.
+        /// The API path of the member with this name.
         static func path(of nodeName: String) -> String {
             nodeName.utf8.reduce(into: "/cluster/members/") { path, byte in
                 let isPlain =
@@ -46,9 +46,9 @@ struct ClusterAnswer: Decodable {
     let trouble: String?
 }
 
-/// What tables say of a member. What the node that was asked cannot know is unknown; what does not apply stays empty.
+/// A member's table cells. A cell is "unknown" if the responding node cannot know it, and empty if it does not apply.
 extension ClusterAnswer {
-    /// A member that the leader has not heard for so long may be down, or follow another leader.
+    /// A member that the leader has not heard from for this long may be down, or following another leader.
     private static let silenceMs: UInt64 = 3_000
     private static let unknown = "unknown"
 
@@ -62,7 +62,7 @@ extension ClusterAnswer {
         return "follower"
     }
 
-    /// How many entries it lacks. A new leader takes it for all of them, until the member has told it better.
+    /// How many entries the member is behind. A new leader assumes it has none until the member reports its position.
     func lag(of member: Member) -> String {
         if member.leads { return "" }
         if let percent = member.snapshotPercent { return "snapshot \(percent)%" }
@@ -70,7 +70,7 @@ extension ClusterAnswer {
         return "\(lag)"
     }
 
-    /// How long ago the leader last heard it.
+    /// The time since the leader last heard from the member.
     func contact(of member: Member) -> String {
         if member.leads { return "" }
         if let time = member.lastContactMs { return time < 1_000 ? "\(time) ms" : Terminal.red("\(time / 1_000) s") }
@@ -80,7 +80,7 @@ extension ClusterAnswer {
 }
 
 extension APIRequest {
-    /// What a member says of itself. If it does not answer now, nobody waits for it.
+    /// A request for a member's own report. It is not retried if the member does not respond.
     static func about(_ member: ClusterAnswer.Member, _ what: String) -> APIRequest {
         var request = APIRequest(.get, member.path + what)
         request.isPatient = false
@@ -89,10 +89,10 @@ extension APIRequest {
 }
 
 extension ClusterClient {
-    /// The cluster as its leader sees it, or as the node does that serves the request if the leader does not answer.
+    /// The cluster as its leader sees it or, if the leader does not respond, as the contacted node sees it.
     func clusterStatus() throws(CommandFailure) -> ClusterAnswer {
         var own = try ask(APIRequest(.get, "/cluster/status"), for: ClusterAnswer.self)
-        // A node that is cut off or no member yet knows no leader, but the next endpoint may.
+        // A node that is partitioned or not yet a member knows no leader, but the next endpoint may.
         for _ in 1..<endpoints.count where own.replication && own.leaderId == nil {
             moveOn()
             own = try ask(APIRequest(.get, "/cluster/status"), for: ClusterAnswer.self)

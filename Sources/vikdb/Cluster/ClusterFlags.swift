@@ -9,7 +9,7 @@ struct ClusterFlags: ParsableArguments {
         name: .both("endpoints"),
         help: .value(
             "url,…",
-            "APIs of some nodes, http://host:port or https://host:port; the first that serves a request will do. "
+            "Nodes to contact, as http://host:port or https://host:port. They are tried in order. "
                 + "Environment: VIKDB_ENDPOINTS.", default: "http://localhost:8080"),
         transform: ClusterFlags.parse)
     var endpoints: [APITarget]?
@@ -17,8 +17,8 @@ struct ClusterFlags: ParsableArguments {
     @Option(
         name: .both("tls-ca-file"),
         help: .value(
-            "path", "Authorities in PEM that the nodes' certificates may be of. Environment: VIKDB_TLS_CA_FILE.",
-            default: "the system's"),
+            "path", "CA certificates (PEM) for verifying the nodes. Environment: VIKDB_TLS_CA_FILE.",
+            default: "the system's CAs"),
         completion: .file(), transform: FlagValues.file)
     var tlsCAFile: String?
 
@@ -26,20 +26,20 @@ struct ClusterFlags: ParsableArguments {
         name: .both("tls-cert-file"),
         help: .value(
             "path",
-            "Certificate in PEM for nodes that ask for one; needs -tls-key-file. Environment: VIKDB_TLS_CERT_FILE."),
+            "Client certificate (PEM) for mutual TLS; requires -tls-key-file. Environment: VIKDB_TLS_CERT_FILE."),
         completion: .file(), transform: FlagValues.file)
     var tlsCertFile: String?
 
     @Option(
         name: .both("tls-key-file"),
-        help: .value("path", "Its private key in PEM. Environment: VIKDB_TLS_KEY_FILE."),
+        help: .value("path", "Private key (PEM) of the client certificate. Environment: VIKDB_TLS_KEY_FILE."),
         completion: .file(), transform: FlagValues.file)
     var tlsKeyFile: String?
 
     @Option(
         name: .both("timeout"),
         help: .value(
-            "seconds", "How long to go on trying. Each endpoint may take up to 3 seconds even so.", default: "10"),
+            "seconds", "How long to keep retrying. Each endpoint gets up to 3 seconds regardless.", default: "10"),
         transform: FlagValues.number(0...3_600))
     var timeout = 10
 
@@ -59,7 +59,7 @@ struct ClusterFlags: ParsableArguments {
 
     /// The nodes, from the flag or the environment.
     ///
-    /// - Throws: ``CommandFailure`` if the environment makes no sense.
+    /// - Throws: ``CommandFailure`` if the environment variable is invalid.
     private func targets() throws(CommandFailure) -> [APITarget] {
         if let endpoints { return endpoints }
         let text = Self.environment("VIKDB_ENDPOINTS") ?? "http://localhost:8080"
@@ -70,14 +70,14 @@ struct ClusterFlags: ParsableArguments {
         }
     }
 
-    /// Nil if no node is asked by HTTPS.
+    /// Nil if no endpoint uses HTTPS.
     private func trust(for targets: [APITarget]) throws(CommandFailure) -> APITrust? {
         guard targets.contains(where: \.isSecure) else { return nil }
         let certificate = tlsCertFile ?? Self.environment("VIKDB_TLS_CERT_FILE")
         let key = tlsKeyFile ?? Self.environment("VIKDB_TLS_KEY_FILE")
         guard (certificate == nil) == (key == nil) else {
             throw CommandFailure(
-                "-tls-cert-file and -tls-key-file need each other: only one of them is given", status: EX_USAGE)
+                "-tls-cert-file and -tls-key-file must be given together", status: EX_USAGE)
         }
         do {
             let credentials = try APIClientCredentials(
@@ -89,7 +89,7 @@ struct ClusterFlags: ParsableArguments {
         }
     }
 
-    /// For requests that any node may serve.
+    /// A client for requests that any node may serve.
     func client() throws(CommandFailure) -> ClusterClient {
         let targets = try targets()
         return ClusterClient(targets, try trust(for: targets), timeout: .seconds(timeout)) {
@@ -97,14 +97,14 @@ struct ClusterFlags: ParsableArguments {
         }
     }
 
-    /// A client for each node, which asks nobody else.
+    /// One client per node, each of which contacts only that node.
     func clientOfEach() throws(CommandFailure) -> [(target: APITarget, client: ClusterClient)] {
         let targets = try targets()
         let trust = try trust(for: targets)
         return targets.map { ($0, ClusterClient([$0], trust, timeout: .zero)) }
     }
 
-    /// The nodes, and whom to trust, for answers that are read piece by piece.
+    /// The nodes and the TLS settings, for commands that stream their responses.
     func nodes() throws(CommandFailure) -> (targets: [APITarget], trust: APITrust?) {
         let targets = try targets()
         return (targets, try trust(for: targets))

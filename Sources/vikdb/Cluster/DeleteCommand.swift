@@ -4,19 +4,21 @@ import Glibc
 import VikClient
 import VikDB
 
-/// `vikdb delete`: deletes a key, or all that begin alike.
+/// `vikdb delete`: deletes a key, or all keys with a prefix.
 struct DeleteCommand: RemoteCommand {
     static let configuration = CommandConfiguration(
         commandName: "delete", abstract: "Deletes a key, or all keys with a prefix.",
         discussion: """
-            To delete a key that does not exist succeeds, unless -if-exists is given. With -prefix it prints how many \
-            keys there were; it deletes a thousand at a time, so others may see some of them meanwhile.
+            Deleting a key that does not exist succeeds, unless -if-exists is given.
+
+            With -prefix, the command prints the number of keys deleted. It deletes 1,000 keys at a time, so other \
+            clients may see the prefix partly deleted.
             """)
 
-    @Argument(help: "The key.")
+    @Argument(help: "The key to delete.")
     var key: String?
 
-    @Option(name: .both("prefix"), help: .value("text", "Delete all keys that begin so."))
+    @Option(name: .both("prefix"), help: .value("text", "Delete all keys with this prefix."))
     var prefix: String?
 
     @OptionGroup var condition: ConditionFlags
@@ -32,7 +34,7 @@ struct DeleteCommand: RemoteCommand {
     func validate() throws {
         guard (key == nil) != (prefix == nil) else { throw ValidationError("expected either a key or -prefix") }
         if prefix != nil, repetition.idempotencyKey != nil {
-            throw ValidationError("-idempotency-key is for a single key: to delete a prefix again does no harm")
+            throw ValidationError("-idempotency-key needs a single key: deleting a prefix is already safe to retry")
         }
         if prefix != nil, !condition.fields.isEmpty { throw ValidationError("a condition needs a single key") }
     }

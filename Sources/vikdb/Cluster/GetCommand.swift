@@ -10,10 +10,12 @@ struct GetCommand: RemoteCommand {
     static let configuration = CommandConfiguration(
         commandName: "get", abstract: "Prints the value of a key.",
         discussion: """
-            The exit status is 1 if there is no such key. -output json also tells the version, for put -if-version.
+            With -output json, the output includes the key's version, for use with vikdb put -if-version.
+
+            The exit status is 1 if the key does not exist.
             """)
 
-    @Argument(help: "The key.")
+    @Argument(help: "The key to read.")
     var key: String
 
     @OptionGroup var keys: KeyFlags
@@ -21,10 +23,10 @@ struct GetCommand: RemoteCommand {
     @Option(
         name: .both("output"),
         help: .value(
-            "text|json|raw|base64|hex", "text ends with a newline; raw is the value and nothing else."))
+            "text|json|raw|base64|hex", "Output format: text appends a newline, raw prints the exact bytes."))
     var output = OutputFormat.text
 
-    @Flag(name: .both("stale"), help: "Take what the node has, also without a majority.")
+    @Flag(name: .both("stale"), help: "Allow a stale read, which needs no majority.")
     var stale = false
 
     @OptionGroup var cluster: ClusterFlags
@@ -40,7 +42,7 @@ struct GetCommand: RemoteCommand {
         let value = try ClusterClient.decode(Found.self, from: answer).value
         switch output {
         case .raw: try StandardOutput.write(value)
-        // In a terminal, a value may pose as something else.
+        // Values are escaped only on a terminal, where control characters could spoof other output.
         case .text where isatty(STDOUT_FILENO) == 0: try StandardOutput.write(value + Data("\n".utf8))
         case .text, .json, .base64, .hex: try StandardOutput.write(line: output.encoding.text(of: value))
         }

@@ -4,18 +4,19 @@ import Synchronization
 import VikClient
 import VikDB
 
-/// A lease that a thread of its own renews until it is given back, or lost. Any thread.
+/// A lease that a dedicated thread renews until it is released or lost. Thread-safe.
 final class HeldLease: Sendable {
     let id: UInt64
     private let milliseconds: UInt64
-    /// Clocks differ, and whatever depends on the lease must have ended before it does.
+    /// Safety margin, as a divisor of the TTL: clocks drift, and work that depends on the lease must stop before it
+    /// expires.
     private static let marginPart: UInt64 = 100
     private let state: Mutex<State>
 
     private struct State {
-        /// When it may be over: counted from the moment at which the last renewal was sent that had an answer.
+        /// The earliest time the lease can expire, counted from when the last acknowledged renewal was sent.
         var end: UInt64
-        /// Why it is lost before that.
+        /// Why the lease was lost early.
         var trouble: String?
         var isGivenBack = false
     }
@@ -36,10 +37,10 @@ final class HeldLease: Sendable {
         let gone: [UInt64]
     }
 
-    /// Asks for a lease, and begins to renew it.
+    /// Obtains a lease and starts renewing it.
     init(milliseconds: UInt64, _ client: ClusterClient, _ cluster: ClusterFlags) throws(CommandFailure) {
         var request = APIRequest(.post, "/lease", json: Body(ttl: Double(milliseconds) / 1_000))
-        // One that nobody knows of ends by itself.
+        // Safe to retry: an orphaned lease expires.
         request.mayRepeat = true
         let sent = Self.now
         id = try client.ask(request, for: Grant.self).id
@@ -53,29 +54,29 @@ final class HeldLease: Sendable {
         }
     }
 
-    /// Also counts the time in which the machine slept.
+    /// In milliseconds, including time during which the machine was suspended.
     private static var now: UInt64 {
         var time = timespec()
         clock_gettime(CLOCK_BOOTTIME, &time)
         return UInt64(time.tv_sec) * 1_000 + UInt64(time.tv_nsec) / 1_000_000
     }
 
-    /// 0 if somebody else may have by now what depends on it.
+    /// 0 if another client may already hold the resource that the lease protects.
     var millisecondsLeft: UInt64 {
         let end = state.withLock { $0.end }
         return end - min(end, Self.now)
     }
 
-    /// For what depends on it to stop in order, before it is killed.
+    /// The grace period for dependent work to stop cleanly before it is killed.
     var lastMilliseconds: UInt64 { milliseconds / 5 }
 
-    /// Why it is lost; nil if it is not.
+    /// Why the lease was lost; nil if it was not.
     var trouble: String? { state.withLock { $0.trouble } }
 
-    /// It was given back, or is lost.
+    /// Whether the lease was released or lost.
     var isOver: Bool { state.withLock { $0.isGivenBack || $0.trouble != nil } || millisecondsLeft == 0 }
 
-    /// What depends on it has been taken away: there is time to stop in order, and no more.
+    /// Marks the lease as lost, which leaves only the grace period.
     func lose(because trouble: String) {
         state.withLock { state in
             guard state.trouble == nil else { return }
@@ -88,7 +89,7 @@ final class HeldLease: Sendable {
         var request = APIRequest(.post, "/lease/renew", json: Renewal(ids: [id]))
         request.mayRepeat = true
         while !isOver {
-            // After a third of its time, so that there is time for another try.
+            // Renew after a third of the TTL, which leaves time to retry.
             guard millisecondsLeft <= milliseconds / 3 * 2 else {
                 usleep(50_000)
                 continue
@@ -107,7 +108,7 @@ final class HeldLease: Sendable {
         }
     }
 
-    /// Gives it back. If no node takes it, it ends by itself.
+    /// Releases the lease. If no node accepts the request, the lease expires.
     func end(_ client: ClusterClient) {
         let isLost = state.withLock { state in
             state.isGivenBack = true

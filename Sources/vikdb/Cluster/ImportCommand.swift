@@ -3,22 +3,26 @@ import NIOCore
 import VikClient
 import VikDB
 
-/// `vikdb import`: writes keys and values from lines of JSON to a running cluster.
+/// `vikdb import`: loads keys and values from JSON Lines into a running cluster.
 struct ImportCommand: Subcommand {
     static let configuration = CommandConfiguration(
         commandName: "import",
-        abstract: "Writes keys and values from lines of JSON to a running cluster.",
+        abstract: "Loads keys and values from JSON Lines into a running cluster.",
         discussion: """
-            Each line is {"key":"<base64>","value":"<base64>"}, as vikdb export and vikdb scan -output json print it; "-" \
-            is standard input. A count of keys means that they are on the disks of a majority. What is there already is \
-            replaced, so an import that was interrupted can be run again. With several endpoints it goes on when one \
-            fails. A key that had a time to live gets what was left of it; one that ended with a lease, such as a lock, is \
-            left out.
+            Each line is {"key":"<base64>","value":"<base64>"}, as printed by vikdb export and vikdb scan -output \
+            json:
 
               vikdb scan -prefix users/ -output json | vikdb import - -endpoints http://other:8080
+
+            Existing keys are overwritten, so an interrupted import can be run again. If an endpoint fails, the import \
+            continues with the next one. Keys reported as imported are on disk on a majority of the nodes.
+
+            A key with a time to live keeps its remaining time. Keys attached to a lease, such as locks, are skipped.
             """)
 
-    @Argument(help: ArgumentHelp("The lines.", valueName: "file"), completion: .file(), transform: FlagValues.file)
+    @Argument(
+        help: ArgumentHelp("The file to import, or \"-\" for standard input.", valueName: "file"), completion: .file(),
+        transform: FlagValues.file)
     var file: String
 
     @OptionGroup var cluster: ClusterFlags
@@ -26,7 +30,7 @@ struct ImportCommand: Subcommand {
     @Option(
         name: .both("max-batch-pairs"),
         help: .value(
-            "pairs", "Keys that are written at once; not more than the flag of this name of the node.", default: "1000"),
+            "pairs", "Keys per batch. Must not exceed the node's -max-batch-pairs.", default: "1000"),
         transform: FlagValues.number(1...1_000))
     var maxBatchPairs = 1_000
 
@@ -46,13 +50,13 @@ struct ImportCommand: Subcommand {
             }
             try forEachLine(of: input) { number, line throws(CommandFailure) in
                 if let problem = batch.append(line: line.span) {
-                    throw CommandFailure("line \(number): \(problem). \(imported) keys were imported before")
+                    throw CommandFailure("line \(number): \(problem). \(imported) keys were imported before this error")
                 }
                 if !batch.hasRoom || batch.count >= maxBatchPairs { try send() }
             }
             try send()
             StandardError.writeProgress("")
-            let others = leftOut == 0 ? "" : "; left out \(leftOut) that ended with a lease there"
+            let others = leftOut == 0 ? "" : "; skipped \(leftOut) attached to a lease"
             try StandardOutput.write(line: "imported \(imported) keys" + others)
         }
     }
@@ -74,7 +78,7 @@ struct ImportCommand: Subcommand {
             }
             rest.removeFirst(start)
             guard rest.count <= Self.maxLineBytes else {
-                throw CommandFailure("line \(number) is longer than any key with its value, expected one in each line")
+                throw CommandFailure("line \(number) is too long, expected one key and value per line")
             }
         }
         if !rest.isEmpty { try body(number, rest) }
@@ -87,13 +91,13 @@ struct ImportCommand: Subcommand {
         _ body: ByteBuffer, to path: String, over client: ClusterClient, after imported: Int
     ) throws(CommandFailure) {
         var request = APIRequest(.post, path, body: body)
-        // To write a batch twice does no harm.
+        // Writing a batch twice is harmless.
         request.mayRepeat = true
         do throws(CommandFailure) {
             _ = try client.ask(request)
         } catch {
             throw CommandFailure(
-                "\(error.sentence). \(imported) keys were imported before; it can be run again",
+                "\(error.sentence). \(imported) keys were imported before this error; the import can be run again",
                 status: error.status)
         }
     }

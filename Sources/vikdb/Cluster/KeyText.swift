@@ -6,13 +6,13 @@ import NIOCore
 import VikClient
 import VikDB
 
-/// How a command writes and reads bytes that are keys or values.
+/// The text encoding in which a command reads and prints keys or values.
 enum KeyEncoding: String, CaseIterable, ExpressibleByArgument {
     case text
     case base64
     case hex
 
-    /// - Throws: ``CommandFailure`` if `text` stands for no bytes.
+    /// - Throws: ``CommandFailure`` if `text` is not valid in this encoding.
     func bytes(of text: String) throws(CommandFailure) -> Data {
         switch self {
         case .text: return Data(text.utf8)
@@ -31,8 +31,8 @@ enum KeyEncoding: String, CaseIterable, ExpressibleByArgument {
         }
     }
 
-    /// Bytes in one line. As text, those that are no UTF-8, or would mislead whoever reads them in a terminal, are
-    /// escaped.
+    /// Encodes bytes as a single line. The text encoding escapes invalid UTF-8 and characters that could mislead a
+    /// reader in a terminal.
     func text(of bytes: Data) -> String {
         switch self {
         case .text: Self.line(of: bytes)
@@ -41,7 +41,7 @@ enum KeyEncoding: String, CaseIterable, ExpressibleByArgument {
         }
     }
 
-    /// Adds the same to what is printed. Most bytes are plain text already.
+    /// Appends ``text(of:)`` to `output`, with a fast path for plain text, the common case.
     func write(_ bytes: [UInt8], to output: inout Data) {
         if self == .text, Self.isPlain(bytes) {
             output.append(contentsOf: bytes)
@@ -75,16 +75,16 @@ enum KeyEncoding: String, CaseIterable, ExpressibleByArgument {
 
 /// How a command prints what it has read.
 enum OutputFormat: String, CaseIterable, ExpressibleByArgument {
-    /// Lines for people.
+    /// Human-readable lines.
     case text
-    /// As the node answers, or a JSON object a line.
+    /// The node's response, or one JSON object per line.
     case json
     /// The bytes of values and nothing else.
     case raw
     case base64
     case hex
 
-    /// For values in lines.
+    /// The encoding of values in line-based output.
     var encoding: KeyEncoding {
         switch self {
         case .base64: .base64
@@ -97,12 +97,12 @@ enum OutputFormat: String, CaseIterable, ExpressibleByArgument {
 struct KeyFlags: ParsableArguments {
     @Option(
         name: .both("key-encoding"),
-        help: .value("text|base64|hex", "How keys are given and printed."))
+        help: .value("text|base64|hex", "Encoding of keys in input and output."))
     var keyEncoding = KeyEncoding.text
 
     /// The path of a key.
     ///
-    /// - Throws: ``CommandFailure`` if `text` is no key.
+    /// - Throws: ``CommandFailure`` if `text` is not a valid key.
     func path(of text: String) throws(CommandFailure) -> String {
         let key = try keyEncoding.bytes(of: text)
         guard !key.isEmpty else { throw CommandFailure("the key is empty", status: EX_USAGE) }
@@ -110,7 +110,7 @@ struct KeyFlags: ParsableArguments {
     }
 }
 
-/// Standard output. Whoever reads it may have gone, or its disk may be full.
+/// Standard output. Writes can fail because the reader has exited or the disk is full.
 enum StandardOutput {
     static func write(_ bytes: Data) throws(CommandFailure) {
         try ClusterStatus.local { () throws(CommandFailure) in
@@ -119,7 +119,7 @@ enum StandardOutput {
         }
     }
 
-    /// Ends the process once nobody reads any more, even if nothing is written for long.
+    /// Ends the process as soon as the reader closes the pipe, without waiting for the next write.
     static func endWithReader() {
         DispatchQueue.global().async {
             var output = pollfd(fd: STDOUT_FILENO, events: 0, revents: 0)

@@ -4,19 +4,23 @@ import VikClient
 import VikDB
 import VikWire
 
-/// `vikdb lease`: grants, renews and ends leases, for scripts that keep one themselves.
+/// `vikdb lease`: grants, renews and ends leases, for scripts that manage their own.
 struct LeaseCommands: RemoteCommand {
     static let configuration = CommandConfiguration(
         commandName: "lease", abstract: "Grants, renews, shows and ends leases.",
         discussion: """
-            Keys that were put with a lease are deleted when it ends, which it does unless it is renewed in time:
+            A lease expires unless it is renewed in time. When it expires or is ended, the keys attached to it are \
+            deleted:
 
               lease=$(vikdb lease grant 30)
               vikdb put services/web/1 10.0.0.7:80 -lease "$lease"
               until vikdb lease renew "$lease"; [ $? = 1 ]; do sleep 10; done
 
-            vikdb lease end ID ends it at once; vikdb lease show lists all leases, and vikdb lease show ID the keys of one. \
-            The exit status of renew is 1 if a lease is over, and another one if no node could tell.
+            vikdb lease end ID ends a lease immediately. vikdb lease show lists all leases, and vikdb lease show ID \
+            lists the keys attached to one.
+
+            The exit status of renew is 1 if a lease no longer exists. Other errors, such as an unreachable cluster, \
+            have other statuses.
             """)
 
     enum Action: String, CaseIterable, ExpressibleByArgument {
@@ -29,7 +33,7 @@ struct LeaseCommands: RemoteCommand {
     @Argument(help: ArgumentHelp("grant, renew, end or show."))
     var action: Action
 
-    @Argument(help: ArgumentHelp("The time to live of a grant, such as 30 or 10m; otherwise ids.", valueName: "id"))
+    @Argument(help: ArgumentHelp("Lease ids or, for grant, a time to live such as 30 or 10m.", valueName: "id"))
     var values: [String] = []
 
     @OptionGroup var keys: KeyFlags
@@ -66,10 +70,10 @@ struct LeaseCommands: RemoteCommand {
             }
             _ = try FlagValues.duration(WireLimits.lifetimes)(values[0])
         case .renew, .end:
-            guard !values.isEmpty else { throw ValidationError("expected the id of a lease") }
+            guard !values.isEmpty else { throw ValidationError("expected a lease id") }
             fallthrough
         case .show:
-            guard values.allSatisfy({ UInt64($0) != nil }) else { throw ValidationError("expected the ids of leases") }
+            guard values.allSatisfy({ UInt64($0) != nil }) else { throw ValidationError("expected numeric lease ids") }
         }
     }
 
@@ -110,7 +114,7 @@ struct LeaseCommands: RemoteCommand {
         _ client: ClusterClient, _ method: APIRequest.Method, _ path: String, _ body: some Encodable
     ) throws(CommandFailure) -> Answer {
         var request = APIRequest(method, path, json: body)
-        // To renew twice does no harm, and a lease that nobody knows of ends by itself.
+        // Safe to retry: renewing twice is harmless, and an orphaned lease expires.
         request.mayRepeat = true
         return try client.ask(request, for: Answer.self)
     }

@@ -6,33 +6,36 @@ import VikClient
 import VikDB
 import VikWire
 
-/// `vikdb lock`: runs a command while nobody else in the cluster holds the same lock.
+/// `vikdb lock`: runs a command while holding a cluster-wide lock.
 struct LockCommand: Subcommand {
     static let configuration = CommandConfiguration(
-        commandName: "lock", abstract: "Runs a command while nobody else holds the same lock.",
+        commandName: "lock", abstract: "Runs a command while holding a cluster-wide lock.",
         discussion: """
-            The lock is a key that belongs to a lease. The lease is renewed while the command runs, and ends by itself if \
-            this machine fails. If it cannot be renewed in time, or somebody deletes the key, the command gets SIGTERM, \
-            and SIGKILL a fifth of -ttl later: before the lease is over. At a terminal that goes for the command itself, \
-            and not for what it has started. VIKDB_FENCE in its environment is a number that only grows from holder to \
-            holder: a resource that refuses lower ones is safe even from a command that was frozen, or that runs on \
-            because vikdb lock itself was killed.
-
-            In the crontab of several machines, this runs on one of them, although their clocks differ:
+            With this line in the crontab of several machines, the job runs on only one of them, even if their clocks \
+            differ:
 
               vikdb lock nightly -wait 0 -keep 10m -- ./backup.sh
 
-            The exit status is that of the command; 2 if somebody else has the lock, and 4 if it was lost, or no node \
-            answers.
+            The lock is a key attached to a lease, which is renewed while the command runs and expires if this machine \
+            fails. If the lease cannot be renewed in time or the key is deleted, the command receives SIGTERM, then \
+            SIGKILL a fifth of -ttl later, before the lease expires. In a terminal, only the command itself is \
+            signalled, not its child processes.
+
+            The command gets a fencing token in the environment variable VIKDB_FENCE: a number that increases with \
+            each holder of the lock. A resource that rejects older tokens is safe even from a command that was \
+            suspended, or that kept running after vikdb lock was killed.
+
+            The exit status is the command's own, 2 if another client holds the lock, or 4 if the lock was lost or no \
+            node responds.
             """)
 
-    @Argument(help: "The key that stands for the lock.")
+    @Argument(help: "The key to use as the lock.")
     var name: String
 
     @Option(
         name: .both("wait"),
         help: .value(
-            "time", "How long to wait for the lock, such as 30, 10m or 2h; 0: not at all.", default: "forever"),
+            "time", "How long to wait for the lock, such as 30, 10m or 2h; 0 does not wait.", default: "forever"),
         transform: FlagValues.duration(0...WireLimits.lifetimes.upperBound))
     var wait: UInt64?
 
@@ -40,21 +43,21 @@ struct LockCommand: Subcommand {
         name: .both("keep"),
         help: .value(
             "time",
-            "For how long nobody else gets the lock, even if the command ends sooner, unless this machine fails.",
+            "Hold the lock at least this long, even if the command exits sooner (unless this machine fails).",
             default: "0"),
         transform: FlagValues.duration(0...WireLimits.lifetimes.upperBound))
     var keep: UInt64 = 0
 
     @Option(
         name: .both("ttl"),
-        help: .value("time", "How soon others may have the lock if this machine fails.", default: "30"),
+        help: .value("time", "How soon the lock expires if this machine fails.", default: "30"),
         transform: FlagValues.duration(5_000...3_600_000))
     var ttl: UInt64 = 30_000
 
     @OptionGroup var keys: KeyFlags
     @OptionGroup var cluster: ClusterFlags
 
-    @Argument(parsing: .postTerminator, help: "The command.")
+    @Argument(parsing: .postTerminator, help: "The command to run, after --.")
     var command: [String] = []
 
     func validate() throws {
@@ -69,7 +72,7 @@ struct LockCommand: Subcommand {
         var ttl: Double?
     }
 
-    /// What stands for a lock.
+    /// The key that represents a lock.
     private struct Key: Decodable {
         let value: Data
         let version: UInt64
@@ -101,7 +104,7 @@ struct LockCommand: Subcommand {
 
     private static let holder = Data(VikClient.lockHolder.utf8)
 
-    /// Waits until the lock is this command's.
+    /// Waits until the lock is acquired.
     private func take(
         _ path: String, _ client: ClusterClient
     ) throws(CommandFailure) -> (lease: HeldLease, fence: UInt64) {
@@ -112,13 +115,13 @@ struct LockCommand: Subcommand {
         while true {
             var request = APIRequest(.put, path, json: Body(value: Self.holder, lease: lease.id))
             request.fields = [("If-None-Match", "*")]
-            // If it was done already, the lease tells.
+            // Safe to retry: if an earlier attempt succeeded, the key has this lease.
             request.mayRepeat = true
             let answer: APIResponse
             do throws(CommandFailure) {
                 answer = try client.answer(to: request)
             } catch {
-                // The cluster was there before, and will be again. And this may have taken the lock.
+                // The cluster was reachable before, so expect it back. The failed request may also have taken the lock.
                 guard mayTryAgain(until: end) else { throw error }
                 continue
             }
@@ -137,40 +140,40 @@ struct LockCommand: Subcommand {
                     throw CommandFailure("", status: ClusterStatus.conditionFailed)
                 }
                 _ = waiting.wait(for: path, toLeave: conflict.version ?? 0, atMost: rest)
-            // It took so long that the lease is over.
+            // The lease expired during the wait.
             case 404: lease = try HeldLease(milliseconds: ttl, client, cluster)
             case 503 where mayTryAgain(until: end): break
             default: throw ClusterClient.failure(of: answer, to: request)
             }
             guard let version else { continue }
             if lease.millisecondsLeft > ttl / 2 { return (lease, version) }
-            // Nobody has renewed it for a while, so it may be over soon.
+            // The lease has not been renewed for a while, so it may expire soon.
             lease.end(client)
             lease = try HeldLease(milliseconds: ttl, client, cluster)
         }
     }
 
-    /// After a failure, for which a moment more is worth it than there is to wait for others.
+    /// Pauses after an error and returns whether to retry. Retries continue slightly past the `-wait` deadline.
     private func mayTryAgain(until end: UInt64?) -> Bool {
         usleep(200_000)
         return end.map { $0 + 5_000 > MonotonicClock.milliseconds } ?? true
     }
 
-    /// Says who has the lock. A crontab would send that by mail, so elsewhere than at a terminal only trouble counts.
+    /// Reports who holds the lock. Outside a terminal it reports only problems, because cron would mail the output.
     private func nameHolder(_ path: String, _ client: ClusterClient, isAwaited: Bool) {
         guard let answer = try? client.answer(to: APIRequest(.get, path)), answer.status == 200,
             let key = try? ClusterClient.decode(Key.self, from: answer.body)
         else { return }
         if key.lease == nil, key.expiresIn == nil {
             StandardError.write(
-                line: "vikdb lock: the key is no lock that ends by itself: it stays until somebody deletes it")
+                line: "vikdb lock: the key has no lease or time to live, so it stays locked until it is deleted")
         } else if isatty(STDERR_FILENO) == 1 {
             let holder = LogText.escaped(String(decoding: key.value, as: UTF8.self))
             StandardError.write(line: "vikdb lock: \(holder) has the lock" + (isAwaited ? ", waiting" : ""))
         }
     }
 
-    /// Whoever deletes the key, or overwrites it, takes the lock away.
+    /// Watches the key in the background. The lock is lost if the key is deleted or overwritten.
     private func guardKey(_ path: String, _ fence: UInt64, _ lease: HeldLease) throws(CommandFailure) {
         let start = try KeyWait(cluster)
         _ = DetachedThread.run {
@@ -178,7 +181,7 @@ struct LockCommand: Subcommand {
             while !lease.isOver {
                 guard let body = waiting.wait(for: path, toLeave: version, atMost: nil) else { continue }
                 guard let key = try? ClusterClient.decode(Key.self, from: body), key.lease == lease.id
-                else { return lease.lose(because: "somebody has changed its key") }
+                else { return lease.lose(because: "another client changed its key") }
                 version = key.version
             }
         }
@@ -187,22 +190,22 @@ struct LockCommand: Subcommand {
     private func run(with lease: HeldLease, _ fence: UInt64) throws(CommandFailure) -> Int32 {
         let status = try Subprocess.run(command, ["VIKDB_FENCE": Data("\(fence)".utf8)]) {
             let left = lease.millisecondsLeft
-            // There must be time to stop in order.
+            // Leave the command time to stop cleanly.
             guard left < lease.lastMilliseconds else { return nil }
-            lease.lose(because: "no node has renewed its lease in time")
+            lease.lose(because: "its lease could not be renewed in time")
             return left == 0 ? SIGKILL : SIGTERM
         }
         if let trouble = lease.trouble {
             throw CommandFailure(
-                "the lock could not be kept, because \(trouble); the command was stopped",
+                "the lock was lost because \(trouble); the command was stopped",
                 status: ClusterStatus.unavailable)
         }
         return status
     }
 
-    /// The lock outlives this process.
+    /// Makes the lock outlive this process by `milliseconds`.
     ///
-    /// - Returns: why it may not; nil if it does.
+    /// - Returns: the error message, or nil on success.
     private func hold(_ path: String, _ fence: UInt64, _ client: ClusterClient, for milliseconds: UInt64) -> String? {
         var request = APIRequest(
             .put, path, json: Body(value: Self.holder, ttl: Double(milliseconds) / 1_000))
@@ -211,7 +214,7 @@ struct LockCommand: Subcommand {
         do throws(CommandFailure) {
             let answer = try client.answer(to: request)
             guard answer.status != 200 else { return nil }
-            // It may have been done already.
+            // An earlier attempt may have succeeded.
             let found = try client.answer(to: APIRequest(.get, path))
             let key = found.status == 200 ? try ClusterClient.decode(Key.self, from: found.body) : nil
             if key?.value == Self.holder, key?.expiresIn != nil { return nil }
@@ -226,7 +229,7 @@ extension MonotonicClock {
     static var milliseconds: UInt64 { nanoseconds / 1_000_000 }
 }
 
-/// Waits until others change a key.
+/// Waits for another client to change a key.
 private struct KeyWait {
     private static let longest: UInt64 = 30_000
     private static let pause: UInt32 = 200_000
@@ -239,7 +242,7 @@ private struct KeyWait {
         (targets, trust) = try cluster.nodes()
     }
 
-    /// - Returns: what a node says of the key, once it has another version; nil after a while all the same.
+    /// - Returns: the node's response once the key has a different version; nil after a timeout or an error.
     mutating func wait(
         for path: String, toLeave version: UInt64, atMost milliseconds: UInt64?
     ) -> ByteBuffer? {

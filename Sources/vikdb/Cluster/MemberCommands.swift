@@ -7,9 +7,9 @@ import VikWire
 /// `vikdb members`: lists the members of the cluster.
 struct MembersCommand: RemoteCommand {
     static let configuration = CommandConfiguration(
-        commandName: "members", abstract: "Prints the names of the members, a line each.")
+        commandName: "members", abstract: "Lists the names of the members, one per line.")
 
-    @Flag(name: .both("json"), help: "Print what the node answers to GET /cluster/members.")
+    @Flag(name: .both("json"), help: "Print the node's response to GET /cluster/members.")
     var json = false
 
     @OptionGroup var cluster: ClusterFlags
@@ -23,33 +23,35 @@ struct MembersCommand: RemoteCommand {
     }
 }
 
-/// The answer to `GET /cluster/members`.
+/// The response to `GET /cluster/members`.
 private struct MembersAnswer: Decodable {
     let members: [ClusterAnswer.Member]
 }
 
-/// The commands below change the cluster. Nodes take that from callers on their own machine, or at their -admin-addr.
+/// Help text shared by the commands below, which change the cluster.
 private let whoMay = """
-    Nodes take this from callers on their own machine, or at their -admin-addr. Any node will do: it passes the change on \
-    to the leader.
+    You can send this command to any node, which forwards it to the leader. The request must come from that node's own \
+    machine or go to its -admin-addr.
     """
 
-/// `vikdb add`: adds a member, or gives one a new address.
+/// `vikdb add`: adds a member, or changes a member's address.
 struct AddCommand: RemoteCommand {
     static let configuration = CommandConfiguration(
-        commandName: "add", abstract: "Adds a member, or gives one a new address.",
+        commandName: "add", abstract: "Adds a member, or changes a member's address.",
         discussion: """
-            Start the new node with -join first: its log has the arguments for this command. \(whoMay)
+            Start the new node with -join first; it logs the arguments to use for this command.
+
+            \(whoMay)
             """)
 
-    @Argument(help: ArgumentHelp("Its -node-id.", valueName: "node-id"), transform: FlagValues.nodeName)
+    @Argument(help: ArgumentHelp("The member's -node-id.", valueName: "node-id"), transform: FlagValues.nodeName)
     var nodeName: String
 
     @Argument(
-        help: ArgumentHelp("Its replication address.", valueName: "host:port"), transform: FlagValues.address)
+        help: ArgumentHelp("The member's replication address.", valueName: "host:port"), transform: FlagValues.address)
     var address: HostPort
 
-    @Flag(name: .both("learner"), help: "It gets the log and serves reads, but does not count for a majority.")
+    @Flag(name: .both("learner"), help: "Add a learner, which replicates the log and serves reads but does not vote.")
     var isLearner = false
 
     @OptionGroup var cluster: ClusterFlags
@@ -67,7 +69,7 @@ struct AddCommand: RemoteCommand {
         _ = try client.ask(APIRequest(.post, "/cluster/members?forward=true", json: body))
         if let before, !HostPort.areSame(before.address, "\(address)") {
             try StandardOutput.write(
-                line: "\(nodeName) was a member at \(LogText.escaped(before.address)), and now belongs at \(address)")
+                line: "\(nodeName) was a member at \(LogText.escaped(before.address)); its address is now \(address)")
         }
     }
 }
@@ -75,9 +77,9 @@ struct AddCommand: RemoteCommand {
 /// `vikdb promote`: makes a learner a voter.
 struct PromoteCommand: RemoteCommand {
     static let configuration = CommandConfiguration(
-        commandName: "promote", abstract: "Makes a learner a voter, once it has caught up.", discussion: whoMay)
+        commandName: "promote", abstract: "Promotes a learner to voter once it has caught up.", discussion: whoMay)
 
-    @Argument(help: ArgumentHelp("Its -node-id.", valueName: "node-id"), transform: FlagValues.nodeName)
+    @Argument(help: ArgumentHelp("The member's -node-id.", valueName: "node-id"), transform: FlagValues.nodeName)
     var nodeName: String
 
     @OptionGroup var cluster: ClusterFlags
@@ -92,9 +94,9 @@ struct PromoteCommand: RemoteCommand {
 struct RemoveCommand: RemoteCommand {
     static let configuration = CommandConfiguration(
         commandName: "remove", abstract: "Removes a member.",
-        discussion: "Stop its node afterwards. \(whoMay)")
+        discussion: "Stop the node after removing it.\n\n\(whoMay)")
 
-    @Argument(help: ArgumentHelp("Its -node-id.", valueName: "node-id"), transform: FlagValues.nodeName)
+    @Argument(help: ArgumentHelp("The member's -node-id.", valueName: "node-id"), transform: FlagValues.nodeName)
     var nodeName: String
 
     @OptionGroup var cluster: ClusterFlags
@@ -104,17 +106,17 @@ struct RemoveCommand: RemoteCommand {
     }
 }
 
-/// `vikdb transfer`: lets another member lead.
+/// `vikdb transfer`: transfers leadership to another member.
 struct TransferCommand: RemoteCommand {
     static let configuration = CommandConfiguration(
-        commandName: "transfer", abstract: "Lets another member lead.",
-        discussion: "Without a name it is the voter that has most of the log. \(whoMay)")
+        commandName: "transfer", abstract: "Transfers leadership to another member.",
+        discussion: "By default, the voter with the most up-to-date log becomes the leader.\n\n\(whoMay)")
 
     @Argument(
         help: ArgumentHelp("The -node-id of the next leader.", valueName: "node-id"), transform: FlagValues.nodeName)
     var nodeName: String?
 
-    @Flag(name: .both("from-self"), help: "Only if the node that is asked leads; for scripts that stop it next.")
+    @Flag(name: .both("from-self"), help: "Do nothing unless the contacted node is the leader. For shutdown scripts.")
     var isFromSelf = false
 
     @OptionGroup var cluster: ClusterFlags

@@ -9,23 +9,23 @@ import VikWire
 /// `vikdb put`: stores a key.
 struct PutCommand: RemoteCommand {
     static let configuration = CommandConfiguration(
-        commandName: "put", abstract: "Stores a key, and prints its new version.",
+        commandName: "put", abstract: "Sets the value of a key and prints its new version.",
         discussion: """
-            The value may also come from a file or, if it is "-", from standard input, as it is:
+            The value comes from the command line, a file or standard input, and is stored byte for byte:
 
               vikdb put config -file config.json
               date | vikdb put now -
               printf - | vikdb put dash -      # the value "-" itself
-              vikdb put leader me -if-absent || echo "somebody was faster"
+              vikdb put leader me -if-absent || echo "already taken"
               vikdb put session/7 ada -ttl 20m
 
-            The exit status is 2 if a condition does not hold, and 3 if nobody knows whether the key is stored.
+            The exit status is 2 if a condition fails, and 3 if the write may or may not have taken effect.
             """)
 
-    @Argument(help: "The key.")
+    @Argument(help: "The key to write.")
     var key: String
 
-    @Argument(help: "Its value; \"-\" is standard input.")
+    @Argument(help: "The value, or \"-\" for standard input.")
     var value: String?
 
     @Option(
@@ -40,11 +40,11 @@ struct PutCommand: RemoteCommand {
     var ttl: UInt64?
 
     @Option(
-        name: .both("lease"), help: .value("id", "Delete the key when this lease ends: see vikdb lease."),
+        name: .both("lease"), help: .value("id", "Delete the key when this lease ends (see vikdb lease)."),
         transform: FlagValues.number(1...Int.max))
     var lease: Int?
 
-    @Flag(name: .both("keep-ttl"), help: "Delete the key when it would have been deleted anyway.")
+    @Flag(name: .both("keep-ttl"), help: "Keep the key's current expiry time or lease.")
     var keepsTTL = false
 
     @OptionGroup var condition: ConditionFlags
@@ -62,10 +62,10 @@ struct PutCommand: RemoteCommand {
     func validate() throws {
         guard (value == nil) != (file == nil) else {
             throw ValidationError(
-                "expected either a value or -file; what begins with a dash goes after --, as in vikdb put key -- -5")
+                "expected either a value or -file; a leading dash needs -- before it, as in vikdb put key -- -5")
         }
         guard [ttl != nil, lease != nil, keepsTTL].count(where: { $0 }) <= 1 else {
-            throw ValidationError("-ttl, -lease and -keep-ttl exclude each other")
+            throw ValidationError("-ttl, -lease and -keep-ttl are mutually exclusive")
         }
     }
 
@@ -87,49 +87,49 @@ struct PutCommand: RemoteCommand {
         }
         guard let content else {
             throw CommandFailure(
-                "the value is larger than a node takes (\(WireLimits.maxValueBytes) bytes)",
+                "the value exceeds the maximum size (\(WireLimits.maxValueBytes) bytes)",
                 status: ClusterStatus.refused)
         }
         return content.data
     }
 }
 
-/// The answer to a write.
+/// The response to a write.
 struct Written: Decodable {
     /// The index of its log entry.
     let version: UInt64
 }
 
-/// For a script that runs a command again after an exit status of 3.
+/// Lets a script safely retry a command after exit status 3.
 struct RepetitionFlags: ParsableArguments {
     @Option(
         name: .both("idempotency-key"),
         help: .value(
-            "text", "However often a write with the same key is sent, it takes effect once.",
-            default: "a new one each time"))
+            "text", "Makes retries safe: a write takes effect only once per idempotency key.",
+            default: "a new one per run"))
     var idempotencyKey: String?
 }
 
-/// What must hold of a key for a write to take effect.
+/// The condition that a key must meet for a write to take effect.
 struct ConditionFlags: ParsableArguments {
     @Option(
-        name: .both("if-version"), help: .value("number", "Only if the key still has this version."),
+        name: .both("if-version"), help: .value("number", "Fail unless the key has this version."),
         transform: FlagValues.number(1...Int.max))
     var version: Int?
 
-    @Flag(name: .both("if-absent"), help: "Only if there is no such key.")
+    @Flag(name: .both("if-absent"), help: "Fail if the key exists.")
     var isAbsent = false
 
-    @Flag(name: .both("if-exists"), help: "Only if there is such a key.")
+    @Flag(name: .both("if-exists"), help: "Fail unless the key exists.")
     var exists = false
 
     func validate() throws {
         guard fields.count <= 1 else {
-            throw ValidationError("-if-version, -if-absent and -if-exists exclude each other")
+            throw ValidationError("-if-version, -if-absent and -if-exists are mutually exclusive")
         }
     }
 
-    /// As header fields of the request.
+    /// The condition as request header fields.
     var fields: [(name: String, value: String)] {
         var fields: [(name: String, value: String)] = []
         if let version { fields.append(("If-Match", "\"\(version)\"")) }

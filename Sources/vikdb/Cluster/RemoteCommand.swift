@@ -7,7 +7,7 @@ import VikDB
 /// A command that sends requests to a cluster.
 protocol RemoteCommand: Subcommand {
     var cluster: ClusterFlags { get }
-    /// - Throws: ``CommandFailure`` with one of the ``ClusterStatus``.
+    /// - Throws: ``CommandFailure`` with a ``ClusterStatus``.
     func run(_ client: ClusterClient) throws(CommandFailure)
 }
 
@@ -19,17 +19,17 @@ extension RemoteCommand {
     }
 }
 
-/// The exit statuses of commands that ask a cluster.
+/// The exit statuses of commands that contact a cluster.
 enum ClusterStatus {
     static let notFound: Int32 = 1
     static let conditionFailed: Int32 = 2
     /// A write may or may not have taken effect.
     static let unknown: Int32 = 3
-    /// No node serves the request.
+    /// No node can serve the request.
     static let unavailable: Int32 = 4
     static let refused: Int32 = 5
 
-    /// Passes on why a file of this machine could not be used, with a status that no answer of a cluster has.
+    /// Runs local file I/O, and rethrows its errors with a status that no cluster response maps to.
     static func local<Result>(_ body: () throws(CommandFailure) -> Result) throws(CommandFailure) -> Result {
         do throws(CommandFailure) {
             return try body()
@@ -55,17 +55,17 @@ extension CommandFailure {
 extension ClusterClient {
     /// Sends a request.
     ///
-    /// - Returns: the body of the answer.
-    /// - Throws: ``CommandFailure`` if the cluster has not done it.
+    /// - Returns: the response body.
+    /// - Throws: ``CommandFailure`` unless the request succeeds.
     func ask(_ request: APIRequest) throws(CommandFailure) -> ByteBuffer {
         let answer = try answer(to: request)
         if answer.status == 200 { return answer.body }
         throw Self.failure(of: answer, to: request)
     }
 
-    /// The same, whatever the answer is.
+    /// Sends a request and returns the response, whatever its status.
     ///
-    /// - Throws: ``CommandFailure`` if there is none.
+    /// - Throws: ``CommandFailure`` if there is no response.
     func answer(to request: APIRequest) throws(CommandFailure) -> APIResponse {
         if request.isPatient { WaitingNotice.begin() }
         defer { WaitingNotice.end() }
@@ -81,18 +81,18 @@ extension ClusterClient {
         }
     }
 
-    /// What happened at the last endpoint, with the names of all, and what to do if there is no node at any.
+    /// Describes the last endpoint's error, lists the other endpoints, and adds a hint if none accepted a connection.
     static func sentence(after trouble: String, _ endpoints: [APITarget], hasConnected: Bool) -> String {
         let others = endpoints.map(\.description).filter { !trouble.contains($0) }
         return trouble + (others.isEmpty ? "" : "; tried \(others.joined(separator: ", ")) too")
             + (hasConnected
-                ? "" : ". Start a node with \"vikdb\", or name others in -endpoints or VIKDB_ENDPOINTS")
+                ? "" : ". Start a node with \"vikdb\", or set -endpoints or VIKDB_ENDPOINTS")
     }
 
     static func failure(of answer: APIResponse, to request: APIRequest) -> CommandFailure {
         if answer.refusal != nil { return CommandFailure(VikError(answer, toWrite: request.method != .get)) }
         let text = LogText.escaped(String(buffer: answer.body)).prefix(200)
-        // A proxy gives up sooner than the node that it has passed the write to.
+        // A proxy may time out while the node is still processing the write.
         let isUnknown = request.method != .get && answer.status >= 500
         return CommandFailure(
             "not a VikDB response (\(answer.status)): \(text)"
@@ -101,14 +101,14 @@ extension ClusterClient {
     }
 
     static let unexpectedAnswer = CommandFailure(
-        "the answer is not what a node of VikDB sends", status: ClusterStatus.refused)
+        "not a valid VikDB response", status: ClusterStatus.refused)
 
-    /// Why a node has not done a request, from the body of its answer.
+    /// Extracts the message from the body of an error response.
     static func reason(in body: ByteBuffer) -> String {
         body.decoded(as: APIResponse.Refusal.self)?.error ?? String(buffer: body)
     }
 
-    /// Sends a request that is answered with a JSON object.
+    /// Sends a request and decodes its JSON response.
     func ask<Answer: Decodable>(
         _ request: APIRequest, for type: Answer.Type
     ) throws(CommandFailure) -> Answer {

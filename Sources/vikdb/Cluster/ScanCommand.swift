@@ -3,26 +3,27 @@ import FoundationEssentials
 import VikClient
 import VikDB
 
-/// `vikdb scan`: prints keys in their order.
+/// `vikdb scan`: prints keys in order.
 struct ScanCommand: RemoteCommand {
     static let configuration = CommandConfiguration(
-        commandName: "scan", abstract: "Prints keys with their values, in the order of their bytes.",
+        commandName: "scan", abstract: "Lists keys and their values in byte order.",
         discussion: """
-            Each line has a key, a tab and its value; control characters are escaped. -output json prints an object for \
-            each key, with key and value in Base64, as vikdb import reads it. With -key-encoding base64 or hex, vikdb \
-            get and delete take back any key as it is printed.
+            Each line has a key, a tab and the value, with control characters escaped.
 
               vikdb scan -prefix users/
               vikdb scan -start a -end b -keys-only
+
+            -output json prints one object per key, with key and value in Base64, which vikdb import can read. With \
+            -key-encoding base64 or hex, any printed key can be passed back to vikdb get or vikdb delete.
             """)
 
-    @Option(name: .both("prefix"), help: .value("text", "Only keys that begin so."))
+    @Option(name: .both("prefix"), help: .value("text", "List only keys with this prefix."))
     var prefix: String?
 
-    @Option(name: .both("start"), help: .value("key", "The first key.", default: "the first there is"))
+    @Option(name: .both("start"), help: .value("key", "Start of the range, inclusive.", default: "unbounded"))
     var start: String?
 
-    @Option(name: .both("end"), help: .value("key", "Where to end, before this key.", default: "after the last"))
+    @Option(name: .both("end"), help: .value("key", "End of the range, exclusive.", default: "unbounded"))
     var end: String?
 
     @Option(
@@ -30,35 +31,35 @@ struct ScanCommand: RemoteCommand {
         transform: FlagValues.number(1...Int.max))
     var limit: Int?
 
-    @Flag(name: .both("reverse"), help: "From the last key to the first.")
+    @Flag(name: .both("reverse"), help: "List keys in descending order.")
     var reverse = false
 
-    @Flag(name: .both("keys-only"), help: "Without values.")
+    @Flag(name: .both("keys-only"), help: "Print keys without their values.")
     var keysOnly = false
 
-    @Flag(name: .both("count"), help: "Only print how many keys there are.")
+    @Flag(name: .both("count"), help: "Print only the number of keys.")
     var count = false
 
     @Flag(
         name: .both("snapshot"),
         help:
-            "Print the keys as of one moment, however many there are. A node keeps few such moments, and each briefly.")
+            "Read the whole range from one consistent snapshot. A node keeps only a few of these, and only briefly.")
     var snapshot = false
 
-    @Flag(name: .both("stale"), help: "Take what the node has, also without a majority.")
+    @Flag(name: .both("stale"), help: "Allow stale reads, which need no majority.")
     var stale = false
 
     @OptionGroup var keys: KeyFlags
 
     @Option(
-        name: .both("output"), help: .value("text|json|raw|base64|hex", "How values are printed."))
+        name: .both("output"), help: .value("text|json|raw|base64|hex", "Output format of the values."))
     var output = OutputFormat.text
 
     @OptionGroup var cluster: ClusterFlags
 
     private static let pageKeys = 1_000
 
-    /// An object that is printed.
+    /// One line of JSON output.
     private struct Line: Encodable {
         let key: Data
         let value: Data?
@@ -77,9 +78,11 @@ struct ScanCommand: RemoteCommand {
 
     func validate() throws {
         if count, limit != nil || keysOnly || reverse {
-            throw ValidationError("-count goes with neither -limit nor -keys-only nor -reverse")
+            throw ValidationError("-count cannot be combined with -limit, -keys-only or -reverse")
         }
-        if prefix != nil, start != nil || end != nil { throw ValidationError("-prefix stands for -start and -end") }
+        if prefix != nil, start != nil || end != nil {
+            throw ValidationError("-prefix cannot be combined with -start or -end")
+        }
     }
 
     func run(_ client: ClusterClient) throws(CommandFailure) {

@@ -6,13 +6,15 @@ import VikDB
 /// `vikdb status`: shows the cluster in a table.
 struct StatusCommand: RemoteCommand {
     static let configuration = CommandConfiguration(
-        commandName: "status", abstract: "Shows who leads, and how far the others are.",
+        commandName: "status", abstract: "Shows the leader and each member's replication lag.",
         discussion: """
-            LAG is how many log entries a member lacks, HEARD how long ago the leader last heard it. Only the leader knows \
-            that, so without one the others are unknown. The exit status is 4 if there is no leader.
+            LAG is the number of log entries a member is behind. HEARD is the time since the leader last heard from \
+            it. Both come from the leader, so they are unknown when there is none.
+
+            The exit status is 4 if there is no leader.
             """)
 
-    @Flag(name: .both("json"), help: "Print what the node answers to GET /cluster/status.")
+    @Flag(name: .both("json"), help: "Print the node's response to GET /cluster/status.")
     var json = false
 
     @OptionGroup var cluster: ClusterFlags
@@ -24,7 +26,7 @@ struct StatusCommand: RemoteCommand {
         }
         let status = try client.clusterStatus()
         guard status.replication, let members = status.members else {
-            return try StandardOutput.write(line: "a node alone, without a cluster")
+            return try StandardOutput.write(line: "standalone node, not part of a cluster")
         }
         var table = TextTable(["MEMBER", "ROLE", "LAG", "HEARD", "API", "REPLICATION"])
         for member in members.sorted() {
@@ -45,11 +47,11 @@ struct StatusCommand: RemoteCommand {
     }
 }
 
-/// `vikdb health`: whether nodes are ready for clients.
+/// `vikdb health`: checks whether nodes are ready for clients.
 struct HealthCommand: Subcommand {
     static let configuration = CommandConfiguration(
-        commandName: "health", abstract: "Tells whether each of the -endpoints is ready for clients.",
-        discussion: "The exit status is 0 if all are, otherwise 4.")
+        commandName: "health", abstract: "Checks whether each endpoint is ready for clients.",
+        discussion: "The exit status is 0 if all -endpoints are ready, and 4 otherwise.")
 
     @OptionGroup var cluster: ClusterFlags
 
@@ -65,7 +67,7 @@ struct HealthCommand: Subcommand {
         }
     }
 
-    /// The checks that fail, if it is not ready.
+    /// Whether the node is ready and, if not, which checks fail.
     private static func health(of client: ClusterClient) -> (isReady: Bool, text: String) {
         do throws(RoutingFailure) {
             let answer = try client.send(APIRequest(.get, "/readyz"))

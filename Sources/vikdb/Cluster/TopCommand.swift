@@ -4,18 +4,20 @@ import NIOCore
 import VikClient
 import VikDB
 
-/// `vikdb top`: shows what each member does, anew every second.
+/// `vikdb top`: shows live statistics for each member.
 struct TopCommand: RemoteCommand {
     static let configuration = CommandConfiguration(
-        commandName: "top", abstract: "Shows what each member does, anew every second.",
+        commandName: "top", abstract: "Shows live statistics for each member.",
         discussion: """
-            WRITES/S are those committed at the leader, with the latency that half of them and 99 of 100 stay below; \
-            READS/S likewise, at each member. Ctrl-C ends it. A narrow terminal shows fewer columns. If standard output is \
-            no terminal it prints one table.
+            WRITES/S counts the writes committed at the leader, and READS/S the reads at each member. The P50 and P99 \
+            columns after them are their median and 99th-percentile latencies.
+
+            Press Ctrl-C to quit. A narrow terminal shows fewer columns. If standard output is not a terminal, the \
+            command prints one table and exits.
             """)
 
     @Option(
-        name: .both("interval"), help: .value("seconds", "Time between two tables.", default: "1"),
+        name: .both("interval"), help: .value("seconds", "Refresh interval.", default: "1"),
         transform: FlagValues.number(1...3_600))
     var interval = 1
 
@@ -28,7 +30,7 @@ struct TopCommand: RemoteCommand {
         .init(title: "P99", width: 7, expendability: 5), .init(title: "FSYNC P99", expendability: 3),
         .init(title: "LOG", width: 9, expendability: 7), .init(title: "DISK FREE", expendability: 4),
     ]
-    /// How many seconds are shown, where there is room.
+    /// The maximum number of samples in the sparkline.
     private static let longestCurve = 200
 
     func run(_ client: ClusterClient) throws(CommandFailure) {
@@ -38,7 +40,7 @@ struct TopCommand: RemoteCommand {
         while true {
             guard let status = try status(client) else { continue }
             guard let members = status.members else {
-                throw CommandFailure("a node alone has no members", status: ClusterStatus.refused)
+                throw CommandFailure("a standalone node has no members", status: ClusterStatus.refused)
             }
             var table = TextTable(Self.columns)
             for member in members.sorted() {
@@ -60,20 +62,20 @@ struct TopCommand: RemoteCommand {
         }
     }
 
-    /// Nil, after a while, if no node answers; whoever looks on wants to see when one does again.
+    /// On a terminal, pauses and returns nil if no node responds, so that the display resumes when one does.
     private func status(_ client: ClusterClient) throws(CommandFailure) -> ClusterAnswer? {
         do throws(CommandFailure) {
             return try client.clusterStatus()
         } catch {
             guard Terminal.isInteractive else { throw error }
-            try StandardOutput.write(line: Self.cleared("no node answers: \(LogText.escaped(error.sentence))"))
+            try StandardOutput.write(line: Self.cleared("no node responds: \(LogText.escaped(error.sentence))"))
             sleep(UInt32(interval))
             return nil
         }
     }
 
-    /// The table below a line about the cluster. On a terminal it takes no more than its columns and rows: a line that
-    /// wraps, or a screen that scrolls, would leave parts of earlier ones.
+    /// A summary line followed by the table. On a terminal it is cropped to the window, because wrapping or scrolling
+    /// would leave parts of earlier frames behind.
     private static func screen(_ status: ClusterAnswer, _ curve: [Double], _ table: TextTable) -> String {
         let size = Terminal.isInteractive ? Terminal.size : nil
         let line = "term \(status.term ?? 0)  committed \(status.commitIndex ?? 0)  "
@@ -85,12 +87,13 @@ struct TopCommand: RemoteCommand {
         return cleared(lines.prefix(size.map { max($0.rows - 1, 1) } ?? .max).joined(separator: "\n"))
     }
 
-    /// `text` in the place of what the terminal shows, each line erased behind its end, so that nothing flickers.
+    /// Adds escape codes that draw `text` over the current screen and erase the rest of each line, which avoids
+    /// flicker.
     private static func cleared(_ text: String) -> String {
         Terminal.isInteractive ? "\u{1B}[H" + text.replacing("\n", with: "\u{1B}[K\n") + "\u{1B}[K\u{1B}[J" : text
     }
 
-    /// Nil if the member cannot be asked.
+    /// Nil if the member is unreachable.
     private static func sample(of member: ClusterAnswer.Member, _ client: ClusterClient) -> MetricsSample? {
         guard let text = try? client.ask(.about(member, "/metrics")) else { return nil }
         return MetricsSample(String(buffer: text))
@@ -101,7 +104,7 @@ struct TopCommand: RemoteCommand {
         since earlier: MetricsSample?
     ) -> [String] {
         let known = [LogText.escaped(member.nodeId), status.role(of: member), status.lag(of: member)]
-        guard let now else { return known + [Terminal.red("does not answer")] }
+        guard let now else { return known + [Terminal.red("not responding")] }
         func rate(_ metric: String) -> String {
             earlier.flatMap { now.rate(of: metric + "_count", since: $0) }.map { "\(Int($0.rounded()))" } ?? ""
         }
@@ -132,7 +135,7 @@ struct TopCommand: RemoteCommand {
         return "\(Int(count / 1_024)) KiB"
     }
 
-    /// Writes a second of the last times, as a line of blocks.
+    /// Renders the recent write rates as a sparkline.
     private static func text(of curve: ArraySlice<Double>) -> String {
         let highest = max(curve.max() ?? 0, 1)
         let blocks = Array("▁▂▃▄▅▆▇█")

@@ -6,13 +6,13 @@ import VikClient
 import VikDB
 import VikWire
 
-/// `vikdb txn`: checks, writes and reads several keys at once.
+/// `vikdb txn`: checks, writes and reads several keys atomically.
 struct TransactionCommand: RemoteCommand {
     static let configuration = CommandConfiguration(
-        commandName: "txn", abstract: "Checks, writes and reads several keys at one moment.",
+        commandName: "txn", abstract: "Checks, writes and reads several keys atomically.",
         discussion: """
-            The transaction is a file, or standard input. If all its conditions hold, the operations before "else" take \
-            effect, otherwise those after it:
+            The transaction is read from a file or standard input. If all its conditions hold, the operations before \
+            "else" run; otherwise, the operations after it run:
 
               vikdb txn <<'END'
               if missing lock
@@ -22,26 +22,29 @@ struct TransactionCommand: RemoteCommand {
               get lock
               END
 
-            Conditions are: if exists KEY, if missing KEY, and if TARGET KEY OP VALUE, where TARGET is version, created, \
-            writes or value, and OP is ==, !=, < or >. Operations are put KEY VALUE, get KEY, delete KEY and \
-            delete-prefix KEY. What has spaces is written in double quotes. It prints what it has read, a line each. The \
-            exit status is 2 if a condition does not hold.
+            A condition is "if exists KEY", "if missing KEY" or "if TARGET KEY OP VALUE", where TARGET is version, \
+            created, writes or value, and OP is ==, !=, < or >.
+
+            An operation is "put KEY VALUE", "get KEY", "delete KEY" or "delete-prefix KEY". Each get prints one line. \
+            Use double quotes around keys and values that contain spaces.
+
+            The exit status is 2 if a condition fails.
             """)
 
-    @Argument(help: ArgumentHelp("The transaction; \"-\" is standard input.", valueName: "file"))
+    @Argument(help: ArgumentHelp("The transaction file, or \"-\" for standard input.", valueName: "file"))
     var file = "-"
 
     @OptionGroup var keys: KeyFlags
 
     @Option(
         name: .both("output"),
-        help: .value("text|json|base64|hex", "How values are printed; json is what the node answers."))
+        help: .value("text|json|base64|hex", "Output format of the values; json prints the node's response."))
     var output = OutputFormat.text
 
     @OptionGroup var repetition: RepetitionFlags
     @OptionGroup var cluster: ClusterFlags
 
-    /// More than any transaction that a node takes has, in bytes.
+    /// In bytes; larger than any transaction that a node accepts.
     private static let maxScriptBytes = 2 * WireLimits.maxCommandPayloadBytes
 
     private struct Answer: Decodable {
@@ -80,7 +83,7 @@ struct TransactionCommand: RemoteCommand {
         }
         if outcome.replayed == true, outcome.results.contains(where: { $0.omitted == true }) {
             throw CommandFailure(
-                "the transaction has taken effect, but what it read was lost with the first answer",
+                "the transaction has taken effect, but the values it read were lost with the first response",
                 status: ClusterStatus.unknown)
         }
         if !outcome.succeeded { throw CommandFailure("", status: ClusterStatus.conditionFailed) }
@@ -91,11 +94,11 @@ struct TransactionCommand: RemoteCommand {
             try InputStream(file).whole(limit: Self.maxScriptBytes)
         }
         guard let text else {
-            throw CommandFailure("the transaction is larger than a node takes", status: ClusterStatus.refused)
+            throw CommandFailure("the transaction exceeds the maximum size", status: ClusterStatus.refused)
         }
         guard let text = String(validating: text.readableBytesView, as: UTF8.self) else {
             throw CommandFailure(
-                "the transaction is not UTF-8: save it so, or convert it with iconv", status: EX_USAGE)
+                "the transaction is not UTF-8: save it as UTF-8, or convert it with iconv", status: EX_USAGE)
         }
         return text
     }

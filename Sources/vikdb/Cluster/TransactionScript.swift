@@ -1,6 +1,6 @@
 import FoundationEssentials
 
-/// The text of a transaction, a condition or an operation a line:
+/// The text form of a transaction, with one condition or operation per line:
 ///
 ///     if version lock == 0
 ///     if value owner == "nobody yet"
@@ -9,9 +9,9 @@ import FoundationEssentials
 ///     else
 ///     get owner
 ///
-/// Words are separated by spaces; those with spaces are quoted, with `\n`, `\t`, `\"`, `\\` and `\u{…}`, a character's
-/// number in hexadecimal, for what a quoted word cannot have. A line that begins with `#` is a comment. A byte order
-/// mark before the first line means nothing.
+/// Words are separated by spaces. A word that contains spaces is quoted, and a quoted word may use the escapes `\n`,
+/// `\t`, `\"`, `\\` and `\u{…}` (a hexadecimal code point). A line that begins with `#` is a comment. A leading byte
+/// order mark is ignored.
 struct TransactionScript {
     struct Failure: Error {
         let sentence: String
@@ -57,7 +57,7 @@ struct TransactionScript {
     private var isInElse = false
     private let key: (String) throws -> Data
 
-    /// - Parameter key: the bytes of a key as it is written in the script.
+    /// - Parameter key: decodes a key as written in the script.
     init(_ text: String, key: @escaping (String) throws -> Data) throws(Failure) {
         self.key = key
         let text = text.drop { $0 == "\u{FEFF}" }
@@ -75,7 +75,7 @@ struct TransactionScript {
         var operation = Operation(op: verb)
         switch (verb, words.count) {
         case ("if", _) where body.then.isEmpty && !isInElse: return body.if.append(try condition(words))
-        case ("if", _): throw Failure(sentence: "conditions come before all operations")
+        case ("if", _): throw Failure(sentence: "conditions must come before all operations")
         case ("else", 0) where !isInElse:
             isInElse = true
             return
@@ -88,7 +88,7 @@ struct TransactionScript {
             operation.prefix = try key(words[0])
         default:
             throw Failure(
-                sentence: "expected if …, put KEY VALUE, get KEY, delete KEY, delete-prefix KEY, or else once")
+                sentence: "expected if …, put KEY VALUE, get KEY, delete KEY, delete-prefix KEY, or a single else")
         }
         if isInElse { body.else.append(operation) } else { body.then.append(operation) }
     }
@@ -117,7 +117,7 @@ struct TransactionScript {
 
     private static let escapes: [Character: Character] = ["n": "\n", "t": "\t", "\"": "\"", "\\": "\\"]
 
-    /// - Parameter characters: those after a backslash, as vikdb scan prints it.
+    /// - Parameter characters: the text after a backslash, escaped as by vikdb scan.
     private static func unescaped(_ characters: inout Substring.Iterator) throws(Failure) -> Character {
         let next = characters.next()
         if let meant = next.flatMap({ escapes[$0] }) { return meant }

@@ -3,23 +3,23 @@ import Glibc
 import Synchronization
 import VikDB
 
-/// Says on standard error what a command waits for, once that takes a while: on a terminal for as long as it does,
-/// otherwise once, and only if there is trouble.
+/// Reports on standard error what a slow command is waiting for. On a terminal the notice stays up during the wait.
+/// Otherwise it is printed once, and only if there was an error.
 enum WaitingNotice {
     private struct State {
         /// Whether a request is under way.
         var isWaiting = false
-        /// Why it was not served so far.
+        /// Why the request has not succeeded yet.
         var trouble: String?
         var start: UInt64 = 0
-        /// Whether a thread will look at this.
+        /// Whether a check is scheduled.
         var isWatched = false
         var isSaid = false
     }
 
     private static let state = Mutex(State())
     private static let isTerminal = isatty(STDERR_FILENO) == 1
-    /// In nanoseconds. A command that is served sooner prints nothing else.
+    /// In nanoseconds. A request that completes sooner prints no notice.
     private static let delay: UInt64 = 700_000_000
 
     static func begin() {
@@ -59,7 +59,7 @@ enum WaitingNotice {
 
     private static func say(_ state: inout State) {
         if isTerminal {
-            StandardError.writeProgress("waiting: \(LogText.escaped(state.trouble ?? "no answer yet"))")
+            StandardError.writeProgress("waiting: \(LogText.escaped(state.trouble ?? "no response yet"))")
         } else if !state.isSaid, let trouble = state.trouble {
             StandardError.write(line: "vikdb: waiting: \(LogText.escaped(trouble))")
         } else {

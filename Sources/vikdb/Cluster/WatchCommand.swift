@@ -5,46 +5,47 @@ import NIOCore
 import VikClient
 import VikDB
 
-/// `vikdb watch`: prints changes as they come, or runs a command for each.
+/// `vikdb watch`: prints changes as they happen, or runs a command for each.
 struct WatchCommand: Subcommand {
     static let configuration = CommandConfiguration(
-        commandName: "watch", abstract: "Prints changes as they come, or runs a command for each.",
+        commandName: "watch", abstract: "Prints changes as they happen, or runs a command for each.",
         discussion: """
-            Prints a line for each change: put or delete, a tab, the key, and for put another tab and the value. If a node \
-            stops, it continues at another one without a gap. If changes were missed all the same, -initial prints reset and \
-            then the present state; without -initial the command ends with status 5.
-
-            What follows -- is run for each change, one after the other, with VIKDB_EVENT (put, delete or reset), \
-            VIKDB_KEY and VIKDB_ID in its environment. The value is its standard input. If it fails, a message says so, \
-            and the next change follows.
+            Each change is one line of tab-separated fields: "put" or "delete", the key and, for a put, the value.
 
               vikdb watch jobs/
               vikdb watch -initial config/ -- ./reload.sh
               vikdb watch -key leader -limit 1
+
+            If a node stops, the watch resumes on another node without a gap. If the changes it needs are no longer \
+            available, it exits with status 5 or, with -initial, prints "reset" followed by the current state.
+
+            A command after -- runs once for each change, one at a time. It gets the value on standard input, and \
+            VIKDB_EVENT (put, delete or reset), VIKDB_KEY and VIKDB_ID in its environment. If it fails, the watch \
+            reports the error and continues with the next change.
             """)
 
-    @Argument(help: "Only keys that begin so.")
+    @Argument(help: "Watch only keys with this prefix.")
     var prefix: String?
 
-    @Option(name: .both("key"), help: .value("key", "Only this key."))
+    @Option(name: .both("key"), help: .value("key", "Watch only this key."))
     var key: String?
 
-    @Flag(name: .both("initial"), help: "First the keys that there are, as if each were put now.")
+    @Flag(name: .both("initial"), help: "Start with the existing keys, reporting each as a put.")
     var initial = false
 
     @Option(
         name: .both("since"),
         help: .value(
             "id",
-            "Begin after this entry, an id that -output json has shown. With @ and the cluster of its stream "
-                + "behind it, another cluster is noticed.", default: "now"))
+            "Resume after this id, as printed by -output json. Use ID@CLUSTER, with the stream's cluster id, "
+                + "to detect that the cluster was replaced.", default: "now"))
     var since: String?
 
-    @Flag(name: .both("keys-only"), help: "Without values.")
+    @Flag(name: .both("keys-only"), help: "Omit the values.")
     var keysOnly = false
 
     @Option(
-        name: .both("limit"), help: .value("changes", "End after so many.", default: "never"),
+        name: .both("limit"), help: .value("changes", "Exit after this many changes.", default: "no limit"),
         transform: FlagValues.number(1...Int.max))
     var limit: Int?
 
@@ -52,7 +53,7 @@ struct WatchCommand: Subcommand {
 
     @Option(
         name: .both("output"),
-        help: .value("text|json|raw|base64|hex", "How values are printed; json is what the node sends."))
+        help: .value("text|json|raw|base64|hex", "Output format of the values; json prints the node's stream."))
     var output = OutputFormat.text
 
     @OptionGroup var cluster: ClusterFlags
@@ -63,7 +64,7 @@ struct WatchCommand: Subcommand {
     func validate() throws {
         if prefix != nil, key != nil { throw ValidationError("give a prefix or -key, not both") }
         if key?.isEmpty == true { throw ValidationError("the key is empty") }
-        if let since, UInt64(since.prefix { $0 != "@" }) == nil { throw ValidationError("-since is no id") }
+        if let since, UInt64(since.prefix { $0 != "@" }) == nil { throw ValidationError("-since is not a valid id") }
     }
 
     func execute() -> Int32 {
@@ -117,14 +118,14 @@ struct WatchCommand: Subcommand {
         if let key = event.key {
             guard keys.keyEncoding != .text || !key.contains(0) else {
                 throw CommandFailure(
-                    "a key has a zero byte, which no environment can hold: use -key-encoding hex", status: EX_USAGE)
+                    "a key has a zero byte, which VIKDB_KEY cannot hold: use -key-encoding hex", status: EX_USAGE)
             }
             variables["VIKDB_KEY"] = keys.keyEncoding == .text ? key : Data(keys.keyEncoding.text(of: key).utf8)
         }
         let status = try Subprocess.run(command, variables, input: event.value ?? Data())
         if status != 0 {
             StandardError.write(
-                line: "vikdb watch: \(LogText.escaped(command[0])) ended with status \(status) at entry \(event.id)")
+                line: "vikdb watch: \(LogText.escaped(command[0])) exited with status \(status) at entry \(event.id)")
         }
     }
 }

@@ -2,12 +2,12 @@ import FoundationEssentials
 import NIOCore
 import VikClient
 
-/// Something that whoever watches hears of.
+/// An event delivered to a watcher.
 struct WatchEvent {
     enum Name: String {
         case put
         case delete
-        /// Changes were missed, and the state follows.
+        /// Changes were missed; the current state follows.
         case reset
     }
 
@@ -41,7 +41,7 @@ struct WatchStream {
 
     /// - Parameters:
     ///   - isStateKept: whether to spool the whole initial state before returning any of it. Nodes keep it only
-    ///     briefly, and the caller may take long over each line.
+    ///     briefly, and the caller may be slow to process each line.
     ///   - timeout: for the first connection. Later outages are waited out.
     init(
         _ targets: [APITarget], _ trust: APITrust?, filter: String, since: String?, wantsState: Bool,
@@ -92,7 +92,7 @@ struct WatchStream {
         } catch {
             guard error.code == .gone else { throw CommandFailure(error) }
             throw CommandFailure(
-                "\(error.message); with -initial the state follows instead", status: ClusterStatus.refused)
+                "\(error.message); use -initial to start from the current state", status: ClusterStatus.refused)
         }
     }
 }

@@ -1,9 +1,9 @@
 import Glibc
 
-/// What the program was started with, its own name first, as bytes.
+/// The command-line arguments as bytes, starting with the program name.
 ///
-/// Swift looks for them beside the environment, and finds none with some preloaded libraries, such as libfaketime
-/// (swiftlang/swift#76080). A node without its flags would be another one, so the kernel is asked then.
+/// Swift looks for them next to the environment, and finds none with some preloaded libraries, such as libfaketime
+/// (swiftlang/swift#76080). A node must not start without its flags, so in that case they are read from /proc.
 enum Arguments {
     static let all = CommandLine.argc > 0 ? asSwiftHasThem : asTheKernelHasThem
 
@@ -19,7 +19,7 @@ enum Arguments {
         defer { close(descriptor) }
         var (bytes, part) = ([UInt8](), [UInt8](repeating: 0, count: 4_096))
         while case let count = read(descriptor, &part, part.count), count > 0 { bytes += part[..<count] }
-        // Each ends with a zero.
+        // Each argument is NUL-terminated.
         return bytes.split(separator: 0, omittingEmptySubsequences: false).dropLast().map(Array.init)
     }
 }

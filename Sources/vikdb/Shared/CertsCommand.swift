@@ -3,29 +3,30 @@ import Glibc
 import VikDB
 import VikWire
 
-/// `vikdb certs`: makes an authority and certificates for the nodes and clients of a cluster.
+/// `vikdb certs`: creates a CA and certificates for the nodes and clients of a cluster.
 struct CertsCommand: Subcommand {
     static let configuration = CommandConfiguration(
         commandName: "certs",
-        abstract: "Makes certificates for HTTPS and for nodes that prove themselves by certificates.",
+        abstract: "Creates certificates for HTTPS and for authentication between nodes.",
         discussion: """
-            Each argument stands for one certificate: the names and addresses of a machine, or the name of a client.
+            Each argument describes one certificate: the host names and addresses of a machine, or the name of a \
+            client.
 
               vikdb certs 10.0.0.1,db1.example 10.0.0.2,db2.example
 
-            makes 10.0.0.1.pem and 10.0.0.1.key, and so on, in ./certs. The first run also makes the authority that \
-            signs them, ca.pem and ca.key; later ones use it. Nodes and clients need ca.pem. Keep ca.key to yourself: \
-            whoever has it can pose as any node.
+            This creates 10.0.0.1.pem, 10.0.0.1.key and so on in ./certs. The first run also creates the CA that signs \
+            them (ca.pem and ca.key), and later runs reuse it. Nodes and clients need ca.pem. Keep ca.key secret: \
+            anyone who has it can impersonate any node.
 
-            Every certificate of the authority in -peer-ca-file can pose as any node: make those of clients with \
-            another -dir.
+            Any certificate signed by the CA in -peer-ca-file can also impersonate any node, so create client \
+            certificates with a separate CA, in another -dir.
 
-            The authority lasts ten years. -renew-authority keeps its name and key, so all its certificates stay good. \
-            Copy the new ca.pem to nodes and clients before the former one expires.
+            The CA is valid for ten years. -renew-authority keeps its name and key, so existing certificates stay \
+            valid. Copy the new ca.pem to nodes and clients before the old one expires.
             """)
 
     @Option(
-        name: .both("dir"), help: .value("directory", "Where to put the files.", default: "./certs"),
+        name: .both("dir"), help: .value("directory", "Directory for the CA and the certificates.", default: "./certs"),
         completion: .directory, transform: FlagValues.directory)
     var dir = "./certs"
 
@@ -33,23 +34,23 @@ struct CertsCommand: Subcommand {
         name: .both("days"),
         help: .value(
             "count",
-            "How long the certificates are valid: \(CertificateAuthority.maxValidDays - 1) days at most, since Apple's "
-                + "systems accept no more, and no longer than the authority.", default: "365"),
+            "Validity of the certificates, capped at \(CertificateAuthority.maxValidDays - 1) days (the limit on Apple "
+                + "systems) and at the CA's expiry date.", default: "365"),
         transform: FlagValues.number(1...3_650))
     var days = 365
 
-    @Flag(name: .both("renew"), help: "Replace certificates that exist already, and their keys.")
+    @Flag(name: .both("renew"), help: "Replace existing certificates and their keys.")
     var renews = false
 
     @Flag(
         name: .both("renew-authority"),
-        help: "Give the authority ten more years first. Certificates that it has signed stay good.")
+        help: "First renew the CA for ten years. Certificates it has signed stay valid.")
     var renewsAuthority = false
 
     @Argument(help: ArgumentHelp("Names of one machine or client.", valueName: "name,…"))
     var names: [String] = []
 
-    /// As many alternative names as anybody needs.
+    /// A generous limit on subject alternative names.
     private static let maxNames = 64
 
     func validate() throws {
@@ -62,7 +63,7 @@ struct CertsCommand: Subcommand {
                 throw ValidationError("\"\(argument)\" is not a list of host names and addresses without ports")
             }
             guard names[0] != "ca" else {
-                throw ValidationError("\"ca\" is the name of the authority's files: put another name first")
+                throw ValidationError("\"ca\" is reserved for the CA's files: put another name first")
             }
         }
     }
@@ -70,7 +71,7 @@ struct CertsCommand: Subcommand {
     private static func isHost(_ name: String) -> Bool {
         guard (try? HostPort(host: name, port: 1)) != nil else { return false }
         let labels = name.split(separator: ".")
-        // What looks like an address, but is none, would be taken for a name that nobody has.
+        // A malformed IP address would otherwise be accepted as a host name that matches nothing.
         if !name.contains(":"), labels.last?.allSatisfy(\.isNumber) == true {
             var address = in_addr()
             return inet_pton(AF_INET, name, &address) == 1
@@ -103,7 +104,7 @@ struct CertsCommand: Subcommand {
         }
     }
 
-    /// Makes one if there is none yet.
+    /// Loads the CA, or creates it if there is none yet.
     private func authority() throws(NewFile.Failure) -> CertificateAuthority {
         guard let authority = try existingAuthority() else {
             let authority = CertificateAuthority()
@@ -115,13 +116,13 @@ struct CertsCommand: Subcommand {
             throw NewFile.Failure(
                 path: certificatePath,
                 reason:
-                    "it expired on \(CertificateEnd.date(validity.upperBound)), so nobody would accept what it signs; "
-                    + "-renew-authority gives it ten more years")
+                    "it expired on \(CertificateEnd.date(validity.upperBound)), so new certificates would be rejected; "
+                    + "-renew-authority renews it for ten years")
         }
         if now < validity.lowerBound {
             throw NewFile.Failure(
                 path: certificatePath,
-                reason: "it is valid from \(CertificateEnd.date(validity.lowerBound)) on, and it is "
+                reason: "it is not valid before \(CertificateEnd.date(validity.lowerBound)), and it is "
                     + "\(CertificateEnd.date(now)) by this machine's clock; correct the clock")
         }
         return authority
@@ -130,16 +131,16 @@ struct CertsCommand: Subcommand {
     private func renewedAuthority() throws(NewFile.Failure) -> CertificateAuthority {
         guard let former = try existingAuthority() else {
             throw NewFile.Failure(
-                path: certificatePath, reason: "there is no authority yet; vikdb certs NAME makes one")
+                path: certificatePath, reason: "there is no CA yet; vikdb certs NAME creates one")
         }
         guard let authority = former.renewed() else {
             throw NewFile.Failure(
-                path: certificatePath, reason: "another authority has signed it; let that one renew it")
+                path: certificatePath, reason: "it was signed by another CA, which must renew it")
         }
         try NewFile.write(authority.files.certificate, to: certificatePath, mode: 0o644)
         let (end, formerEnd) = (authority.validity.upperBound, former.validity.upperBound)
         print(
-            "\(certificatePath) is valid until \(CertificateEnd.date(end)); copy it to nodes and clients, the former "
+            "\(certificatePath) is valid until \(CertificateEnd.date(end)); copy it to nodes and clients; the old "
                 + "one \(formerEnd < time(nil) ? "expired" : "expires") on \(CertificateEnd.date(formerEnd))")
         return authority
     }
@@ -162,9 +163,9 @@ struct CertsCommand: Subcommand {
         let end = authority.end(afterDays: days)
         let cause: String
         if end == authority.validity.upperBound {
-            cause = "the authority expires then; -renew-authority gives it ten more years"
+            cause = "the CA expires then; -renew-authority renews it for ten years"
         } else if days > CertificateAuthority.maxValidDays {
-            cause = "Apple's systems accept no certificate for more than \(CertificateAuthority.maxValidDays) days"
+            cause = "Apple systems reject certificates valid for more than \(CertificateAuthority.maxValidDays) days"
         } else {
             return
         }
@@ -186,15 +187,15 @@ struct CertsCommand: Subcommand {
     ) throws(NewFile.Failure) {
         let (certificate, key) = ("\(dir)/\(name).pem", "\(dir)/\(name).key")
         for path in [certificate, key] where !replacing && access(path, F_OK) == 0 {
-            throw NewFile.Failure(path: path, reason: "it exists already; -renew replaces it")
+            throw NewFile.Failure(path: path, reason: "it already exists; -renew replaces it")
         }
-        // The key first: a certificate without it would be of no use.
+        // Write the key first: a certificate is useless without it.
         try NewFile.write(files.key, to: key, mode: 0o600)
         try NewFile.write(files.certificate, to: certificate, mode: 0o644)
     }
 }
 
-/// A file that appears as a whole, in the place of one that may be there.
+/// Creates or replaces a file atomically.
 enum NewFile {
     struct Failure: Error, CustomStringConvertible {
         let path: String

@@ -1,10 +1,10 @@
 import Glibc
 import VikDB
 
-/// Why a command did not do its work, in one sentence.
+/// Why a command failed, in one sentence.
 struct CommandFailure: Error {
     let sentence: String
-    /// For commands about files: 1 if there was something wrong with what it worked on, 2 if it could not begin.
+    /// The exit status. Commands that work on files use 1 for a problem with the data, and 2 if they could not start.
     let status: Int32
 
     init(_ sentence: String, status: Int32 = 1) {
@@ -12,7 +12,7 @@ struct CommandFailure: Error {
         self.status = status
     }
 
-    /// Runs a command, and prints why it failed.
+    /// Runs a command and prints its error, if any.
     ///
     /// - Returns: The exit status.
     static func report(as name: String, _ body: () throws(CommandFailure) -> Void) -> Int32 {

@@ -56,9 +56,9 @@ enum FlagValues {
         guard old.count == changes.count, Set(changes.map(\.new.canonical)).count == changes.count else {
             throw ValidationError("an address is listed twice")
         }
-        // Nobody could tell later whether the change was made already.
+        // It would be impossible to tell later whether the change had already been made.
         if let both = changes.first(where: { old.contains($0.new.canonical) })?.new {
-            throw ValidationError("\(both) is an old and a new address: change them in two steps, over a third address")
+            throw ValidationError("\(both) is an old and a new address: change them in two steps, via a third address")
         }
         return AddressChanges(changes)
     }
@@ -74,7 +74,7 @@ enum FlagValues {
         }
     }
 
-    /// Parses a comma-separated list of `scheme://host:port`. The result is spelled as browsers do it.
+    /// Parses a comma-separated list of `scheme://host:port`, normalized the way browsers send origins.
     static func origins(_ text: String) throws -> [String] {
         try text.split(separator: ",", omittingEmptySubsequences: false).map { entry in
             var origin = entry.drop { $0 == " " }.lowercased()
@@ -121,11 +121,12 @@ enum FlagValues {
         return try path(text)
     }
 
-    /// Shells replace `~` and variables, but not in each place, and nobody else does. Something would get that name.
+    /// Rejects a path that starts with an unexpanded `~` or variable, unless it exists. Only shells expand these, and
+    /// not in every position, so a file would be created with that literal name.
     private static func path(_ text: String) throws -> String {
         guard text.hasPrefix("~") || text.hasPrefix("$"), access(text, F_OK) != 0 else { return text }
         throw ValidationError(
-            "nothing replaces what '\(text)' begins with: write the whole path, or ./\(text) if that is the name")
+            "'\(text)' was not expanded: write the full path, or ./\(text) if you mean it literally")
     }
 
     /// Parses an integer in `range`.

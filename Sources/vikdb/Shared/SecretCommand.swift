@@ -8,7 +8,8 @@ struct SecretCommand: Subcommand {
         commandName: "secret",
         abstract: "Prints a new secret for -cluster-secret-file.",
         discussion: """
-            It is 32 random bytes in Base64. Make the file once, so that only you can read it, and copy it to all nodes:
+            The secret is 32 random bytes in Base64. Create the file once, readable only by you, and copy it to every \
+            node:
 
               umask 077; vikdb secret > cluster.secret
             """)

@@ -22,7 +22,7 @@ enum StandardError {
         writer.write(text: "\r\u{1b}[K" + line)
     }
 
-    /// Waits until everything is written, for a second at most.
+    /// Waits up to a second for all pending lines to be written.
     static func drain() {
         writer.drain(milliseconds: drainMilliseconds)
     }
@@ -33,8 +33,8 @@ enum StandardError {
         end(status: status)
     }
 
-    /// `print` does not say whether a line has arrived, and the last ones leave when the process ends. From now on a
-    /// process that has lost some of them says so as it ends, and with status 74 if all else went well. Call it once.
+    /// Installs an exit handler that reports lost standard output, and changes a successful exit status to 74. This is
+    /// needed because `print` ignores write errors and the last lines are only flushed at exit. Call it once.
     static func answerForOutput() {
         on_exit(
             { status, _ in
@@ -42,7 +42,7 @@ enum StandardError {
                 let code = errno
                 guard !isWritten || ferror(stdout) != 0 else { return }
                 var output = pollfd(fd: STDOUT_FILENO, events: 0, revents: 0)
-                // Whoever reads a pipe may stop when it has enough.
+                // A reader that closes the pipe early is not an error.
                 guard poll(&output, 1, 0) <= 0 || output.revents & Int16(POLLERR) == 0 else { return }
                 let why = isWritten ? "not all of it could be written" : errorText(code)
                 StandardError.write(line: "vikdb: standard output: \(why)")

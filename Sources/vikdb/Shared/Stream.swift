@@ -2,7 +2,7 @@ import Glibc
 import NIOCore
 import VikDB
 
-/// A file or a pipe that a command reads from front to back. Its calls block.
+/// A file or pipe that a command reads sequentially. Calls block.
 final class InputStream {
     private static let pieceBytes = 1 << 20
 
@@ -20,7 +20,7 @@ final class InputStream {
         if descriptor != STDIN_FILENO { close(descriptor) }
     }
 
-    /// All of it; nil if that is more than `limit` bytes.
+    /// Reads to the end. Returns nil if there are more than `limit` bytes.
     func whole(limit: Int) throws(CommandFailure) -> ByteBuffer? {
         var whole = ByteBuffer()
         while whole.readableBytes <= limit {
@@ -31,7 +31,7 @@ final class InputStream {
         return nil
     }
 
-    /// The next bytes; none at the end.
+    /// The next bytes; empty at the end of the input.
     func next() throws(CommandFailure) -> ByteBuffer {
         var buffer = ByteBufferAllocator().buffer(capacity: Self.pieceBytes)
         var code: Int32 = 0
@@ -50,25 +50,24 @@ final class InputStream {
     }
 }
 
-/// A file that has its name only once it is complete and durable, or a pipe or device. Its calls block.
+/// An output file, pipe or device. A file appears under its name only once it is complete and durable. Calls block.
 final class OutputStream {
     private let path: String
     private let descriptor: Int32
-    /// Where a new file gets its name; nil if it needs none.
+    /// The directory that the new file will be linked into; nil for a pipe or device.
     private let directory: String?
-    /// The file has a name already, another one, because its file system knows no files without.
+    /// Whether the file has a temporary name, as it does on a file system without unnamed files.
     private var hasPassingName = false
 
-    /// Linux's O_TMPFILE, which Swift does not import: a file without a name, gone if the process ends early, however
-    /// that happens.
+    /// Linux's O_TMPFILE, which Swift does not import. An unnamed file disappears if the process dies for any reason.
     private static let unnamed: Int32 = 0o20000000 | O_DIRECTORY
 
-    /// Random, so that what a killed process has left is in nobody's way.
+    /// Random, to avoid colliding with a file left behind by a killed process.
     private let suffix = ".\(String(UInt64.random(in: .min ... .max), radix: 36))"
     private var passingName: String { path + suffix }
 
-    /// - Parameter path: `-` for standard output. A new file cannot be read by others. Of a link, the file that it
-    ///   leads to is replaced.
+    /// - Parameter path: `-` for standard output. A new file is readable only by its owner. If the path is a symbolic
+    ///   link, its target is replaced.
     init(_ path: String) throws(CommandFailure) {
         var status = stat()
         let exists = path != "-" && stat(path, &status) == 0
@@ -91,7 +90,7 @@ final class OutputStream {
         guard descriptor >= 0 else { throw CommandFailure("\(path): \(errorText(errno))", status: 2) }
     }
 
-    /// Whether nobody sees what is written before ``finish()``.
+    /// Whether the output stays invisible until ``finish()``.
     var isHidden: Bool { directory != nil }
 
     deinit {
@@ -119,7 +118,7 @@ final class OutputStream {
             }
         }
         if code == EPIPE, descriptor == STDOUT_FILENO {
-            // Whoever read has enough. NIO has the signal ignored that ends other programs then.
+            // The reader closed the pipe. NIO ignores SIGPIPE, so raise it to exit as other programs do.
             signal(SIGPIPE, SIG_DFL)
             raise(SIGPIPE)
         }

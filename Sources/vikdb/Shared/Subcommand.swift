@@ -1,35 +1,43 @@
 import ArgumentParser
 
-/// A command of the program, once its arguments are read.
+/// A command of the program, with its parsed arguments.
 protocol Subcommand: ParsableCommand {
-    /// Does the work, and prints what went wrong.
+    /// Runs the command and prints any error.
     ///
     /// - Returns: The exit status.
     func execute() -> Int32
 }
 
-/// All commands. Without one of them the program runs a node, as ever.
+/// The root command. Without a subcommand, the program runs a node.
 struct AllCommands: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "vikdb",
         abstract: "VikDB, a replicated key-value store.",
         usage: """
-            vikdb <flags of a node>
+            vikdb <node flags>
             vikdb <command> …
             """,
         discussion: """
-            Without a command it runs a node; vikdb run -help lists its flags.
+            Without a command, vikdb runs a node; see vikdb run -help for its flags.
 
-              vikdb                                          # a node alone, at port 8080
+              vikdb                                          # standalone, on port 8080
               vikdb -node-id node1 -cluster host1:8081,host2:8081,host3:8081
               vikdb put greeting hello && vikdb get greeting
 
-            The commands for keys and for the cluster ask the nodes in -endpoints, or in the environment's \
-            VIKDB_ENDPOINTS, http://localhost:8080 by default, and find the leader by themselves. Their exit status is 0 \
-            if it is done, 1 if there is no such key, 2 if a condition does not hold, 3 if a write may or may not have \
-            taken effect, 4 if no node serves the request, 5 if it is refused, 64 if the arguments make no sense, and 74 if a \
-            file, standard input or standard output fails. backup and the commands about files have statuses of their own, \
-            which their help tells. What begins with a dash, but is no flag, goes after --.
+            The key and cluster commands contact the nodes in -endpoints or the environment variable VIKDB_ENDPOINTS \
+            (default: http://localhost:8080), and find the leader automatically. Their exit statuses are:
+
+              0   success
+              1   the key does not exist
+              2   a condition failed
+              3   a write may or may not have taken effect
+              4   no node can serve the request
+              5   the request was rejected
+              64  invalid arguments
+              74  I/O error on a file, standard input or standard output
+
+            vikdb backup and the commands that work on files have their own exit statuses; see their help. Put -- \
+            before an argument that starts with a dash but is not a flag.
             """,
         subcommands: [Flags.self],
         groupedSubcommands: [
@@ -61,7 +69,7 @@ struct AllCommands: ParsableCommand {
         // No short name: the library would find the "h" in any misspelled flag and print the help.
         helpNames: [.customLong("help", withSingleDash: true), .customLong("help")])
 
-    /// Whether a node is to run, as far as the first argument tells.
+    /// Whether the program should run a node, judging by the first argument.
     static func areForNode(_ arguments: [String]) -> Bool {
         guard let first = arguments.first else { return true }
         return first.hasPrefix("-") || first == Flags.configuration.commandName
@@ -80,9 +88,9 @@ struct AllCommands: ParsableCommand {
         }
     }
 
-    /// Reads the arguments of the program.
+    /// Parses the program's arguments.
     ///
-    /// - Parameter settings: where some of them come from; nil: all from the command line.
+    /// - Parameter settings: the origin of arguments that are not from the command line; nil if there are none.
     /// - Throws: ``Misuse`` with a sentence that says what is wrong with them.
     static func read(_ arguments: [String], _ settings: SettingSources?) throws(Misuse) -> any ParsableCommand {
         if !areForNode(arguments), !names.contains(arguments[0]) {
@@ -95,14 +103,14 @@ struct AllCommands: ParsableCommand {
         } catch {
             if exitCode(for: error).isSuccess { exit(withError: error) }
             let name = areForNode(arguments) ? "run" : arguments[0]
-            // The parser may complain about what a misspelled flag leaves missing.
+            // The parser may report a missing argument when the real cause is a misspelled flag.
             let message = misspelledFlag(in: arguments, of: name) ?? message(for: error)
             let origin = settings?.origin(of: message).map { "\($0): " } ?? ""
             throw Misuse(sentence: "\(origin)\(message) (vikdb \(name) -help lists the flags)")
         }
     }
 
-    /// Says which argument is nearly a flag; nil if there is no such argument.
+    /// An error message for the first argument that looks like a misspelled flag; nil if there is none.
     private static func misspelledFlag(in arguments: [String], of name: String) -> String? {
         guard let command = configuration.subcommands.first(where: { $0.configuration.commandName == name }) else {
             return nil
@@ -117,6 +125,6 @@ struct AllCommands: ParsableCommand {
         return nil
     }
 
-    /// Those that every command has, and that it does not list.
+    /// Flags that the parser adds to every command without listing them.
     private static let parserFlags = ["h", "help", "generate-completion-script", "experimental-dump-help"]
 }

@@ -5,18 +5,18 @@ import VikDB
 
 /// Runs other programs.
 enum Subprocess {
-    /// The one that runs.
+    /// The running child process.
     private static let current = Atomic<pid_t>(0)
-    /// One is being started, which must get what comes meanwhile.
+    /// Marks that a child is being started. A signal that arrives meanwhile is delivered once it runs.
     private static let starting: pid_t = .min
     private static let missed = Atomic<Int32>(0)
     private static let mustEnd = Atomic<Bool>(false)
 
-    /// What would end this process ends the program that it runs, if there is one, and this one goes on.
+    /// Forwards terminating signals to the child, if there is one, instead of terminating this process.
     static func passOnSignals() {
         _ = (current.load(ordering: .relaxed), mustEnd.load(ordering: .relaxed), missed.load(ordering: .relaxed))
         let signals = [SIGINT, SIGQUIT, SIGTERM, SIGHUP, SIGUSR1, SIGUSR2, SIGALRM]
-        // Some programs block them in what they start.
+        // Some parent processes leave these signals blocked.
         var set = sigset_t()
         sigemptyset(&set)
         for number in signals { sigaddset(&set, number) }
@@ -25,7 +25,7 @@ enum Subprocess {
             signal(number) { number in
                 let process = Subprocess.current.load(ordering: .relaxed)
                 if process == Subprocess.starting { return Subprocess.missed.store(number, ordering: .relaxed) }
-                // A terminal sends its own to all that it serves.
+                // A terminal already sends these to its whole foreground process group.
                 if process > 0, number == SIGINT || number == SIGQUIT { return }
                 if process != 0 {
                     if number <= SIGQUIT || number == SIGTERM {
@@ -40,7 +40,7 @@ enum Subprocess {
         }
     }
 
-    /// A signal that ends this process ends the program that it runs too.
+    /// Makes a signal that terminates this process terminate the child too.
     static func endWithThis() {
         _ = (current.load(ordering: .relaxed), inherited)
         for number in [SIGTERM, SIGHUP] where !isIgnored(number) {
@@ -53,7 +53,7 @@ enum Subprocess {
         }
     }
 
-    /// As under `nohup`.
+    /// Whether the signal is ignored, as under `nohup`.
     private static func isIgnored(_ number: Int32) -> Bool {
         var action = sigaction()
         sigaction(number, nil, &action)
@@ -61,7 +61,7 @@ enum Subprocess {
             == unsafeBitCast(SIG_IGN, to: Int.self)
     }
 
-    /// Whether there is more of the group than processes that ended and nobody waits for, as in many containers.
+    /// Whether the group has any process that is not a zombie. Many containers never reap zombies.
     private static func isRunning(group: pid_t) -> Bool {
         guard kill(-group, 0) == 0 else { return false }
         let processes = (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []
@@ -69,7 +69,7 @@ enum Subprocess {
             guard Int(process) != nil, let line = FileManager.default.contents(atPath: "/proc/\(process)/stat"),
                 let name = line.lastIndex(of: UInt8(ascii: ")"))
             else { return false }
-            // Its state, the process that started it, its group.
+            // State, parent and process group.
             let fields = String(decoding: line[(name + 1)...], as: UTF8.self).split(separator: " ").prefix(3)
             return fields.count == 3 && fields[0] != "Z" && fields[2] == "\(group)"
         }
@@ -79,28 +79,28 @@ enum Subprocess {
     private static let pause: UInt32 = 10_000
     /// Ten seconds.
     private static let longestEnd: UInt64 = 10_000_000_000
-    /// More than a command has open.
+    /// More descriptors than any command has open.
     private static let maxDescriptors: Int32 = 100
-    /// What whoever started this program has opened for it, as shells do for `<(command)`.
+    /// Descriptors inherited from the parent process, such as those a shell opens for `<(command)`.
     private static let inherited = Set((0..<maxDescriptors).filter { fcntl($0, F_GETFD) >= 0 })
 
-    /// Runs a program, found as a shell finds it, and waits for its end.
+    /// Runs a program, searching `PATH` for it, and waits for it to exit.
     ///
     /// - Parameters:
-    ///   - variables: added to its environment. They have no zero bytes.
-    ///   - input: what it reads from standard input; nil: what this process would read.
-    ///   - watch: called all the time while it runs. Returns a signal that it must get.
-    /// - Returns: its exit status, as a shell tells it.
+    ///   - variables: added to its environment. They must not contain zero bytes.
+    ///   - input: its standard input; nil to inherit it.
+    ///   - watch: polled while the program runs. Returns a signal to send to it, if any.
+    /// - Returns: its exit status, as a shell would report it.
     static func run(
         _ arguments: [String], _ variables: [String: Data], input: Data? = nil, _ watch: (() -> Int32?)? = nil
     ) throws(CommandFailure) -> Int32 {
         var actions = posix_spawn_file_actions_t()
         posix_spawn_file_actions_init(&actions)
         defer { posix_spawn_file_actions_destroy(&actions) }
-        // A pipe would wait for a program that does not read.
+        // Writing to a pipe would block if the program does not read it.
         let file = try input.map { input throws(CommandFailure) in try TemporaryFile(input) }
         if let file { posix_spawn_file_actions_adddup2(&actions, file.descriptor, STDIN_FILENO) }
-        // This program ignores the signal that ends others once nobody reads what they print.
+        // This process ignores SIGPIPE, so restore the default for the child.
         var attributes = posix_spawnattr_t()
         posix_spawnattr_init(&attributes)
         defer { posix_spawnattr_destroy(&attributes) }
@@ -108,13 +108,14 @@ enum Subprocess {
         sigemptyset(&signals)
         sigaddset(&signals, SIGPIPE)
         posix_spawnattr_setsigdefault(&attributes, &signals)
-        // Whoever must stop a program must stop what that has started. But a terminal serves one group at a time.
+        // Stopping a program must stop its children too, so it gets its own process group. That is not possible in a
+        // terminal, which has only one foreground group.
         let terminal = watch == nil ? -1 : open("/dev/tty", O_RDWR | O_NOCTTY)
         if terminal >= 0 { close(terminal) }
         let hasGroup = watch != nil && terminal < 0
         posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETSIGDEF | (hasGroup ? POSIX_SPAWN_SETPGROUP : 0)))
 
-        // What the program leaves running must not keep this one's connections.
+        // Processes that the program leaves running must not hold this process's connections open.
         for descriptor in 0..<maxDescriptors where !inherited.contains(descriptor) {
             _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
         }
@@ -125,7 +126,7 @@ enum Subprocess {
         var words = arguments.map { strdup($0) } + [nil]
         defer { for word in words { free(word) } }
         var process = pid_t()
-        // If they are ignored, nobody learns how the program has ended.
+        // If SIGCHLD is ignored, the exit status is lost.
         signal(SIGCHLD, SIG_DFL)
         if watch != nil { current.store(starting, ordering: .relaxed) }
         defer { current.store(0, ordering: .relaxed) }
@@ -149,7 +150,7 @@ enum Subprocess {
             }
             usleep(pause)
         }
-        // What it has started may take longer to end.
+        // Its children may take longer to exit.
         let end = MonotonicClock.nanoseconds + longestEnd
         while hasGroup, sent != nil || mustEnd.load(ordering: .relaxed), isRunning(group: process) {
             if watch?() == SIGKILL || MonotonicClock.nanoseconds > end {

@@ -1,6 +1,6 @@
-/// What somebody has probably meant who misspelled a name.
+/// "Did you mean" suggestions for misspelled names.
 enum Suggestion {
-    /// What other stores and their tools call it.
+    /// Names used by other stores and their tools.
     private static let synonyms = [
         "set": "put", "del": "delete", "rm": "delete", "ls": "scan", "list": "scan", "keys": "scan", "range": "scan",
         "start": "run", "serve": "run", "server": "run", "leader": "status", "join": "add", "port": "addr",
@@ -8,29 +8,29 @@ enum Suggestion {
         "data-dir": "wal-path", "v": "version",
     ]
 
-    /// - Parameter mark: what stands before such names.
-    /// - Returns: a question to put behind a complaint; empty if no name is close.
+    /// - Parameter mark: the prefix of such names, such as a dash.
+    /// - Returns: a question to append to an error message; empty if no name is close.
     static func text(_ mark: String, _ word: String, among names: some Collection<String>) -> String {
         closest(to: word, among: names).map { "; did you mean \(mark)\($0)?" } ?? ""
     }
 
     static func closest(to word: String, among names: some Collection<String>) -> String? {
         if let name = synonyms[word], names.contains(name) { return name }
-        // Single letters are close to each other, and mean nothing.
+        // All single letters are close to each other, so a match would be meaningless.
         guard word.count > 1 else { return nil }
         let letters = Array(word.lowercased())
         let names = names.sorted()
-        // One in three letters may differ. Of names that are equally close, one with the same beginning counts.
+        // One in three letters may differ. Ties go to a name with the same first letter.
         let found = names.map { name in
             let other = Array(name)
             return (name: name, distance: 2 * distance(letters, other) + (letters.first == other.first ? 0 : 1))
         }.min { $0.distance < $1.distance }
         if let found, found.distance / 2 <= max(1, letters.count / 3) { return found.name }
-        // Or a part is missing.
+        // Otherwise the word may be part of a name.
         return letters.count < 3 ? nil : names.first { $0.hasPrefix(word) } ?? names.first { $0.contains(word) }
     }
 
-    /// How many letters to insert, delete or replace, or neighbours to swap, until one is the other.
+    /// The edit distance, counting insertions, deletions, substitutions and swaps of adjacent letters.
     private static func distance(_ one: [Character], _ other: [Character]) -> Int {
         var earlier: [Int] = []
         var last = Array(0...other.count)

@@ -2,7 +2,7 @@ import FoundationEssentials
 import Glibc
 import VikDB
 
-/// A file without a name, which is gone with its last user.
+/// An unnamed file, deleted when its last user closes it.
 final class TemporaryFile {
     private let file: UnsafeMutablePointer<FILE>
 
@@ -11,7 +11,7 @@ final class TemporaryFile {
         self.file = file
     }
 
-    /// A file to be read from its beginning.
+    /// Creates a file with `content`, ready to be read from the start.
     convenience init(_ content: Data) throws(CommandFailure) {
         try self.init()
         try append(content)
@@ -40,7 +40,7 @@ final class TemporaryFile {
         Glibc.rewind(file)
     }
 
-    /// The next line with its end; nil after the last.
+    /// The next line, including its newline; nil at the end of the file.
     func line() -> Data? {
         var (line, capacity) = (UnsafeMutablePointer<CChar>?.none, 0)
         defer { free(line) }

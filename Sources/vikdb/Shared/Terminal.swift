@@ -1,13 +1,13 @@
 import Glibc
 
-/// How text stands out on standard output, if that is a terminal (https://no-color.org).
+/// Text styles for standard output, applied only on a terminal (https://no-color.org).
 enum Terminal {
     static let isInteractive = isatty(STDOUT_FILENO) == 1
 
     private static let hasColor =
         isInteractive && getenv("NO_COLOR") == nil && getenv("TERM").map { strcmp($0, "dumb") } != 0
 
-    /// Nil if it does not tell.
+    /// Nil if the terminal does not report its size.
     static var size: (columns: Int, rows: Int)? {
         var size = winsize()
         guard ioctl(STDOUT_FILENO, UInt(TIOCGWINSZ), &size) == 0, size.ws_col > 0, size.ws_row > 0 else { return nil }
@@ -22,7 +22,7 @@ enum Terminal {
         hasColor ? "\u{1B}[\(code)m\(text)\u{1B}[0m" : text
     }
 
-    /// The number of characters that are seen of a text.
+    /// The number of visible characters in `text`.
     static func width(of text: String) -> Int {
         var width = 0
         var isInCode = false
@@ -34,7 +34,7 @@ enum Terminal {
         return width
     }
 
-    /// What fits into so many columns; an ellipsis stands for the rest.
+    /// Truncates `text` to `limit` columns, with an ellipsis.
     static func cut(_ text: String, to limit: Int) -> String {
         guard width(of: text) > limit else { return text }
         var kept = ""
@@ -43,7 +43,7 @@ enum Terminal {
         for character in text {
             if character == "\u{1B}" { isInCode = true }
             if !isInCode { width += 1 }
-            // Codes stay, or a style would not end.
+            // Keep escape codes, or a style would never be reset.
             if isInCode || width < limit { kept.append(character) } else if width == limit { kept += "…" }
             if character == "m" { isInCode = false }
         }
@@ -55,9 +55,9 @@ enum Terminal {
 struct TextTable {
     struct Column {
         let title: String
-        /// Room for its usual values, so that columns neither jump nor come and go.
+        /// The minimum width. It fits typical values, so that the layout stays stable.
         var width = 0
-        /// Where there is no room for all columns, that with the highest number goes first, and those with 0 stay.
+        /// If the columns do not all fit, the highest number is dropped first. Columns with 0 are never dropped.
         var expendability = 0
     }
 
@@ -73,14 +73,14 @@ struct TextTable {
         self.init(titles.map { Column(title: $0) })
     }
 
-    /// - Parameter row: if it has fewer cells than there are columns, its last one reaches into the space behind it.
+    /// - Parameter row: if it has fewer cells than there are columns, its last cell spans the remaining columns.
     mutating func append(_ row: [String]) {
         rows.append(row)
     }
 
     var text: String { lines(within: .max).joined(separator: "\n") }
 
-    /// None of them is wider than that.
+    /// Renders the table in lines of at most `width` characters.
     func lines(within width: Int) -> [String] {
         var shown = Array(columns.indices)
         while self.width(of: shown) > width,

@@ -2,14 +2,15 @@ import ArgumentParser
 import VikDB
 import VikWire
 
-/// `vikdb version`: what this build can read and speak.
+/// `vikdb version`: prints the formats and protocol versions that this build supports.
 struct VersionCommand: Subcommand {
     static let configuration = CommandConfiguration(
         commandName: "version",
-        abstract: "Prints the version, and the formats and protocol that this build knows.",
+        abstract: "Prints the program, protocol and file format versions.",
         discussion: """
-            A build reads all formats up to its own, and works together with builds that speak one of its versions of the \
-            protocol. The level of a cluster is the version that all its members spoke when it last rose.
+            A build reads every file format up to its own, and works with any build that shares one of its protocol \
+            versions. A cluster's level is the protocol version that all members supported when the level was last \
+            raised.
             """)
 
     @Flag(name: .both("json"), help: "Print a JSON object.")

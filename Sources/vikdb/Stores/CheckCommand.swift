@@ -8,9 +8,10 @@ struct CheckCommand: Subcommand {
         commandName: "check",
         abstract: "Verifies all files of a stopped node without changing them.",
         discussion: """
-            Give the directory of the log, that of the tables, or one that contains both. The default is ./data. The \
-            exit status is 0 if there is no damage, 1 if there is some, 2 if nothing could be checked, for example \
-            because the node is running, and 74 if the report could not be printed.
+            Pass the log directory, the table directory, or a directory that contains both. The default is ./data.
+
+            The exit status is 0 if there is no damage, 1 if damage was found, 2 if nothing could be checked (for \
+            example, because the node is running), and 74 if the report could not be printed.
             """)
 
     @Argument(

@@ -2,19 +2,21 @@ import ArgumentParser
 import NIOCore
 import VikDB
 
-/// `vikdb export`: prints a backup as lines of JSON.
+/// `vikdb export`: prints a backup as JSON Lines.
 struct ExportCommand: Subcommand {
     static let configuration = CommandConfiguration(
         commandName: "export",
-        abstract: "Prints the keys and values of a backup as lines of JSON, for other programs.",
+        abstract: "Prints the keys and values of a backup as JSON Lines.",
         discussion: """
-            Each line is {"key":"<base64>","value":"<base64>"}, with "expires_in" or "lease" for a key that ends. "-" reads the backup from standard input, so this prints \
-            what a running cluster has:
+            Each line is {"key":"<base64>","value":"<base64>"}, plus "expires_in" for a key with a time to live or \
+            "lease" for a key attached to a lease. To export a running cluster, pipe a backup into this command:
 
               vikdb backup - | vikdb export -
             """)
 
-    @Argument(help: ArgumentHelp("The backup.", valueName: "file"), completion: .file(), transform: FlagValues.file)
+    @Argument(
+        help: ArgumentHelp("The backup file, or \"-\" for standard input.", valueName: "file"), completion: .file(),
+        transform: FlagValues.file)
     var file: String
 
     func execute() -> Int32 {

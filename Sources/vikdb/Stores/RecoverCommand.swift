@@ -5,23 +5,25 @@ import NIOPosix
 import VikDB
 import VikWire
 
-/// `vikdb recover`: lets a member go on alone after the majority of its cluster is lost for good.
+/// `vikdb recover`: lets a member continue alone after its cluster has permanently lost its majority.
 struct RecoverCommand: Subcommand {
     static let configuration = CommandConfiguration(
         commandName: "recover",
-        abstract: "Makes a stopped member the only one of a new cluster, after the majority is lost for good.",
+        abstract: "Creates a new cluster from a surviving member after the majority is permanently lost.",
         discussion: """
-            Give the directory of each member that is left: one that contains its log and its tables. The command says \
-            what each has, and which one has most. With a single one it asks, and then makes that the only member of a \
-            new cluster with the same data. Start it with the flags that it had, and add new members.
+            Stop the surviving members and pass one directory for each, containing its log and tables. The command \
+            shows what each member holds and which is the most up to date.
 
-            What the lost members had acknowledged and this one never saw is gone. They can never come back: this \
-            cluster refuses them. Yet if a majority of them ever runs again, it is a cluster of its own, with other data. \
-            So make sure that they stay off, or empty their directories.
+            Then run it with only that member's directory. After asking for confirmation, it makes the member the only \
+            member of a new cluster with the same data. Start the node with its previous flags, and add new members.
+
+            Writes that the lost members acknowledged but this member never received are gone. The lost members can \
+            never rejoin, because the new cluster rejects them. But if a majority of them ever runs again, they form a \
+            separate cluster with different data, so keep them shut down or empty their directories.
             """)
 
     @Argument(
-        help: ArgumentHelp("Directories of members, one each.", valueName: "directory"),
+        help: ArgumentHelp("One directory per surviving member.", valueName: "directory"),
         completion: .directory, transform: FlagValues.directory)
     var directories: [String] = []
 
@@ -29,7 +31,7 @@ struct RecoverCommand: Subcommand {
 
     @OptionGroup var succession: SuccessionFlags
 
-    @Flag(name: .both("yes-i-lose-what-others-have"), help: "Do not ask. For scripts.")
+    @Flag(name: .both("yes-i-lose-what-others-have"), help: "Skip the confirmation prompt, for use in scripts.")
     var isConfirmed = false
 
     private static let phrase = "lose what others have"
@@ -41,7 +43,7 @@ struct RecoverCommand: Subcommand {
             let stores = try (isGiven ? directories : ["./data"]).map(Self.store) + [named.store].compactMap { $0 }
             let survivors = try stores.map(Self.open)
             for survivor in survivors { Self.describe(survivor) }
-            // After a recovery indexes are far higher, whatever a store has.
+            // A recovery raises indexes far above the old ones, so they cannot be compared across clusters.
             guard Set(survivors.map(\.configuration.clusterID)).count == 1 else {
                 throw CommandFailure(
                     "these are members of different clusters: one of them may have been recovered before. Name only those "
@@ -54,7 +56,7 @@ struct RecoverCommand: Subcommand {
             }
             let best = survivors.max { $0.last < $1.last }!
             guard survivors.count == 1 else {
-                print("\n\(best.member.nodeName) has most: run vikdb recover with its directory alone.")
+                print("\n\(best.member.nodeName) is the most up to date: run vikdb recover with only its directory.")
                 return
             }
             try Self.refuseIfAlive(best)
@@ -63,16 +65,16 @@ struct RecoverCommand: Subcommand {
             do throws(StorageError) {
                 let index = try best.standAlone(at: WallClock.seconds, above: succession.floor, using: &system)
                 print(
-                    "\(best.member.nodeName) is the only member of a new cluster, which goes on after index \(index). Start "
-                        + "it with the flags that it had.")
+                    "\(best.member.nodeName) is the only member of a new cluster, which continues after index "
+                        + "\(index). Start it with its previous flags.")
             } catch {
                 throw CommandFailure("\(error)")
             }
         }
     }
 
-    /// Of the voters of the newest configuration among them. A member that is the only one needs no recovery either,
-    /// but one whose recovery was interrupted does.
+    /// Whether the survivors are a majority of the voters in their newest configuration. A sole member needs no
+    /// recovery either, unless its recovery was interrupted.
     private static func isMajority(_ survivors: [Survivor]) -> Bool {
         guard let newest = survivors.max(by: { $0.last < $1.last }) else { return false }
         let voters = newest.configuration.voters
@@ -118,7 +120,7 @@ struct RecoverCommand: Subcommand {
         if survivor.isInterrupted { print("  a recovery was interrupted here, and will be finished") }
     }
 
-    /// A majority that answers needs no recovery, and would go on without this member.
+    /// Fails if a majority is reachable: it needs no recovery, and would continue without this member.
     private static func refuseIfAlive(_ survivor: Survivor) throws(CommandFailure) {
         let voters = survivor.configuration.voters
         let others = voters.filter { $0.id != survivor.member.id }
@@ -128,7 +130,7 @@ struct RecoverCommand: Subcommand {
         throw CommandFailure(
             "\(answering.map { "\($0.nodeName) at \($0.address)" }.joined(separator: ", ")) answer\(answering.count == 1 ? "s" : ""): "
                 + "with this member that is a majority of \(voters.count). Start this one as usual. If the others have "
-                + "lost their disks, too, and run with empty ones, stop them first")
+                + "also lost their data and are running with empty stores, stop them first")
     }
 
     private static func answers(_ address: String) -> Bool {

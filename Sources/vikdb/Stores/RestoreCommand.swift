@@ -2,22 +2,25 @@ import ArgumentParser
 import VikDB
 import VikWire
 
-/// `vikdb restore`: makes the stores of a new cluster from a backup.
+/// `vikdb restore`: creates the stores of a new cluster from a backup.
 struct RestoreCommand: Subcommand {
     static let configuration = CommandConfiguration(
         commandName: "restore",
-        abstract: "Makes the directories of a new cluster from a backup.",
+        abstract: "Creates a new cluster's directories from a backup.",
         discussion: """
-            Without -cluster it makes those of one node. Start that alone, or with -cluster and its own address, and \
-            add the others to it. With -cluster it makes those of all nodes: then each "%" in -wal-path and \
-            -sstable-dir stands for the number of the node in -cluster, from 1. Take them to their machines, and start \
-            the nodes with the same -cluster.
+            Without -cluster, the command creates the directories of one node. Start that node standalone, or with \
+            only its own address in -cluster and then add the other members.
 
-            The cluster is a new one, which never mixes with the one that the backup is from. The file is verified \
-            before anything is written, the directories must be empty or absent, and an interrupted restore can be run again.
+            With -cluster, it creates the directories of every node. Each "%" in -wal-path and -sstable-dir is \
+            replaced by the node's position in -cluster, starting at 1. Move the directories to their machines, and \
+            start the nodes with the same -cluster.
+
+            The result is a new cluster, which never mixes with the original. The directories must be empty or not \
+            exist. The backup is verified before anything is written, and an interrupted restore can be run again.
             """)
 
-    @Argument(help: ArgumentHelp("The backup.", valueName: "file"), completion: .file(), transform: FlagValues.file)
+    @Argument(
+        help: ArgumentHelp("The backup file.", valueName: "file"), completion: .file(), transform: FlagValues.file)
     var file: String
 
     @Option(
@@ -40,12 +43,12 @@ struct RestoreCommand: Subcommand {
 
     func validate() throws {
         if cluster == nil, (walPath + sstableDir).contains("%") {
-            throw ValidationError("a \"%\" stands for the number of the node in -cluster, which is missing")
+            throw ValidationError("a \"%\" stands for the node's position in -cluster, which is missing")
         }
         guard let cluster, cluster.count > 1 else { return }
         guard walPath.contains("%"), sstableDir.contains("%") else {
             throw ValidationError(
-                "-wal-path and -sstable-dir need a \"%\", which stands for the number of the node in -cluster")
+                "-wal-path and -sstable-dir need a \"%\", which stands for the node's position in -cluster")
         }
     }
 
@@ -75,7 +78,7 @@ struct RestoreCommand: Subcommand {
                 }
                 StandardError.writeProgress("")
                 print(
-                    "restored \(outcome.keys) keys; the new cluster \(outcome.clusterID) goes on after index "
+                    "restored \(outcome.keys) keys; the new cluster \(outcome.clusterID) continues after index "
                         + "\(outcome.index)")
             } catch {
                 throw CommandFailure("\(error)")

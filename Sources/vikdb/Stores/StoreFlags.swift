@@ -2,7 +2,7 @@ import ArgumentParser
 import VikDB
 import VikWire
 
-/// The directories of a stopped node's store, if they are named one by one.
+/// The directories of a stopped node's store, when they are given separately.
 struct StoreFlags: ParsableArguments {
     @Option(
         name: .both("wal-path"), help: .value("directory", "Directory of the replicated log."),
@@ -14,7 +14,7 @@ struct StoreFlags: ParsableArguments {
         completion: .directory, transform: FlagValues.directory)
     var sstableDir: String?
 
-    /// Nil if neither is named.
+    /// Nil if neither flag is given.
     var store: StoreDirectories? {
         walPath == nil && sstableDir == nil ? nil : StoreDirectories(log: walPath, tables: sstableDir)
     }
@@ -26,8 +26,8 @@ struct SuccessionFlags: ParsableArguments {
         name: .both("above-version"),
         help: .value(
             "version",
-            "The new cluster's versions begin above this one. Give the highest that a client can have seen if this "
-                + "machine's clock may be behind, or another cluster was made from the same data seconds ago."),
+            "Start the new cluster's versions above this one. Pass the highest version a client may have seen if this "
+                + "machine's clock may be behind, or if another cluster was created from the same data seconds ago."),
         transform: FlagValues.number(0...Int(Succession.maxFloor)))
     var aboveVersion = 0
 

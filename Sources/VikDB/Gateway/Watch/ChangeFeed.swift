@@ -1,33 +1,33 @@
 import NIOCore
 import VikWire
 
-/// Tells the clients of one event loop what changes. Bound to that loop.
+/// Delivers changes to the watchers on one event loop. Bound to that loop.
 ///
-/// Watchers that are up to date share one reader: it asks the node for the entries after its place, and the node
-/// answers as soon as there are any. Whoever takes its lines too slowly, or comes back after a while, reads the log
-/// from a place of its own until it has caught up. So nobody waits for a slow client, and no queue grows.
+/// Watchers that are up to date share one reader, which asks the node for the entries after its position; the node
+/// replies as soon as there are any. A slow or resuming watcher reads the log from its own position until it has caught
+/// up. A slow client therefore delays no other, and no queue grows.
 final class ChangeFeed {
     private enum Purpose {
-        /// New entries, for all who are up to date.
+        /// New entries for all watchers that are up to date.
         case news
         /// Whether the node is behind.
         case confirmation
-        /// Whether the node has the place where a watcher wants to begin.
+        /// Whether the node has a watcher's starting position.
         case beginning(Watcher)
-        /// What one watcher reads for itself.
+        /// A read for a single watcher.
         case own(Watcher)
     }
 
     private static let newsBytes = 1 << 20
     private static let ownBytes = 256 << 10
-    /// Watchers that read for themselves at a time.
+    /// The maximum number of concurrent reads for single watchers.
     private static let maxReaders = 8
-    /// The longest that entries gather while the loop has much to write.
+    /// The longest batching delay while the loop has a lot to write.
     private static let maxPause = TimeAmount.milliseconds(50)
-    /// How long they gather while others write what nobody here watches.
+    /// The batching delay while changes match no watcher on this loop.
     private static let idlePause = TimeAmount.milliseconds(4)
-    /// In ticks of 100 ms: how often the node must confirm that it is not behind, how long it may fail to, how long a
-    /// watcher may hear nothing, and how often to look whether a silent client is still there.
+    /// In ticks of 100 ms: how often the node must confirm that it is not behind, how long confirmation may keep
+    /// failing, how long a stream may be silent, and how often to check that a silent client is still connected.
     private static let confirmationTicks: UInt64 = 40
     private static let maxDoubtTicks: UInt64 = 300
     private static let quietTicks: UInt64 = 50
@@ -40,70 +40,71 @@ final class ChangeFeed {
     private var now: UInt64 = 0
     private var isClosed = false
 
-    /// By the slots of their connections.
+    /// Keyed by connection slot.
     private var watchers: [Int: Watcher] = [:]
-    /// Those that want one answer, by a certain time.
+    /// Long polls: watchers that expect a single response by a deadline.
     private var polls: [Int: Watcher] = [:]
     private var places: Quota<Int>
     private var index = FilterIndex()
-    /// What was asked of the node.
+    /// Pending requests to the node, by token.
     private var asked: [UInt64: Purpose] = [:]
     private var lastToken: UInt64 = 0
 
-    /// The shared reader has read up to here; nil: nobody follows.
+    /// The shared reader's position; nil if no watcher follows it.
     private var position: LogIndex?
-    /// New entries were asked for, are being passed on, or gather.
+    /// Whether new entries are being read, delivered or batched.
     private var isReadingNews = false
-    /// Where the news begin that the node was asked for.
+    /// The position at which the pending read of new entries starts.
     private var newsStart: LogIndex = 0
-    /// News that came while others had yet to be sent.
+    /// A batch that arrived while earlier lines were still unsent.
     private var heldNews: ChangeBatch??
     /// The last entry that the node is known to have applied.
     private var latest: LogIndex = 0
-    /// Watchers that are further than the shared reader.
+    /// Watchers that are ahead of the shared reader.
     private var ahead: [Watcher] = []
-    /// Watchers that wait until they may read for themselves.
+    /// Watchers queued for a read of their own.
     private var waiting = CircularBuffer<Watcher>()
     private var readers = 0
-    /// Lines for which this turn has no time.
+    /// Lines deferred to a later turn.
     private var outbox = CircularBuffer<(watcher: Watcher, lines: ByteBuffer)>()
     private var isOutboxDue = false
     private static let maxSends = 128
 
     private var isConfirming = false
     private var confirmedAt: UInt64 = 0
-    /// The node was not behind here.
+    /// The index at which the node last confirmed that it was not behind.
     private var confirmed: LogIndex = 0
-    /// Those who have heard nothing for a while are to be told that nothing was there to hear.
+    /// Whether idle watchers are due a progress line.
     private var owesProgress = false
 
     init(eventLoop: any EventLoop, service: any KeyValueService, _ options: GatewayOptions) {
         self.eventLoop = eventLoop
         self.service = service
         limits = options.limits
-        // Other requests must find a connection too.
+        // Leave connections for other requests.
         places = Quota(limit: max(1, options.maxConnections / 4 * 3))
     }
 
-    /// Whether the connection at `slot` watches.
+    /// Whether the connection at `slot` has a watcher.
     func has(_ slot: Int) -> Bool { watchers[slot] != nil }
 
     // MARK: Clients
 
     /// - Parameters:
-    ///   - slot: that of its connection.
-    ///   - source: of its client.
-    /// - Throws: a 410 if it wants to go on in another cluster, a 429 if its address has as many watchers as it may.
+    ///   - slot: the connection's slot.
+    ///   - source: the client's address.
+    /// - Throws: a 410 if the request resumes from another cluster's position, a 429 if its address has too many
+    ///   watchers.
     func add(
         _ request: WatchRequest, for connection: any WatcherConnection, slot: Int, of source: SourceAddress
     ) throws(HTTPFailure) {
-        guard !isClosed else { throw .tryAgain(.notReady, "the node stops") }
+        guard !isClosed else { throw .tryAgain(.notReady, "the node is stopping") }
         let cluster = service.status.clusterToken
-        // A node that has not joined yet does not know.
+        // A node that has not joined yet does not know its cluster.
         let isElsewhere = cluster != 0 && request.cluster ?? cluster != cluster
         guard !isElsewhere || request.wantsState else { throw .changesGone }
         guard let displaced = places.take(1, for: slot, of: source) else {
-            throw .tryAgain(.overloaded, "as many clients watch as may")
+            throw .tryAgain(.overloaded, "too many watchers")
         }
         for slot in displaced { watchers[slot].map { end($0, .unavailable) } }
 
@@ -116,11 +117,11 @@ final class ChangeFeed {
             polls[slot] = watcher
         }
         if request.wantsState, request.since == nil || isElsewhere { return list(watcher) }
-        // One entry is enough to see whether the place is there.
+        // One entry is enough to check that the position exists.
         ask(.changes(after: request.since, maxBytes: 1), .linearizable, .beginning(watcher))
     }
 
-    /// The connection has gone, or has its answer.
+    /// Removes a watcher whose connection has closed or has received its response.
     func remove(_ slot: Int) {
         guard let watcher = watchers.removeValue(forKey: slot) else { return }
         watcher.isOver = true
@@ -128,11 +129,11 @@ final class ChangeFeed {
         places.remove(slot)
         index.remove(watcher)
         service.observeWatchers(-1)
-        // What is out keeps its sink.
+        // Pending requests keep their own reference to the sink.
         if watchers.isEmpty { (position, sink) = (nil, nil) }
     }
 
-    /// The kernel has taken what this watcher was sent.
+    /// Called when the kernel has accepted the lines sent to this watcher.
     func isReady(_ slot: Int) {
         guard let watcher = watchers[slot] else { return }
         watcher.isTaking = false
@@ -143,7 +144,7 @@ final class ChangeFeed {
         }
     }
 
-    /// The node stops. Clients come back after different pauses, so that no other node gets all of them at once.
+    /// Ends all watches at shutdown. Clients get random retry delays, so that they do not all hit another node at once.
     func close() {
         isClosed = true
         for watcher in Array(watchers.values) { end(watcher, .closing) }
@@ -172,7 +173,7 @@ final class ChangeFeed {
             if outbox.isEmpty { pass(batch) } else { heldNews = .some(batch) }
         case (.news, _):
             isReadingNews = false
-            // Nothing has changed for a while, or the node serves nobody now.
+            // Nothing has changed for a while, or the node is not serving.
             if case .notAnswered(.behind) = reply.outcome { readNews() }
         case (.confirmation, .answered(.changes(let batch?), _)):
             isConfirming = false
@@ -196,7 +197,7 @@ final class ChangeFeed {
         guard let position, !isReadingNews, outbox.isEmpty else { return }
         isReadingNews = true
         newsStart = position
-        // Any node may tell what it has applied: the order is the same everywhere.
+        // A stale read is enough: every node applies entries in the same order.
         ask(
             .changes(after: position, maxBytes: Self.newsBytes), ReadOptions(.stale, minIndex: position + 1), .news)
     }
@@ -207,7 +208,7 @@ final class ChangeFeed {
         if let batch {
             if !tell(batch) { least = Self.idlePause }
         } else {
-            // A snapshot has replaced the log. Each finds out for itself that it cannot go on.
+            // A snapshot has replaced the log. Each watcher's own read will show that it cannot resume.
             for watcher in watchers.values where watcher.position == nil {
                 watcher.position = position
                 waiting.append(watcher)
@@ -217,7 +218,7 @@ final class ChangeFeed {
         let further = ahead
         ahead = []
         for watcher in further { follow(watcher) }
-        // Writing to many takes long. Meanwhile entries gather, and travel together.
+        // Writing to many watchers is slow. Pausing lets entries accumulate and go out in one batch.
         let pause = min(max(.nanoseconds(Int64(MonotonicClock.nanoseconds - start) * 2), least), Self.maxPause)
         guard pause > .milliseconds(2) else {
             isReadingNews = false
@@ -230,9 +231,9 @@ final class ChangeFeed {
         }
     }
 
-    /// - Returns: whether there was anything for anybody.
+    /// - Returns: false if the new entries matched no watcher.
     private func tell(_ batch: ChangeBatch) -> Bool {
-        // Everybody may have gone, and others come, since this was asked.
+        // All watchers may have left, and others joined, since the read was issued.
         guard let position, newsStart <= position, batch.through > position else { return true }
         var batch = batch
         batch.entries.removeAll { $0.index <= position }
@@ -248,7 +249,7 @@ final class ChangeFeed {
         return !news.isEmpty
     }
 
-    // MARK: A watcher's way
+    // MARK: Watcher lifecycle
 
     private func begin(_ watcher: Watcher, _ batch: ChangeBatch?) {
         guard !watcher.isOver else { return }
@@ -263,7 +264,7 @@ final class ChangeFeed {
         send(lines.bytes, to: watcher, at: start)
     }
 
-    /// Brings a watcher that has taken its lines to the place of the shared reader.
+    /// Moves a watcher whose lines have been sent towards the shared reader's position.
     private func follow(_ watcher: Watcher) {
         guard !watcher.isOver, !watcher.isTaking, let place = watcher.position else { return }
         let position = self.position ?? max(place, latest)
@@ -292,7 +293,7 @@ final class ChangeFeed {
         }
     }
 
-    /// Passes on what a watcher has read for itself.
+    /// Delivers the result of a watcher's own read.
     private func advance(_ watcher: Watcher, _ batch: ChangeBatch?) {
         guard !watcher.isOver else { return }
         guard let batch else { return end(watcher, .gone) }
@@ -303,7 +304,7 @@ final class ChangeFeed {
             lines.changes(changes, at: entry.index, isKeysOnly: watcher.filter.isKeysOnly)
         }
         watcher.position = batch.through
-        // It may have to read much in which there is nothing for it.
+        // The watcher may have to read a long stretch of the log without a match.
         let isQuiet = watcher.request.wait == nil && now >= watcher.lastLineAt + Self.quietTicks
         if lines.isEmpty, isQuiet, batch.through <= confirmed { lines.progress(at: batch.through) }
         if lines.isEmpty { follow(watcher) } else { send(lines.bytes, to: watcher, at: batch.through) }
@@ -320,7 +321,7 @@ final class ChangeFeed {
         if !isOutboxDue { empty() }
     }
 
-    /// Writes to some, and leaves the others for the next turn, so that thousands of them hold up nobody.
+    /// Sends a limited number of writes and defers the rest, so that thousands of watchers do not block the loop.
     private func empty() {
         isOutboxDue = true
         for _ in 0..<Self.maxSends {
@@ -339,21 +340,21 @@ final class ChangeFeed {
         service.handOver()
     }
 
-    /// - Parameter failure: what a client is answered whose stream has not begun.
+    /// - Parameter failure: the error response for a client whose stream has not begun.
     private func end(_ watcher: Watcher, _ reason: WatchEnd, _ failure: HTTPFailure? = nil) {
         guard !watcher.isOver else { return }
         let request = watcher.request
-        // A browser would never come back after an answer that is a failure.
+        // A browser would never reconnect after an error response.
         let mayBegin = request.filter.format.isEvents && reason != .gone
         guard request.wait == nil, watcher.hasBegun || mayBegin else {
             if reason == .gone, request.isHint {
                 return watcher.connection.end(.success(WatchAnswer(id: 0, lines: ByteBuffer())))
             }
-            let why = reason == .closing ? "the node stops" : "the node cannot tell what has changed"
+            let why = reason == .closing ? "the node is stopping" : "the node cannot tell what has changed"
             let other = HTTPFailure.tryAgain(.notReady, why)
             return watcher.connection.end(.failure(failure ?? (reason == .gone ? .changesGone : other)))
         }
-        // Nobody may go on behind lines that were not sent, or in the middle of the state.
+        // A client must not resume after lines that were never sent, or in the middle of the initial state.
         let hasAll = if case .following = watcher.stage { !watcher.isTaking } else { false }
         var lines = ChangeLines(watcher.filter.format)
         lines.end(reason, at: hasAll ? watcher.position ?? position : nil, pause: .random(in: 100...2_000))
@@ -361,9 +362,9 @@ final class ChangeFeed {
         watcher.connection.send(lines.bytes, isLast: true)
     }
 
-    // MARK: The state first
+    // MARK: Initial state
 
-    /// Has the next page of the state read, all of it as of one moment.
+    /// Requests the next page of the initial state. All pages come from one consistent view.
     private func list(_ watcher: Watcher) {
         guard !watcher.isOver else { return }
         if case .beginning = watcher.stage { watcher.stage = .listing(watcher.filter.ranges, pin: nil) }
@@ -410,7 +411,7 @@ final class ChangeFeed {
         now += 1
         guard !watchers.isEmpty else { return }
         for watcher in Array(polls.values) where !watcher.isOver {
-            // Everything up to there was looked at.
+            // Every entry up to `id` has been checked.
             if now >= watcher.deadline, case .following = watcher.stage, let id = watcher.position ?? position {
                 watcher.connection.end(.success(WatchAnswer(id: id, lines: ByteBuffer())))
             } else if now >= watcher.deadline {
@@ -430,7 +431,7 @@ final class ChangeFeed {
         service.handOver()
     }
 
-    /// Tells those who have heard nothing for a while that nothing was there to hear, if the node knows that.
+    /// Sends a progress line to idle watchers once the shared reader has reached the confirmed index.
     private func reassure() {
         guard let position, position >= confirmed else { return }
         owesProgress = false
@@ -452,7 +453,7 @@ final class ChangeFeed {
     }
 }
 
-/// Brings the node's replies to the feed's own loop. Any thread.
+/// Delivers the node's replies to the feed's event loop. Thread-safe.
 private final class FeedSink: ReplySink {
     private let deliverAll: @Sendable ([Reply]) -> Void
 
@@ -464,9 +465,9 @@ private final class FeedSink: ReplySink {
 }
 
 extension HTTPFailure {
-    /// The answer to a client whose place in the log is no more.
+    /// The error response for a client whose position is no longer in the log.
     static let changesGone = HTTPFailure(
         .gone,
-        "the node cannot go on from there: its log begins later, or the id is of another cluster or of a state that was "
-            + "replaced; read the state anew, or add initial=true")
+        "cannot resume from this id: it is older than the node's log, or from another cluster or a state that was "
+            + "replaced; read the state again, or add initial=true")
 }

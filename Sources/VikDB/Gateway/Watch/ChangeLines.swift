@@ -1,12 +1,12 @@
 import NIOCore
 import VikWire
 
-/// Writes what watchers are told, a JSON object at a time.
+/// Encodes the messages of a watch, one JSON object at a time.
 struct ChangeLines {
     enum Format: Hashable {
-        /// A line for each (NDJSON).
+        /// One object per line (NDJSON).
         case objects
-        /// Server-Sent Events, whose `id:` a browser sends back when it connects anew.
+        /// Server-Sent Events, whose `id:` a browser sends back when it reconnects.
         case events(cluster: UInt64)
         /// Elements of an array.
         case elements
@@ -22,7 +22,7 @@ struct ChangeLines {
         self.format = format
     }
 
-    /// - Parameter id: where a client may resume that has got so far; nil: nowhere.
+    /// - Parameter id: where a client can resume after this message; nil if it cannot.
     private mutating func write(resumingAt id: LogIndex?, _ object: (inout ByteBuffer) -> Void) {
         switch format {
         case .objects:
@@ -53,7 +53,7 @@ struct ChangeLines {
         return String(repeating: "0", count: 16 - digits.count) + digits
     }
 
-    /// The client's state is of no more use, and the present one follows.
+    /// Tells the client to discard its state; the current state follows.
     mutating func reset() {
         write(resumingAt: nil) { $0.writeStaticString(#"{"type":"reset"}"#) }
     }
@@ -78,7 +78,7 @@ struct ChangeLines {
         write(resumingAt: id) { $0.writeString(#"{"type":"progress","id":\#(id)}"#) }
     }
 
-    /// - Parameter changes: of one entry, those that the client wants to hear of.
+    /// - Parameter changes: the changes of one entry that match the watcher's filter.
     mutating func changes(_ changes: [Change], at id: LogIndex, isKeysOnly: Bool) {
         write(resumingAt: id) { buffer in
             buffer.writeString(#"{"type":"change","id":\#(id),"changes":["#)
@@ -96,9 +96,9 @@ struct ChangeLines {
         }
     }
 
-    /// Nothing follows.
+    /// Writes the last message of a stream.
     ///
-    /// - Parameter pause: milliseconds after which the client should come back, so that not all do at once.
+    /// - Parameter pause: milliseconds to wait before reconnecting, so that clients do not all reconnect at once.
     mutating func end(_ reason: WatchEnd, at id: LogIndex?, pause: Int) {
         if format.isEvents { bytes.writeString("retry: \(pause)\n") }
         write(resumingAt: nil) { buffer in
@@ -111,10 +111,10 @@ struct ChangeLines {
 
 /// Why a node ends a stream of changes.
 enum WatchEnd: String {
-    /// It no longer has what the client would hear of next.
+    /// The node no longer has the changes that the client needs next.
     case gone
-    /// It stops.
+    /// The node is stopping.
     case closing
-    /// It cannot tell whether it is behind.
+    /// The node cannot tell whether it is behind.
     case unavailable
 }

@@ -1,9 +1,9 @@
 import NIOCore
 import VikWire
 
-/// Finds who wants to hear of a change, however many there are who do not.
+/// Finds the watchers that match a change, without visiting those that do not.
 struct FilterIndex {
-    /// Those with one filter, for whom lines are written once.
+    /// Watchers with the same filter. Their lines are encoded once.
     final class Group {
         let filter: WatchFilter
         var watchers: [ObjectIdentifier: Watcher] = [:]
@@ -51,7 +51,7 @@ struct FilterIndex {
         if groups[key]?.isEmpty == true { groups[key] = nil }
     }
 
-    /// The lines of a batch, for each group that it concerns.
+    /// The lines of a batch for each matching group.
     func lines(of batch: ChangeBatch) -> [(group: Group, lines: ByteBuffer)] {
         var found: [ObjectIdentifier: (group: Group, lines: ChangeLines)] = [:]
         for entry in batch.entries {
@@ -69,7 +69,7 @@ struct FilterIndex {
         return found.values.map { ($0.group, $0.lines.bytes) }
     }
 
-    /// Each of them once.
+    /// The groups that match `key`, without duplicates.
     private func groups(for key: ByteBuffer) -> [Group] {
         var found = keys[key] ?? []
         for (length, prefixes) in prefixes where length <= key.readableBytes {
@@ -84,12 +84,12 @@ extension WatchFilter {
     fileprivate var coveredPrefixes: Set<[UInt8]> { prefixes.isEmpty && keys.isEmpty ? [[]] : Set(prefixes) }
 }
 
-/// A client that watches, on its way through the log.
+/// A watcher and its progress through the log.
 final class Watcher {
     enum Stage {
-        /// The node has yet to confirm where it begins.
+        /// The node has yet to confirm the starting position.
         case beginning
-        /// It is sent the state, of which these ranges are left, as of ``Watcher/position``.
+        /// The initial state as of ``Watcher/position`` is being sent, and these ranges remain.
         case listing([KeyRange], pin: UInt64?)
         case following
     }
@@ -97,19 +97,19 @@ final class Watcher {
     let request: WatchRequest
     var filter: WatchFilter { request.filter }
     let connection: any WatcherConnection
-    /// That of the connection.
+    /// The connection's slot.
     let slot: Int
     var stage = Stage.beginning
-    /// It has been sent everything up to here; nil: as far as the feed has read.
+    /// Everything up to this index has been sent; nil if the watcher is at the shared reader's position.
     var position: LogIndex? = 0
-    /// Its stream has.
+    /// Whether the stream has begun.
     var hasBegun = false
-    /// The kernel has yet to take what was sent last.
+    /// The kernel has not yet accepted the last lines sent.
     var isTaking = false
     var isOver = false
     /// In ticks.
     var lastLineAt: UInt64 = 0
-    /// When a client is answered that does not want a stream.
+    /// When a long poll times out.
     var deadline = UInt64.max
 
     init(_ request: WatchRequest, _ connection: any WatcherConnection, slot: Int) {
@@ -119,20 +119,20 @@ final class Watcher {
     }
 }
 
-/// The connection of a client that watches.
+/// A watcher's connection.
 protocol WatcherConnection: AnyObject {
     /// Sends lines of a stream. ``ChangeFeed/isReady(_:)`` follows once the kernel has taken them.
     func send(_ lines: ByteBuffer, isLast: Bool)
-    /// Ends a watch that is no stream, or one that has not begun.
+    /// Ends a long poll, or a stream that has not begun.
     func end(_ outcome: Result<WatchAnswer, HTTPFailure>)
-    /// Whether the client no longer waits.
+    /// Whether the client has stopped waiting.
     var hasGivenUp: Bool { get }
 }
 
-/// What a client that polls is answered.
+/// The response to a long poll.
 struct WatchAnswer {
-    /// Everything up to this entry is in here.
+    /// The response covers all entries up to this index.
     var id: LogIndex
-    /// Elements of an array; empty: nothing has changed in time.
+    /// Elements of an array; empty if nothing changed before the timeout.
     var lines: ByteBuffer
 }

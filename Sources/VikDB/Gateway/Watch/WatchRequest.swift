@@ -1,9 +1,9 @@
 import NIOCore
 import VikWire
 
-/// Which changes a client wants to hear of, and how they are written for it. Clients with equal filters share lines.
+/// Selects a watcher's changes and their format. Watchers with equal filters share encoded lines.
 struct WatchFilter: Hashable {
-    /// Keys that begin so; with neither these nor ``keys``, all keys.
+    /// The prefixes to match. If both this and ``keys`` are empty, all keys match.
     var prefixes: [[UInt8]] = []
     var keys: [[UInt8]] = []
     var isKeysOnly = false
@@ -15,7 +15,7 @@ struct WatchFilter: Hashable {
         return keys.contains { bytes.elementsEqual($0) } || prefixes.contains { bytes.starts(with: $0) }
     }
 
-    /// What it covers, each key at most once.
+    /// The matching keys as disjoint ranges.
     var ranges: [KeyRange] {
         if prefixes.isEmpty, keys.isEmpty { return [KeyRange(prefix: [])] }
         let widest = prefixes.filter { prefix in
@@ -27,12 +27,12 @@ struct WatchFilter: Hashable {
     }
 }
 
-/// Where a client goes on: behind an entry, perhaps with the cluster that the entry is of, as `57@8c1d0b7b2f4e9a60`.
+/// A resume position: the last entry seen, optionally with its cluster, as in `57@8c1d0b7b2f4e9a60`.
 struct WatchPlace {
     let id: LogIndex
     var cluster: UInt64?
 
-    /// Nil: no node has ever said that.
+    /// Returns nil if no node could have issued `text`.
     init?(_ text: String) {
         let parts = text.split(separator: "@", omittingEmptySubsequences: false)
         guard parts.count <= 2, let id = LogIndex(parts[0]), String(id) == parts[0], id <= WireLimits.maxIndex else {
@@ -45,18 +45,19 @@ struct WatchPlace {
     }
 }
 
-/// What a client asks of a watch.
+/// The parameters of a watch.
 struct WatchRequest {
     var filter = WatchFilter()
-    /// It has everything up to this entry; nil: it begins now.
+    /// The last entry that the client has seen; nil to start now.
     var since: LogIndex?
-    /// The cluster of that entry, as the client heard it; nil: it has not said.
+    /// The cluster of that entry, if the client gave one.
     var cluster: UInt64?
-    /// Without a place to go on from, it wants the present state first.
+    /// Whether to send the current state first if there is no position to resume from.
     var wantsState = false
-    /// Seconds after which it wants an answer, whatever has changed; nil: it wants a stream.
+    /// The timeout of a long poll, in seconds; nil for a stream.
     var wait: Int?
-    /// It reads for itself once it is told that something has changed, and does so as well if nobody can tell.
+    /// The caller only needs a wake-up, and then reads the data itself. It is also woken if the changes are
+    /// unavailable.
     var isHint = false
 
     static let maxWait = 300
@@ -78,7 +79,7 @@ struct WatchRequest {
                 if parameter.name == "key" { keys.append(parameter.value) } else { prefixes.append(parameter.value) }
             case "since":
                 guard let place = WatchPlace(String(decoding: parameter.value, as: UTF8.self)) else {
-                    throw .malformed("parameter \"since\" is not an \"id\" that came on a stream")
+                    throw .malformed("parameter \"since\" is not an \"id\" from a watch stream")
                 }
                 goOn(after: place)
             case "initial": wantsState = try parameter.flag()
@@ -86,7 +87,7 @@ struct WatchRequest {
             case "wait": wait = try Self.seconds(parameter)
             case "cluster":
                 guard let token = UInt64(String(decoding: parameter.value, as: UTF8.self), radix: 16) else {
-                    throw .malformed("parameter \"cluster\" is not what a \"created\" line has")
+                    throw .malformed("parameter \"cluster\" is not a cluster id from a \"created\" line")
                 }
                 cluster = token
             default:
@@ -102,7 +103,8 @@ struct WatchRequest {
         filter.prefixes = try Self.decoded(prefixes, "prefix", isBase64)
         filter.keys = try Self.decoded(keys, "key", isBase64)
         if wait != nil, wantsState {
-            throw .malformed("\"initial\" and \"wait\" are both given: read the state with GET /kv/range, then wait")
+            throw .malformed(
+                "\"initial\" and \"wait\" cannot be combined: read the state with GET /kv/range, then wait")
         }
     }
 

@@ -1,29 +1,30 @@
 import VikWire
 
-/// Moves the cluster's clock while this node leads, and ends what is due.
+/// Advances the cluster's clock while this node is the leader, and expires the keys and leases that are due.
 ///
-/// It is the one place where a monotonic clock decides anything (invariant 37), and errs to one side: what counts is
-/// only the time in which this leader could have taken a renewal. So nothing ends because nobody could be reached.
+/// This is the only place where a monotonic clock decides anything (invariant 37). It errs on the safe side by counting
+/// only the time during which this leader could have accepted a renewal, so nothing expires because the cluster was
+/// unavailable.
 package struct Timekeeper {
     enum Step {
-        /// Look what ends next, from this place in the list on.
+        /// Scan the list of deadlines from this position.
         case look(from: [UInt8])
-        /// Say in the log how late it is, and that this is due.
+        /// Propose a clock entry with the current time and these due deadlines.
         case say([Deadline])
     }
 
-    /// The most keys and leases that one entry ends, and bytes of them. Other writes wait for it.
+    /// The maximum number and size of the keys and leases that one entry expires. Other writes wait for that entry.
     static let maxEnds = 300
     static let maxEndBytes = 256 << 10
-    /// A turn of the loop that takes longer was a machine that slept, or a process that was stopped.
+    /// A longer turn of the loop means that the machine was suspended or the process was stopped.
     private static let longestTurn: UInt64 = 100_000_000
-    /// Clocks differ, and the next leader's may be slower: so many of 1,000 milliseconds are counted.
+    /// Only this many of every 1,000 milliseconds count, because clocks drift and the next leader's may be slower.
     private static let countedOfThousand: UInt64 = 999
-    /// While something waits for its end, the log says how late it is after a hundredth of that time, within these
-    /// bounds. So much a change of the leader may add to it.
+    /// While a deadline is pending, the interval between clock entries is a hundredth of the remaining time, clamped to
+    /// these bounds. A leader change can delay an expiry by that much.
     private static let pauses: ClosedRange<UInt64> = 1_000...60_000
     private static let pausePart: UInt64 = 100
-    /// Where much ends all the time, it ends together: so many milliseconds after what ended before.
+    /// The minimum milliseconds between rounds of expiry, so that frequent expiries are batched.
     private static let gathering: UInt64 = 100
 
     private var term: Term = 0
@@ -31,29 +32,29 @@ package struct Timekeeper {
     private var servedTime: UInt64 = 0
     private var lastTurn: UInt64 = 0
     private var isServing = false
-    /// What the last entry of this leader said.
+    /// The serving time in this leader's last clock entry.
     private var saidAt: UInt64 = 0
 
-    /// As of the last look; nil: this leader has not looked yet.
+    /// The result of the last scan; nil if this leader has not scanned yet.
     private var listed: ListedDeadlines?
-    /// Nothing is listed before.
+    /// No deadline is listed before this position.
     private var place = ListedDeadlines.start
-    /// The first deadline that came to the list since then.
+    /// The earliest deadline added since the last scan.
     private var firstNew = UInt64.max
     private var isLooking = false
-    /// Not before this time, of which ``served`` tells.
+    /// The earliest value of ``served`` at which to scan again.
     private var looksAt: UInt64 = 0
-    /// The entry that ends what was due.
+    /// The pending entry that expires the due deadlines.
     private var ending: LogIndex?
 
     package init() {}
 
-    /// In milliseconds, since this node leads.
+    /// Milliseconds of serving time since this node became the leader.
     package var served: UInt64 { servedTime / 1_000 * Self.countedOfThousand / 1_000_000 }
 
     /// - Parameters:
     ///   - now: in nanoseconds.
-    ///   - isServing: whether the leader would take a renewal from here on; nil: as before.
+    ///   - isServing: whether the leader would accept a renewal from now on; nil if unchanged.
     /// - Returns: nanoseconds that were not counted.
     package mutating func count(to now: UInt64, in term: Term, isServing: Bool?) -> UInt64 {
         if term != self.term {
@@ -70,8 +71,8 @@ package struct Timekeeper {
     /// What to do next, if anything.
     ///
     /// - Parameters:
-    ///   - applied: the state has everything up to here.
-    ///   - firstNew: the first deadline that came to the list since the last call.
+    ///   - applied: the last applied index.
+    ///   - firstNew: the earliest deadline added since the last call.
     mutating func step(applied: LogIndex, firstNew: UInt64) -> Step? {
         self.firstNew = min(self.firstNew, firstNew)
         if let ending {
@@ -103,10 +104,10 @@ package struct Timekeeper {
         return .look(from: place)
     }
 
-    /// A renewal was refused: the time since the last turn does not count.
+    /// Called when a renewal is rejected: the time since the last turn does not count.
     mutating func interrupt() { isServing = false }
 
-    /// - Returns: for how many milliseconds the first of them has been due.
+    /// - Returns: how many milliseconds the first deadline is overdue; nil if none is due.
     mutating func found(_ listed: ListedDeadlines, in term: Term) -> UInt64? {
         guard term == self.term else { return nil }
         isLooking = false
@@ -118,7 +119,7 @@ package struct Timekeeper {
         return listed.clock.time(after: served, in: term) - first.time
     }
 
-    /// The log says how late it is, and with the entry at `index`, if there is one, that something is due.
+    /// Records that a clock entry was proposed. `index` is its index if it expires anything, and nil otherwise.
     mutating func hasSaid(ending index: LogIndex?) {
         saidAt = served
         ending = index ?? ending

@@ -31,7 +31,7 @@ extension ProcessTests {
                 for node in cluster.nodes {
                     node.signal(SIGHUP)
                     _ = try poll(within: 10, for: "the new file at \(node.nodeName)") {
-                        node.log.split(separator: "\n").count { $0.contains("took up a file anew") } >= taken
+                        node.log.split(separator: "\n").count { $0.contains("reloaded a file") } >= taken
                             ? true : nil
                     }
                     usleep(300_000)

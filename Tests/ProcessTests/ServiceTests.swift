@@ -150,7 +150,7 @@ extension ProcessTests {
             try node.waitUntilServing()
             try makeSecret()
             try poll(within: 30, for: "the new secret; the log:\n\(node.log)") {
-                node.log.contains("took up a file anew") ? () : nil
+                node.log.contains("reloaded a file") ? () : nil
             }
         }
 

@@ -167,7 +167,7 @@ extension FileDump {
                     + WallClock.text(ofSecond: reader.header.time))
             out(
                 "the state at entry \(reader.offer.index) of term \(reader.offer.indexTerm)"
-                    + (reader.header.isStale ? ", perhaps not the newest" : ""))
+                    + (reader.header.isStale ? ", possibly stale" : ""))
             var (shown, hidden) = (0, 0)
             while try reader.next({ key, value, _ in
                 guard !isBeyondLimit(shown) else {

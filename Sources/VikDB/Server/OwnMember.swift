@@ -66,7 +66,7 @@ package struct OwnMember: Sendable {
             // If the bootstrap skipped this node, its store and name may not be on record yet.
             guard let member = stored.members.first(where: { $0.address == own.description }) else {
                 throw .flags(
-                    "\(replication.nodeName) is not a member of the stored cluster "
+                    "\(replication.nodeName) is no member of the stored cluster "
                         + "(\(stored.members.map { "\($0.nodeName) at \($0.address)" }.joined(separator: ", "))): it was "
                         + "removed, or has not been added yet. To add it, start it with -join instead of -cluster")
             }

@@ -170,7 +170,7 @@ struct BackupCommand: Subcommand {
     private static func summary(of reader: borrowing BackupReader) -> String {
         "\(reader.keyCount) keys, \(reader.bytesRead) bytes, state at index \(reader.offer.index) of cluster "
             + "\(reader.header.clusterID), taken \(WallClock.text(ofSecond: reader.header.time))"
-            + (reader.header.isStale ? ", perhaps not the newest" : "")
+            + (reader.header.isStale ? ", possibly stale" : "")
     }
 }
 

@@ -47,7 +47,7 @@ struct Reloading: Sendable {
             for path in changed {
                 var metadata: Logger.Metadata = ["file": "\(path)"]
                 if let note = files.notes[path] { metadata["fingerprint"] = "\(note())" }
-                logger.notice("took up a file anew", metadata: metadata)
+                logger.notice("reloaded a file", metadata: metadata)
             }
             return !changed.isEmpty
         } catch {

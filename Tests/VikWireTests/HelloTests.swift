@@ -149,7 +149,7 @@ import VikWire
         let first = SpecExamples["configuration"].getInteger(at: 18, as: UInt64.self)!
         let second = 18 + 25 + 15 + 7
         let error = Self.refusal { $0.setInteger(first, at: second) }
-        #expect(error == .invalid("members are not in the order of their ids"))
+        #expect(error == .invalid("members are not sorted by id"))
         #expect(Self.refusal { $0.setInteger(UInt64(0), at: 18) } != nil)
     }
 
@@ -177,7 +177,7 @@ import VikWire
 
     @Test func onlyAClusterOfOneNeedsNoAddress() throws {
         let nowhere = Samples.configuration.changing(Samples.members[2]) { $0.address = "" }
-        #expect(Self.refusal { $0 = nowhere.encoded() } == .invalid("a member of several has no address"))
+        #expect(Self.refusal { $0 = nowhere.encoded() } == .invalid("a member of a multi-node cluster has no address"))
         let alone = Configuration(
             clusterID: Samples.clusterID,
             members: [Member(id: Samples.members[0], store: Samples.stores[0], address: "", nodeName: "")])

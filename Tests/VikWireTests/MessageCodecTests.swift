@@ -230,7 +230,7 @@ import VikWire
         for size in [WireLimits.maxSnapshotChunkBytes + 1, 0x7fff_ffff, 0xffff_ffff] {
             #expect(refusal(28, UInt32(size)) == .tooLarge(field: "chunk", value: UInt64(size), limit: 2 << 20))
         }
-        #expect(refusal(28, UInt32(30)) == .invalid("a stored chunk has another size"))
+        #expect(refusal(28, UInt32(30)) == .invalid("a stored chunk has the wrong size"))
         #expect(refusal(24, UInt8(1)) == .invalid("a compressed chunk is not smaller"))
         #expect(refusal(24, UInt8(2)) == .unknown(field: "chunk encoding", value: 2))
         #expect(refusal(16, UInt64(0)) == .invalid("chunks are numbered from 1"))

@@ -52,7 +52,7 @@ import VikWire
     @Test func anOrderHasOneOperand() {
         var transaction = Self.example
         transaction.conditions[0].test = .number(.writes, .less, [1, 2])
-        #expect(throws: WireError.invalid("an order among several numbers")) {
+        #expect(throws: WireError.invalid("an ordering comparison has more than one operand")) {
             try Transaction(from: transaction.encoded())
         }
     }

@@ -47,7 +47,7 @@ struct FileDumpTests {
         #expect(lines[0] == "hard state, format 1, two slots of two copies")
         #expect(lines[1].hasPrefix("offset 0: save ") && lines[4].hasPrefix("offset 12288: save "))
         #expect(lines.filter { $0.contains("term 3, vote 9, commit index 52, log durable to segment 2") }.count >= 2)
-        #expect(lines[5].hasSuffix(" counts"))
+        #expect(lines[5].hasSuffix(" is current"))
     }
 
     /// What transactions did that their entries do not tell.

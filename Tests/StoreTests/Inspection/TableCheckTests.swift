@@ -24,7 +24,7 @@ struct TableCheckTests {
             case .filterDenies:
                 table.bytes.replaceSubrange(filter.contents, with: repeatElement(0, count: filter.length))
                 table.seal(filter)
-                return (filter.offset, "it denies a key of the block at offset 0")
+                return (filter.offset, "the filter is missing a key of the block at offset 0")
             case .filterOfHalfALine:
                 // The rest of the block is a gap, which is found as well.
                 table.set(UInt32(32), at: footer + 12 + 8)
@@ -44,7 +44,7 @@ struct TableCheckTests {
             case .keyOfTheNextBlock:
                 table.bytes[blocks[1].offset + 8 + 1] = 0
                 table.seal(blocks[1])
-                return (blocks[1].offset, "its first key does not follow what the index says of the block before")
+                return (blocks[1].offset, "its first key is not after the previous block's index key")
             case .unknownKind:
                 table.bytes[keyEnd - 1] = 7
                 table.seal(first)
@@ -62,12 +62,12 @@ struct TableCheckTests {
                 let last = index.offset + index.length - 4 * (blocks.count + 1) - 12 - 13
                 table.set(UInt64(1 << 40), at: last)
                 table.seal(index)
-                return (index.offset, "it ends the block at offset \(blocks.last!.offset) before that block's last key")
+                return (index.offset, "the index ends the block at offset \(blocks.last!.offset) before that block's last key")
             case .blocksSwapped:
                 let handle = index.offset + 8 + Int(table.integer(at: index.offset + 2) as UInt16)
                 table.set(UInt64(blocks[1].offset), at: handle)
                 table.seal(index)
-                return (0, "a block ends at 0, the next one is said to begin at \(blocks[1].offset)")
+                return (0, "a block ends at 0, but the next one is listed at \(blocks[1].offset)")
             case .restartOfAnotherKey:
                 // The only restart, now at the second key, which shares its first bytes.
                 table.set(UInt32(second), at: first.offset + first.length - 8)
@@ -77,7 +77,7 @@ struct TableCheckTests {
                 let properties = table.block(at: footer + 24)
                 table.set((table.integer(at: properties.offset + 8) as UInt64) + 1, at: properties.offset + 8)
                 table.seal(properties)
-                return (properties.offset, "the properties are not those of the keys in the table")
+                return (properties.offset, "the properties do not match the keys in the table")
             }
         }
     }

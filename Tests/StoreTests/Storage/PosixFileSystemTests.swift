@@ -111,7 +111,7 @@ import VikWire
             }
             #expect(
                 throws: StorageError.incompatible(
-                    path: root + "/./x", reason: "log and tables need a directory each")
+                    path: root + "/./x", reason: "the log and tables need separate directories")
             ) { try open("/./x", "/x") }
             #expect(!fileSystem.exists(root + "/x"), "nothing is created")
             try fileSystem.createDirectory(root + "/real")

@@ -260,14 +260,14 @@ extension ProcessTests {
             #expect(secondsSince(start) < 20)
             let lines = run.errors.split(separator: "\n")
             #expect(
-                lines.count == 2 && lines[0].hasSuffix("beginning anew with http://127.0.0.1:\(half.port)"), "\(lines)")
-            #expect(lines[0].contains("does not answer") && lines[1].hasSuffix("beginning anew with http://\(source)"))
+                lines.count == 2 && lines[0].hasSuffix("starting over with http://127.0.0.1:\(half.port)"), "\(lines)")
+            #expect(lines[0].contains("does not answer") && lines[1].hasSuffix("starting over with http://\(source)"))
             #expect(try Finished(Program.vikdb, ["backup", "-verify", file]).output == run.output)
 
             // What is out cannot be taken back.
             let piped = try Finished(
                 Program.vikdb, ["backup", "-", "-endpoints", "127.0.0.1:\(half.port),\(source)"], within: 20)
-            #expect(piped.exit == .code(1) && !piped.errors.contains("beginning anew"), "\(piped.errors)")
+            #expect(piped.exit == .code(1) && !piped.errors.contains("starting over"), "\(piped.errors)")
         }
 
         /// All machines have moved: the same stores at other addresses.

@@ -115,7 +115,7 @@ extension ProcessTests {
                 let otherKey = directory + "/other.key"
                 TextFile.write(TextFile.read(Certificates.path("client.key")), to: otherKey)
                 for (flags, mention) in [
-                    (Array(good[..<2]), "need each other"),
+                    (Array(good[..<2]), "must be given together"),
                     (["-tls-client-ca-file", good[1]], "needs -tls-cert-file"),
                     (["-tls-cert-file", good[3], "-tls-key-file", good[3]], "no certificate"),
                     (["-tls-cert-file", good[1], "-tls-key-file", otherKey], "another certificate"),

@@ -28,7 +28,7 @@ extension ProcessTests {
         @Test(arguments: [
             ("vikdb secret > secret; chmod o+r secret", "everybody can read or change it; chmod o= it"),
             ("mkfifo secret", "it is not a regular file; copy its contents to one"),
-            ("echo 'correct horse battery staple' > secret", "line 1 is neither Hex nor Base64 of at least 16 bytes"),
+            ("echo 'correct horse battery staple' > secret", "line 1 is neither hex nor Base64 of at least 16 bytes"),
             ("echo changemechangemechangeme > secret", "line 1 is not random; vikdb secret prints a good one"),
             (": > secret", "it holds no secret; vikdb secret prints one"),
         ])
@@ -74,8 +74,8 @@ extension ProcessTests {
             try makeSecret(path)
             try outsider.start()
             _ = try poll(within: 60, for: "words on both sides") {
-                outsider.log.contains("does not hold the secret of this node's")
-                    && leader.log.contains("does not hold the secret of this node's") ? true : nil
+                outsider.log.contains("does not hold this node's secret")
+                    && leader.log.contains("does not hold this node's secret") ? true : nil
             }
             let read = try? outsider.client(timeout: 2).request("GET", "/kv/YQ")
             #expect(read?.status != 200)

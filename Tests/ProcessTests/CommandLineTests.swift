@@ -183,7 +183,7 @@ extension ProcessTests {
             #expect(try Self.run(followers[0], "members").output == "node1\nnode2\nnode3\n")
             let top = try Self.run(followers[0], "top")
             #expect(top.exit == .code(0) && top.output.split(separator: "\n").count == 5, "\(top.output)\(top.errors)")
-            #expect(!top.output.contains("does not answer"))
+            #expect(!top.output.contains("not responding"))
             #expect(try Self.run(cluster.nodes, ["health"]).exit == .code(0))
 
             // Through a follower, members and leader are changed as well.
@@ -215,7 +215,7 @@ extension ProcessTests {
         }
 
         @Test(arguments: [
-            (["gte", "a"], "there is no command \"gte\""), (["put", "a", "b", "-if-absent", "-if-exists"], "exclude"),
+            (["gte", "a"], "there is no command \"gte\""), (["put", "a", "b", "-if-absent", "-if-exists"], "mutually exclusive"),
             (["delete"], "expected either a key or -prefix"), (["put", "a"], "expected either a value or -file"),
             (["scan", "-count", "-limit", "3"], "-count"), (["get", "a", "-output", "xml"], "vikdb get -help"),
             (["get", "a", "-endpoints", "ftp://x"], "expected http://host:port"),

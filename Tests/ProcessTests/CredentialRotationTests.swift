@@ -48,7 +48,7 @@ extension ProcessTests {
             TextFile.write(old, to: path)
             try node.start()
             _ = try poll(within: 60, for: "a refusal") {
-                node.log.contains("does not hold the secret of this node's") ? true : nil
+                node.log.contains("does not hold this node's secret") ? true : nil
             }
         }
 
@@ -132,7 +132,7 @@ extension ProcessTests {
             try follower.waitUntilReady()
             follower.signal(SIGHUP)
             _ = try poll(within: 10, for: "a word about nothing new") {
-                follower.log.contains("no file of secrets or certificates has changed") ? true : nil
+                follower.log.contains("no secret or certificate file has changed") ? true : nil
             }
         }
 
@@ -169,8 +169,8 @@ extension ProcessTests {
             #expect(access(directory.path + "/a.pem", F_OK) != 0)
 
             let renewed = try Self.vikdb(certs + ["-renew-authority", "-days", "3650", "a"])
-            #expect(renewed.output.contains("the former one expired on 2021-01-01"), "\(renewed.output)")
-            #expect(renewed.errors.contains("no certificate for more than 825 days"), "\(renewed.errors)")
+            #expect(renewed.output.contains("the old one expired on 2021-01-01"), "\(renewed.output)")
+            #expect(renewed.errors.contains("reject certificates valid for more than 825 days"), "\(renewed.errors)")
             #expect(TextFile.read(ca + ".key") == TextFile.read(Certificates.path("expired-authority.key")))
             #expect(TextFile.read(ca + ".pem") != TextFile.read(Certificates.path("expired-authority.pem")))
             #expect(try Self.vikdb(certs + ["b"]).errors.isEmpty)
@@ -205,7 +205,7 @@ extension ProcessTests {
 
             let wrong = try Finished(
                 Program.vikdb, ["get", "-endpoints", endpoints, "-tls-ca-file", path("key"), "a"], within: 10)
-            #expect(wrong.exit == .code(64) && wrong.errors.contains("no certificate in PEM, but private key"))
+            #expect(wrong.exit == .code(64) && wrong.errors.contains("no certificate in PEM, only private key"))
         }
 
         /// `vikdb certs` as its help says, for peers and clients.
@@ -216,7 +216,7 @@ extension ProcessTests {
             let run = try Self.vikdb(["certs", "-days", "20", "-dir", certs, "127.0.0.1,localhost", "alice"])
             #expect(run.output.contains("127.0.0.1.pem and .key for 127.0.0.1, localhost"))
             let again = try Finished(Program.vikdb, ["certs", "-dir", certs, "alice"], within: 10)
-            #expect(again.exit == .code(1) && again.errors.contains("it exists already"))
+            #expect(again.exit == .code(1) && again.errors.contains("it already exists"))
             let wrong = try Finished(Program.vikdb, ["certs", "-dir", certs, "https://a"], within: 10)
             #expect(wrong.exit == .code(64))
 
@@ -236,7 +236,7 @@ extension ProcessTests {
             #expect(metrics.contains(/vikdb_authority_expiry_timestamp_seconds{use="peer"} \d{10}\n/))
             leader.signal(SIGHUP)
             _ = try poll(within: 10, for: "an answer to the signal") {
-                leader.log.contains("no file of secrets or certificates has changed") ? true : nil
+                leader.log.contains("no secret or certificate file has changed") ? true : nil
             }
             let warnings = leader.log.matches(of: /a certificate expires soon .*days_left=(19|20)/)
             #expect(warnings.count == 1, "\(leader.log)")
@@ -244,8 +244,8 @@ extension ProcessTests {
 
         @Test(arguments: [
             (["-require-secure-peers"], "vikdb secret prints a secret"),
-            (["-peer-cert-file", "x"], "need each other"),
-            (["-peer-cert-file", "x", "-peer-key-file", "y"], "keeps nobody out by itself"),
+            (["-peer-cert-file", "x"], "must be given together"),
+            (["-peer-cert-file", "x", "-peer-key-file", "y"], "alone does not authenticate peers"),
             (["-accept-plain-peers", "any"], "without them no peer encrypts"),
         ])
         func flagsThatProtectNothing(flags: [String], sentence: String) throws {

@@ -51,12 +51,12 @@ extension ProcessTests {
             defer { extendLifetime(directory) }
             TextFile.write("text", to: directory.path + "/file")
             for (arguments, status, text) in [
-                (["check", directory.path], 2, "has no files of a log or of tables"),
+                (["check", directory.path], 2, "contains no log or table files"),
                 (["check", directory.path + "/none"], 2, "No such file"),
                 (["check", "--bogus"], 64, "vikdb check -help"),
                 (["dump"], 64, "vikdb dump -help"),
                 (["dump", directory.path + "/none"], 2, "No such file"),
-                (["dump", directory.path + "/file"], 2, "is not a file of a VikDB store"),
+                (["dump", directory.path + "/file"], 2, "is not a VikDB store file"),
                 (["dump", directory.path + "/file", "-limit", "-1"], 64, "limit"),
             ] {
                 let run = try Finished(Program.vikdb, arguments, within: 10)

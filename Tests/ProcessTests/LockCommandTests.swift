@@ -86,7 +86,7 @@ extension ProcessTests {
             #expect(try client.request("PUT", "/raw/leader", body: "report").status == 200)
             let refused = try Finished(Program.vikdb, Self.lock(endpoint, ["-wait", "0"], "echo no"))
             #expect(
-                refused.exit == .code(2) && refused.errors.contains("until somebody deletes it"), "\(refused.errors)")
+                refused.exit == .code(2) && refused.errors.contains("until it is deleted"), "\(refused.errors)")
             #expect(try client.request("DELETE", "/raw/leader").status == 200)
 
             let directory = TemporaryDirectory()
@@ -141,7 +141,7 @@ extension ProcessTests {
             _ = try poll(within: 10, for: "the command") { access(mark, F_OK) == 0 ? () : nil }
             single.process.kill()
             #expect(try holder.wait(within: 8) == .code(4))
-            #expect(holder.errors.contains("no node has renewed its lease in time"), "\(holder.errors)")
+            #expect(holder.errors.contains("its lease could not be renewed in time"), "\(holder.errors)")
             unlink(mark + "-inner")
             usleep(500_000)
             #expect(access(mark + "-inner", F_OK) != 0)

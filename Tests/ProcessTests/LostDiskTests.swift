@@ -67,7 +67,7 @@ extension ProcessTests {
                 _ = try poll(within: 5, for: "a reason; its log:\n\(again.log)") {
                     again.log.contains("cannot ask a member to join") ? true : nil
                 }
-                #expect(survivor.log.contains("no majority confirms to this node who the members are"))
+                #expect(survivor.log.contains("no majority has confirmed the membership"))
             case .leaderHasNotNoticed:
                 break
             }

@@ -165,7 +165,7 @@ extension ProcessTests {
                 usleep(1_000_000)
                 let probes = joiner.client()
                 #expect(try probes.request("GET", "/livez").status == 200)
-                #expect(try probes.request("GET", "/readyz").text.contains("no member of its cluster yet"))
+                #expect(try probes.request("GET", "/readyz").text.contains("not a member of its cluster yet"))
                 #expect(try probes.request("GET", "/kv/a2V5?consistency=stale").status == 503)
                 let lines = joiner.log.dropFirst(before).split(separator: "\n")
                 #expect(lines.count { $0.contains("vikdb add") } == 1)

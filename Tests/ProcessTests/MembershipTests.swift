@@ -234,19 +234,19 @@ extension ProcessTests {
             try refused(404, "no member is named nobody", "POST", "members/nobody/promote")
             try refused(404, "no member is named nobody", "POST", "leader", #"{"node_id":"nobody"}"#)
             try refused(409, "is the leader already", "POST", "leader", #"{"node_id":"\#(leader.nodeName)"}"#)
-            try refused(409, "is a voter already", "POST", "members/\(followers[0].nodeName)/promote")
+            try refused(409, "is already a voter", "POST", "members/\(followers[0].nodeName)/promote")
             try refused(400, "address", "POST", "members", #"{"node_id":"node4"}"#)
 
             // The same node twice, and another node at its address. The first is fine.
             let address = "127.0.0.1:\(Ports.take())"
             let member = #"{"node_id":"node4","address":"\#(address)","voter":false}"#
             #expect(try leader.administer("POST", "members", member).status == 200)
-            try refused(409, "node4 is at \(address) already", "POST", "members", member)
+            try refused(409, "node4 is already at \(address)", "POST", "members", member)
             try refused(
                 409, "\(address) is the address of node4", "POST", "members",
                 #"{"node_id":"node5","address":"\#(address)"}"#)
-            try refused(409, "node4 is no voter", "POST", "leader", #"{"node_id":"node4"}"#)
-            try refused(503, "node4 does not answer", "POST", "members/node4/promote")
+            try refused(409, "node4 is not a voter", "POST", "leader", #"{"node_id":"node4"}"#)
+            try refused(503, "node4 is not responding", "POST", "members/node4/promote")
 
             // At a follower: to the leader, with the same path.
             let redirect = try followers[0].administer("DELETE", "members/node4")
@@ -264,10 +264,10 @@ extension ProcessTests {
             }
             for node in [living, leader] {
                 try refused(
-                    409, "only 1 of the 2 voters after the change answer, 2 are needed", "DELETE",
+                    409, "only 1 of the 2 resulting voters are responding, but 2 are needed", "DELETE",
                     "members/\(node.nodeName)")
             }
-            try refused(503, "\(dead.nodeName) does not answer", "POST", "leader", #"{"node_id":"\#(dead.nodeName)"}"#)
+            try refused(503, "\(dead.nodeName) is not responding", "POST", "leader", #"{"node_id":"\#(dead.nodeName)"}"#)
             #expect(
                 try leader.members().map(\.nodeId).sorted() == ["node1", "node2", "node3", "node4"],
                 "what was refused changed nothing")

@@ -39,8 +39,8 @@ extension ProcessTests {
         }
 
         @Test(arguments: [
-            ("# node 1\r\nwal-path = ~/wal", String.Encoding.utf8, ":2: ", "write the whole path"),
-            ("wal-path = $HOME/wal", .utf8, ":1: ", "write the whole path"),
+            ("# node 1\r\nwal-path = ~/wal", String.Encoding.utf8, ":2: ", "write the full path"),
+            ("wal-path = $HOME/wal", .utf8, ":1: ", "write the full path"),
             ("wal-path: /none/x", .utf8, ":1: ", "expected name = value"),
             ("wal-path /none/x", .utf8, ":1: ", "expected name = value"),
             ("export VIKDB_FLAG_WAL_PATH=/none/x", .utf8, ":1: ", "expected name = value"),

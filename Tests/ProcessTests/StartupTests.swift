@@ -169,7 +169,7 @@ extension ProcessTests {
                         "-addr", "127.0.0.1:\(Ports.take())", "-wal-path", "\(directory.path)/\(log)", "-sstable-dir",
                         "\(directory.path)/\(tables)",
                     ], within: 10)
-                expectRefused(run, with: 64, naming: "are the same directory: they must be two")
+                expectRefused(run, with: 64, naming: "are the same directory: they must be different")
             }
             #expect(access(directory.path + "/x", F_OK) != 0, "nothing is created")
         }

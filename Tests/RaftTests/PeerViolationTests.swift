@@ -3,14 +3,14 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// What no member says that keeps to Raft is refused before it changes anything.
+/// Messages that violate Raft are rejected before they change any state.
 @Suite struct PeerViolationTests {
     private static func expect(
         _ violation: PeerViolation, of message: Message, from: Int = 3, _ subject: inout RaftSubject,
         at location: SourceLocation = #_sourceLocation
     ) {
         let before = "\(subject.core)"
-        // Said twice it is no better.
+        // The message is rejected the second time, too.
         for _ in 0..<2 {
             #expect(subject.refusal(of: message, from: from) == violation, sourceLocation: location)
             #expect("\(subject.core)" == before, sourceLocation: location)
@@ -33,7 +33,7 @@ import VikWire
         for message in Self.leadersMessages(2) {
             Self.expect(.secondLeader(term: 2, leader: Names.member(2)), of: message, &subject)
         }
-        // The one of a later term is no second one.
+        // The leader of a later term does not count as a second leader.
         subject.step(.heartbeat(3), from: 3)
         #expect(subject.core.leader == Names.member(3))
     }
@@ -59,7 +59,7 @@ import VikWire
                 Self.expect(violation, of: message, &subject)
             }
         }
-        // It may have been away for any number of elections.
+        // The node may have missed any number of elections.
         subject.step(.heartbeat(elected), from: 2)
         #expect(subject.core.term == elected && subject.core.leader == Names.member(2))
         for count in 1...3 as ClosedRange<Term> {
@@ -70,7 +70,7 @@ import VikWire
         }
     }
 
-    /// It has no term that it could come from.
+    /// A new node has no term from which to measure the jump.
     @Test func aNewNodeFollowsAClusterInAnyTerm() {
         var subject = RaftSubject(disk: SimulatedDisk(store: Names.store(1)))
         subject.identifyAll()
@@ -78,7 +78,7 @@ import VikWire
         #expect(subject.core.term == WireLimits.maxTerm && subject.core.lastIndex == 1)
     }
 
-    /// Dropped entries, the previous one and those that would be appended are all looked at.
+    /// The check covers discarded entries, the previous entry and the entries to be appended.
     @Test(arguments: [2, 3] as [Term])
     func aLeaderWithoutWhatIsCommitted(term: Term) {
         var subject = RaftSubject(terms: [1, 1, 2, 2])
@@ -104,7 +104,7 @@ import VikWire
         ] {
             Self.expect(.takesBack(2, term: 3), of: message, from: 2, &subject)
         }
-        // The next leader may.
+        // The next leader is allowed to do so.
         subject.step(.append(term: 4, after: (1, 1), [4]), from: 3)
         #expect(subject.terms == [1, 4])
     }
@@ -123,7 +123,7 @@ import VikWire
             .rejectsUnknown(index, last: 5),
             of: .appendReply(
                 AppendReply(term: 2, outcome: .rejected(previousIndex: index, hintIndex: 1, hintTerm: 1))), &subject)
-        // Of a later term it says nothing of this leader's log.
+        // A response from a later term says nothing about this leader's log.
         subject.step(.matched(index, term: 3), from: 3)
         #expect(!subject.core.isLeader)
     }
@@ -147,7 +147,8 @@ import VikWire
         #expect(subject.core.commit == 4 && subject.core.lastIndex == 4)
     }
 
-    /// Any message with any integers, from anybody, twice, and to any role: refused, or taken, but never the end.
+    /// Any message with arbitrary integers, from any sender to any role, is either rejected or accepted but never
+    /// crashes the core. Each is delivered twice.
     @Test(arguments: Seeds.list(200))
     func nothingThatAMemberSaysIsTheEnd(seed: UInt64) {
         var random = SplitMix64(seed: seed)
@@ -178,7 +179,7 @@ import VikWire
         }
     }
 
-    /// What a member might say now.
+    /// A message that a correct member might send now.
     private static func honest(_ subject: RaftSubject, using random: inout SplitMix64) -> Message {
         let core = subject.core
         let term = max(1, core.term + (Bool.random(using: &random) ? 0 : 1))

@@ -4,11 +4,11 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// The stream of appends to followers that are slow, silent or far behind, with logs that lose their beginning: what
-/// leaves is compared with the window at every step, and nothing that was acknowledged or refused is lost.
+/// The stream of appends to followers that are slow, silent or far behind, with log compaction. Outgoing appends are
+/// checked against the window at every step, and no acknowledgement or rejection is lost.
 extension RaftPaperTests {
-    /// A leader with a window of two appends of one entry, and its follower, member 3, of which it knows everything up
-    /// to entry 5. Member 2 acknowledges all that the leader has.
+    /// A leader with a window of two single-entry appends, and its follower, member 3, which is known to match through
+    /// entry 5. Member 2 acknowledges all of the leader's entries.
     private struct Stream {
         var leader: RaftSubject
         var follower: RaftSubject
@@ -63,7 +63,7 @@ extension RaftPaperTests {
             }
         }
 
-        /// Indexes of the entries that are on their way to the follower.
+        /// Indexes of the entries in flight to the follower.
         var onTheWay: [LogIndex] { toFollower.compactMap(\.asAppend).flatMap(\.entries).map(\.index) }
         var probes: [LogIndex] { toFollower.compactMap(\.asAppend).filter(\.entries.isEmpty).map(\.previousIndex) }
         var match: LogIndex { leader.core.progressOfPeers.first { $0.member == Names.member(3) }!.match }
@@ -75,7 +75,7 @@ extension RaftPaperTests {
     func pausedStream() {
         var stream = Stream()
         for _ in 0..<5 { stream.propose() }
-        // The leader goes on with the others.
+        // The leader continues to commit with the other members.
         #expect(stream.leader.core.commit == 10 && stream.onTheWay == [6, 7])
         stream.heartbeat()
         stream.heartbeat()
@@ -83,13 +83,13 @@ extension RaftPaperTests {
         let heartbeats = stream.toFollower.compactMap(\.asHeartbeat)
         #expect(heartbeats.count == 2 && heartbeats.allSatisfy { $0.commit == 5 }, "no more than it is known to have")
 
-        // One answer, one append.
+        // Each response releases one append.
         let first = stream.toFollower.firstIndex { $0.asAppend?.entries.first?.index == 6 }!
         let append = stream.toFollower.remove(at: first)
         stream.toLeader += stream.follower.step(append, from: 2).to(2)
         stream.deliverToLeader()
         #expect(stream.onTheWay == [7, 8] && stream.match == 6)
-        // The same answer once more makes no room.
+        // A duplicate response does not open the window.
         stream.take(stream.leader.match(6, from: 3))
         #expect(stream.onTheWay == [7, 8])
         stream.settle()
@@ -99,7 +99,7 @@ extension RaftPaperTests {
         #expect(stream.onTheWay == [11, 12])
     }
 
-    /// A leader whose entries member 2 acknowledges at once, and what leaves for member 3.
+    /// A leader whose entries member 2 acknowledges immediately, for observing the appends sent to member 3.
     private struct Gathering {
         var leader = RaftSubject.leader()
         let before: LogIndex
@@ -139,10 +139,10 @@ extension RaftPaperTests {
         #expect(first == [[1], [2], [], []])
         let afterAnswer = stream.acknowledge(1)
         #expect(afterAnswer == [3, 4])
-        // Its clients' reads need whatever is committed.
+        // Reads at that member need every committed entry.
         let (held, forReads) = (stream.propose(), stream.read())
         #expect(held == [] && forReads == [5])
-        // Nothing is gained by holding back as much as an append takes.
+        // There is no point in holding back enough entries to fill an append.
         let (small, large) = (stream.propose(), stream.propose(bytes: stream.leader.core.options.appendBytes))
         #expect(small == [] && large == [6, 7])
         let (last, forTransfer) = (stream.propose(), stream.transfer())
@@ -153,7 +153,7 @@ extension RaftPaperTests {
     func neededFollower() {
         var stream = Gathering()
         for _ in 0..<3 { _ = stream.propose() }
-        // What is in flight to member 3 is committed, and an acknowledgement ends that.
+        // The entries in flight to member 3 are committed, and its acknowledgement releases those held back.
         let rest = stream.propose(reachesMember2: false) + stream.acknowledge(2)
         #expect(rest == [3, 4])
         let later = (0..<4).flatMap { _ in stream.propose(reachesMember2: false) }
@@ -168,7 +168,7 @@ extension RaftPaperTests {
         stream.toFollower = []
         for _ in 0..<4 { stream.propose() }
         #expect(stream.onTheWay.isEmpty, "the window is full")
-        // At most two heartbeats later, because an answer to the first may have crossed an append.
+        // At most two heartbeats later, because a response to the first may have crossed an append.
         var rounds = 0
         while stream.probes.isEmpty, rounds < 3 {
             rounds += 1
@@ -209,13 +209,13 @@ extension RaftPaperTests {
             stream.deliverToLeader()
         }
         #expect(stream.leader.takeSnapshotsNeeded() == [Names.member(3)])
-        // While it is on its way more is committed, and nothing but heartbeats leaves.
+        // While the snapshot is in flight, more entries are committed, but only heartbeats are sent.
         stream.settle()
         for _ in 0..<3 { stream.propose() }
         stream.heartbeat()
         #expect(stream.toFollower.allSatisfy { $0.asHeartbeat != nil } && stream.leader.core.commit == 12)
         stream.settle()
-        // The follower's answer to what came before the snapshot is late.
+        // The follower's response to an append from before the snapshot arrives late.
         stream.take(stream.leader.match(5, from: 3))
         #expect(stream.leader.core.isInstalling(Names.member(3)) && stream.onTheWay.isEmpty)
 
@@ -223,7 +223,7 @@ extension RaftPaperTests {
         stream.follower.install(through: 9, term: 2, configuration)
         stream.take(stream.leader.input { $0.snapshotEnded(for: Names.member(3), installed: 9) })
         #expect(stream.onTheWay == [10] && stream.match == 9)
-        // It is lost: the next heartbeat's answer sends it again.
+        // The append is lost; the next heartbeat response triggers a resend.
         stream.toFollower = []
         stream.heartbeat()
         stream.deliverToFollower()
@@ -248,13 +248,13 @@ extension RaftPaperTests {
         stream.propose()
         stream.propose()
         #expect(stream.leader.core.commit == 7)
-        // It has both, but the leader does not hear of it, nor it of the commit.
+        // The follower has both entries, but the leader misses its acknowledgement, and the follower misses the commit.
         stream.deliverToFollower()
         #expect(stream.toLeader.count == 2 && stream.follower.core.lastIndex == 7)
         stream.toLeader = []
         let known = stream.follower.core.commit
         #expect(known <= 6)
-        // A heartbeat says no more than the leader knows the follower to have: it may have been restarted meanwhile.
+        // A heartbeat's commit index is capped at what the follower is known to have, because it may have restarted.
         var rounds = 0
         while stream.follower.core.commit < 7, rounds < 5 {
             rounds += 1
@@ -263,7 +263,7 @@ extension RaftPaperTests {
             stream.settle()
         }
         #expect(rounds <= 2 && stream.match == 7)
-        // With nothing lost it is the next heartbeat.
+        // If nothing is lost, the next heartbeat carries the commit index.
         stream.propose()
         stream.settle()
         stream.heartbeat()
@@ -283,7 +283,7 @@ extension RaftPaperTests {
     func abaAcrossASnapshot() {
         var subject = RaftSubject(terms: [1, 1], term: 1)
         subject.holdsDisk = true
-        // Entries 3 to 6 of term 1 are being written when a new leader's snapshot comes, which ends with entry 4.
+        // Entries 3 to 6 of term 1 are being written when a new leader's snapshot through entry 4 arrives.
         subject.step(.append(term: 1, after: (2, 1), [1, 1, 1, 1]), from: 2)
         subject.step(.heartbeat(3), from: 3)
         #expect(!subject.core.isLogQuiet, "it may not be installed before both writes are done")
@@ -320,7 +320,7 @@ extension RaftPaperTests {
             let preVote = subject.step(.voteRequest(2, last: (3, 1), isPreVote: true), from: 2)
             #expect(preVote.to(2) == [.vote(2, granted: true, isPreVote: true)])
             #expect(subject.step(.voteRequest(2, last: (3, 1)), from: 2).to(2) == [.vote(2, granted: true)])
-            // Once a term, kept over a restart, and for no shorter log.
+            // It votes once per term, remembers the vote across a restart, and never votes for a shorter log.
             subject.restart()
             #expect(subject.step(.voteRequest(2, last: (3, 1)), from: 3).to(3) == [.vote(2, granted: false)])
             #expect(subject.step(.voteRequest(3, last: (1, 1)), from: 3).to(3) == [.vote(3, granted: false)])
@@ -345,12 +345,12 @@ extension RaftPaperTests {
         subject.input { $0.discard(through: 12) }
         let sent = subject.input { $0.snapshotEnded(for: Names.member(3), installed: 8) }
         #expect(subject.core.progressOfPeers.first { $0.member == Names.member(3) }?.match == 8)
-        // There is no entry after the log's end to ask with; its heartbeat's answer asks.
+        // The log has no entry left to probe with; the next heartbeat response triggers the request.
         #expect(sent.appends.isEmpty)
         let answered = subject.tick(5, answeredBy: [2, 3])
         #expect(answered.to(3).compactMap(\.asAppend).isEmpty)
         #expect(subject.takeSnapshotsNeeded() == [Names.member(3)] && subject.core.isInstalling(Names.member(3)))
-        // Its last entry is the log's last one: nothing has to be appended for the member to count as caught up.
+        // The snapshot ends at the log's last entry, so the member counts as caught up without any new entries.
         subject.input { $0.snapshotEnded(for: Names.member(3), installed: 12) }
         let probe = subject.answerHeartbeat(from: 3).to(3).compactMap(\.asAppend)
         #expect(probe.map(\.previousIndex) == [12] && probe[0].entries.isEmpty)
@@ -415,7 +415,7 @@ extension RaftPaperTests {
         #expect(pairs > 500)
     }
 
-    /// Entries of one index and term are one entry, and so is all before them (Log Matching).
+    /// Entries with the same index and term are identical, as are all entries before them (Log Matching).
     private static func canCoexist(_ left: [Term], _ right: [Term]) -> Bool {
         guard let lastEqual = zip(left, right).enumerated().filter({ $0.element.0 == $0.element.1 }).last?.offset else {
             return false

@@ -1,7 +1,7 @@
 import VikDB
 import VikTestSupport
 
-/// What one seed does to its cluster.
+/// The faults and load that one seed applies to its cluster.
 struct RaftFuzzPlan {
     let members: Int
     let loss: Double
@@ -29,7 +29,7 @@ struct RaftFuzzPlan {
         wipes = members >= 3 ? [0, 0.3].randomElement(using: &random)! : 0
     }
 
-    /// No faults any more, and no load.
+    /// A plan without faults or load.
     private init(healing plan: RaftFuzzPlan) {
         members = plan.members
         (loss, duplication, maxDelay, maxDiskDelay) = (0, 0, 1, 0)
@@ -39,7 +39,7 @@ struct RaftFuzzPlan {
     var healed: RaftFuzzPlan { RaftFuzzPlan(healing: self) }
 }
 
-/// What must have happened in some seed, or the run proves nothing.
+/// Events that must occur with at least one seed, or the run proves nothing.
 enum RaftFuzzEvent: Int, CaseIterable {
     case leaderElected, leaderDeposed, messageLost, messageDuplicated, staleTermDelivered
     case crashed, voteLostInCrash, groupTorn, diskWiped, storeRecorded, writeOvertaken

@@ -4,8 +4,8 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// Seeded random networks, disks and crashes; the invariants of Raft after every input, then service once all is
-/// healed.
+/// Seeded random networks, disks and crashes. Checks Raft's invariants after every input, and availability once all
+/// faults are healed.
 ///
 /// `VIK_SEED=n` replays one seed; `VIK_SEEDS=n` runs that many.
 @Suite("Raft under random faults")
@@ -35,7 +35,7 @@ struct RaftFuzzTests {
         }
     }
 
-    /// - Returns: what happened how often; nil if an invariant broke.
+    /// - Returns: the event counts; nil if an invariant was violated.
     private func run(_ seed: UInt64) -> RaftFuzzCounts? {
         var world = RaftFuzzWorld(seed: seed)
         do throws(RaftInvariants.Violation) {

@@ -13,14 +13,14 @@ struct RaftFuzzWorld {
         var pausedUntil = 0
         var diskDue = 0
         var fetches: [(request: FetchRequest, due: Int)] = []
-        /// Stores of the others that this process has seen in a handshake.
+        /// The peers' stores that this process has seen in a handshake.
         var knownStores: [Int: StoreID] = [:]
         var seenTerm: Term = 0
         var seenDeposals = 0
         var seenCommit: LogIndex = 0
         var applied: LogIndex = 0
         var nextContext: UInt64 = 1
-        /// The read that waits, and what was committed anywhere when it began.
+        /// The pending read, and the highest commit index of any member when it began.
         var read: (context: UInt64, floor: LogIndex)?
     }
 
@@ -74,7 +74,7 @@ struct RaftFuzzWorld {
         for _ in 0..<ticks { try tick() }
     }
 
-    /// All faults end; then, within a bound, the cluster is whole and serves.
+    /// Ends all faults. The cluster must then recover and serve requests within a bounded time.
     mutating func healAndServe() throws(RaftInvariants.Violation) {
         plan = plan.healed
         cuts = []
@@ -220,8 +220,8 @@ struct RaftFuzzWorld {
         }
     }
 
-    /// Another message arrives, with other integers. One that a member may have sent could break any promise; the
-    /// others change nothing.
+    /// Forges a message by changing its integers. A forgery that a correct member could have sent might break any
+    /// guarantee; all others must have no effect.
     private mutating func forge(_ flight: Flight) throws(RaftInvariants.Violation) {
         guard let forged = ForgedMessages.random(flight.message, using: &random) else { return }
         let (sender, before) = (Names.member(flight.from + 1), members[flight.to].node)
@@ -334,8 +334,8 @@ struct RaftFuzzWorld {
         }
     }
 
-    /// A disk may be lost while a majority of the members has its own, and every one of those knows of all stores that
-    /// were recorded so far: what VikDB promises to survive.
+    /// VikDB promises to survive the loss of a disk as long as a majority of the members still have theirs, and each of
+    /// them knows all stores recorded so far.
     private func mayLoseDisk(_ index: Int) -> Bool {
         let sound = members.indices.filter { other in
             guard other != index else { return false }

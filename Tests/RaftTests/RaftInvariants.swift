@@ -27,12 +27,12 @@ struct RaftInvariants {
         quorum = bootstrap.members.count / 2 + 1
     }
 
-    /// What a disk held when it was lost counted until then.
+    /// A lost disk's entries counted as durable until the loss.
     mutating func lost(_ disk: SimulatedDisk, of member: Int) {
         lostDisks.append((member, disk))
     }
 
-    /// One vote a term and store.
+    /// One vote per term and store.
     mutating func checkVote(_ outgoing: Outgoing, of store: StoreID) throws(Violation) {
         guard case .voteReply(let reply) = outgoing.message, reply.isGranted, !reply.isPreVote else { return }
         let key = "\(store) in term \(reply.term)"
@@ -40,7 +40,7 @@ struct RaftInvariants {
         voteOf[key] = outgoing.to
     }
 
-    /// Everything that may have changed with an input of member `index`.
+    /// Checks everything that an input to member `index` may have changed.
     mutating func check(
         _ index: Int, in members: inout [RaftFuzzWorld.Member], counts: inout RaftFuzzCounts
     ) throws(Violation) {
@@ -72,7 +72,7 @@ struct RaftInvariants {
         }
         leaderOfTerm[core.term] = index
         counts[.leaderElected] += 1
-        // One that is elected late, in a term before that of the commit, need not have the entry.
+        // A leader elected late, in a term before the one that committed the entry, need not have it.
         for (offset, term) in committed.enumerated() where committedIn[offset] < core.term {
             if core.termOfEntry(at: LogIndex(offset + 1)) != term {
                 try fail("leader \(index + 1) of term \(core.term) lacks committed entry \(offset + 1)")

@@ -4,8 +4,8 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// Who makes a majority, over all small clusters: what a leader commits and who wins an election, against the plain
-/// definition. A member's place is how many of the leader's four entries it has.
+/// Checks commits and elections in all small clusters against the plain definition of a majority. A member's place is
+/// the number of the leader's four entries that it has.
 @Suite("Raft, tables of majorities")
 struct RaftMajorityTests {
     private static let entryCount = 4
@@ -13,7 +13,7 @@ struct RaftMajorityTests {
     /// Whether more than half of `voters` are in the set.
     private static func isMajority(_ count: Int, of voters: Int) -> Bool { 2 * count > voters }
 
-    /// How many of the entries a majority has: tried from the last to the first.
+    /// The number of entries that a majority has, found by searching backwards from the last.
     private static func committed(_ places: [Int]) -> Int {
         (1...entryCount).last { entry in
             isMajority(places.count { $0 >= entry }, of: places.count)
@@ -31,17 +31,17 @@ struct RaftMajorityTests {
         }
     }
 
-    /// A member beside the voters that counts for nothing.
+    /// An extra member that does not count towards a majority.
     enum Bystander: CaseIterable {
         case none
-        /// It has everything.
+        /// A learner that has every entry.
         case learner
         case voterToBe
-        /// The last voter is back with another store, which nobody has recorded, and acknowledges all that it is sent.
+        /// The last voter has returned with a different, unrecorded store, and acknowledges everything it is sent.
         case otherStore
     }
 
-    /// Leaders whose own disk has 0 to 4 of their entries. Entry 1, of an older term, is nobody's news.
+    /// Leaders whose own disk has 0 to 4 of their entries. Entry 1, of an older term, is already known to all members.
     private static func leaders(voters: Int, _ bystander: Bystander) -> [RaftSubject] {
         (0...entryCount).map { own in
             var configuration = Names.configuration(voters)
@@ -55,7 +55,7 @@ struct RaftMajorityTests {
                 store: Names.store(1), hardState: HardState(term: 1), terms: [1], configuration: configuration)
             var subject = RaftSubject(disk: disk, members: configuration.members.count)
             subject.identifyAll()
-            // Alone it is elected by its own vote; with others the entry of its term waits for the last vote.
+            // A single node is elected by its own vote; otherwise the term's first entry waits for the deciding vote.
             let quorum = voters / 2 + 1
             if voters == 1 {
                 subject.campaignAlone()
@@ -89,7 +89,7 @@ struct RaftMajorityTests {
                 if bystander == .learner || bystander == .voterToBe {
                     subject.match(subject.core.lastIndex, from: voters + 1)
                 }
-                // What is known changes with each acknowledgement; late and repeated ones change nothing.
+                // Each acknowledgement updates the leader's state; late and duplicate ones change nothing.
                 for (offset, place) in others.enumerated() where place > 0 {
                     let number = offset + 2
                     let isOther = bystander == .otherStore && number == voters
@@ -115,7 +115,7 @@ struct RaftMajorityTests {
     @Test("diss. §4.2.2 a leader that removed itself commits what more than half of the others have", arguments: 2...5)
     func commitIndexWithoutLeader(voters: Int) throws {
         var leader = RaftSubject.leader(of: voters)
-        // Nobody is waited for: entries go out, and acknowledgements come, one by one.
+        // The leader waits for no member: entries are sent and acknowledged one by one.
         leader.input { $0.tick() }
         let before = leader.core.commit
         #expect(before == leader.core.lastIndex)
@@ -139,7 +139,7 @@ struct RaftMajorityTests {
         subject.campaign()
         for voter in 2...(voters / 2 + 1) { subject.step(.vote(2, granted: true, isPreVote: true), from: voter) }
         #expect(subject.core.role == .candidate)
-        // Each of the others: no answer, granted, refused.
+        // Each of the other voters stays silent, grants its vote or denies it.
         let combinations = (1..<voters).reduce(1) { product, _ in product * 3 }
         for combination in 0..<combinations {
             var candidate = subject
@@ -161,10 +161,10 @@ struct RaftMajorityTests {
 }
 
 extension RaftSubject {
-    /// A node alone becomes a leader, and its disk has none of its entries.
+    /// Elects a single node before any of its new entries reach its disk.
     fileprivate mutating func campaignAlone() {
         holdsDisk = true
-        // Its vote is durable, the entry of its term is not.
+        // Its vote is durable, but the first entry of its term is not.
         while !core.isLeader {
             tick()
             if !core.isLeader { persist() }

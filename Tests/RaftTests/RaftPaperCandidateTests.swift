@@ -3,13 +3,13 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// Who may stand for election, and who may be voted for, while logs differ about the members (dissertation §4.1).
+/// Which members may campaign and receive votes while logs disagree about the membership (dissertation §4.1).
 extension RaftPaperTests {
     private static let others = [1, 3].map { number in
         Member(id: Names.member(number), store: Names.store(number), address: "node\(number):7000", nodeName: "")
     }
 
-    /// Members 1, 3 and 5, as the log of a candidate has them that was added later.
+    /// Members 1, 3 and 5: the configuration in the log of a candidate that was added later.
     private static let later = Configuration(
         clusterID: Names.configuration(3).clusterID,
         members: others + [Member(id: Names.member(5), store: Names.store(5), address: "node5:7000", nodeName: "")])
@@ -102,14 +102,15 @@ extension RaftPaperTests {
         #expect(subject.core.mayBeNew(Names.member(7)) && !subject.core.mayBeNew(founder))
     }
 
-    // MARK: What waits for a count
+    // MARK: Waiting for a quorum
 
     @Test("A read round is confirmed at once when a removal turns the confirmations so far into a majority")
     func readRoundAndRemoval() throws {
         for members in [2, 4] {
             var subject = RaftSubject.leader(of: members)
             let read = subject.read()
-            // One confirmation of the two that four members need, none of the one that two need.
+            // The read is one confirmation short: it has one of two with four members, and none of one with two
+            // members.
             if members == 4 { subject.answerHeartbeat(round: 1, from: 2) }
             #expect(subject.confirmedReads().isEmpty)
             try subject.propose(.remove(Names.member(members)))

@@ -3,9 +3,9 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// Members that come and go one at a time: dissertation §4.1 to §4.4, with Ongaro's correction of 2015.
+/// Single-member configuration changes: dissertation §4.1 to §4.4, with Ongaro's 2015 correction.
 extension RaftPaperTests {
-    // MARK: When
+    // MARK: When a change is allowed
 
     @Test("diss. §4.1, Ongaro 2015: no change before the leader has committed an entry of its own term")
     func changeWaitsForOwnTerm() throws {
@@ -26,7 +26,7 @@ extension RaftPaperTests {
         ] {
             #expect(subject.refusal(of: change)?.isBusy == true)
         }
-        // Nor is a lost disk recorded meanwhile, which is a change like any other.
+        // Recording a replaced disk is a membership change too, so it also has to wait.
         subject.identify(4, generation: 2)
         subject.tick(5)
         #expect(subject.core.lastIndex == 8)
@@ -41,14 +41,14 @@ extension RaftPaperTests {
         #expect(subject.refusal(of: .remove(Names.member(3))) == .notLeader)
     }
 
-    // MARK: What counts
+    // MARK: Quorums
 
     @Test("diss. §4.1 a configuration takes effect once it is in the log: fewer make a majority")
     func removalCountsAtOnce() throws {
         var subject = RaftSubject.leader(of: 5)
         try subject.propose(.remove(Names.member(5)))
         try #require(subject.core.configuration?.voterCount == 4)
-        // Three of four: the removed one's acknowledgement is none of them.
+        // Three of four are needed, and the removed member's acknowledgement does not count.
         subject.match(8, from: 5)
         subject.match(8, from: 2)
         #expect(subject.core.commit == 7)
@@ -57,7 +57,7 @@ extension RaftPaperTests {
 
         var four = RaftSubject.leader(of: 4)
         try four.propose(.remove(Names.member(4)))
-        // Two of three, where of four it would have taken three.
+        // Two of three are enough; four members would have needed three.
         four.match(7, from: 2)
         #expect(four.core.commit == 7)
     }
@@ -101,7 +101,7 @@ extension RaftPaperTests {
         #expect(subject.core.configuration == old)
         subject.restart()
         #expect(subject.core.configuration == old && subject.terms == [1, 2, 2])
-        // Of three again, one other vote is enough; all are asked.
+        // With three members again, one other vote is enough; all are asked.
         #expect(subject.campaign().voteRequests.count == 2)
         subject.step(.vote(3, granted: true, isPreVote: true), from: 3)
         #expect(subject.core.role == .candidate)
@@ -134,10 +134,10 @@ extension RaftPaperTests {
         #expect(subject.confirmedReads().isEmpty)
         subject.answerHeartbeat(round: 1, from: 2)
         #expect(subject.confirmedReads() == [read.context])
-        // Its answers keep no leader leading.
+        // A learner's responses do not keep the leader from stepping down.
         subject.tick(61, answeredBy: [6])
         #expect(!subject.core.isLeader)
-        // Nobody asks for its vote, and it counts for nothing.
+        // The learner is not asked for its vote, and its vote does not count.
         #expect(Set(subject.campaign().filter { $0.message.asVoteRequest != nil }.map(\.to.rawValue)) == [2, 3])
         subject.step(.vote(3, granted: true, isPreVote: true), from: 6)
         #expect(subject.core.role == .preCandidate)
@@ -168,7 +168,7 @@ extension RaftPaperTests {
         subject.propose(5)
         subject.matchAll(by: [2, 3])
         try #require(subject.core.commit == 12)
-        // It does not answer for longer than an election timeout, then it lacks five, then three.
+        // The learner is silent for longer than an election timeout, then five entries behind, then three.
         subject.tick(40, answeredBy: [2, 3])
         #expect(subject.refusal(of: .promote(Names.member(6)))?.isBusy == true)
         for match in [7, 9] as [LogIndex] {
@@ -191,7 +191,7 @@ extension RaftPaperTests {
         var subject = RaftSubject.leader()
         #expect(try subject.propose(.add(nodeName: "new", address: "new:1", becomesVoter: true)) == 6)
         subject.matchAll(by: [2, 3])
-        // It is named after its entry, and nobody knows its store.
+        // The new member's id is the index of its entry, and its store is not known yet.
         #expect(subject.core.configuration?.member(Names.member(6))?.store == .zero)
         #expect(subject.refusal(of: .promote(Names.member(6)))?.isBusy == true)
         subject.identify(6)
@@ -217,13 +217,13 @@ extension RaftPaperTests {
         try subject.propose(.remove(Names.member(1)))
         subject.tick(100, answeredBy: [2, 3])
         #expect(subject.core.isLeader)
-        // Two of two, neither of them this one.
+        // Both remaining members are needed; the leader itself does not count.
         subject.propose()
         subject.match(7, from: 2)
         #expect(subject.core.isLeader && subject.core.commit == 5)
         let sent = subject.match(6, from: 3)
         #expect(subject.core.commit == 6 && !subject.core.isLeader && subject.node.timesDeposed == 1)
-        // Nobody has to wait for a timeout: the one with most of the log stands at once.
+        // There is no wait for a timeout: the member with the longest log campaigns immediately.
         #expect(sent.timeoutNows == [2])
     }
 
@@ -294,7 +294,7 @@ extension RaftPaperTests {
         var subject = RaftSubject.leader()
         subject.tick(60, answeredBy: [2])
         #expect(subject.refusal(of: .remove(Names.member(2)))?.isImpossible == true)
-        // Nor can this one leave the two others alone.
+        // Nor can this node remove itself and leave only the other two.
         #expect(subject.refusal(of: .remove(Names.member(1)))?.isImpossible == true)
         #expect(subject.core.lastIndex == 5)
         subject.answerHeartbeat(from: 3)
@@ -366,7 +366,7 @@ extension RaftSubject {
         return subject
     }
 
-    /// Why a change is not proposed; nil: it was.
+    /// Returns the reason why the change is rejected, or nil if it was proposed.
     fileprivate mutating func refusal(of change: MembershipChange) -> MembershipRefusal? {
         do throws(MembershipRefusal) {
             try propose(change)

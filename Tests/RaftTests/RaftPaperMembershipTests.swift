@@ -4,7 +4,7 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// Who counts: bootstrapping a cluster, the stores on record, and a member that lost its disk.
+/// Which members count: bootstrapping a cluster, the stores on record, and a member that lost its disk.
 extension RaftPaperTests {
     // MARK: Bootstrap
 
@@ -76,7 +76,7 @@ extension RaftPaperTests {
         var subject = RaftSubject.newLeader()
         subject.match(2, from: 3)
         subject.identify(2, generation: 2)
-        // The new store claims what the old one had, and confirms reads: nothing of it counts.
+        // The new store claims the old one's entries and confirms reads, but neither counts.
         subject.propose()
         subject.match(3, from: 2, generation: 2)
         #expect(subject.core.commit == 2)
@@ -109,7 +109,7 @@ extension RaftPaperTests {
         subject.match(2, from: 3)
         subject.identify(3, generation: 2)
         #expect(subject.tick(5).to(3).compactMap(\.asHeartbeat).map(\.commit) == [0])
-        // What the old store sent and was delayed counts as little.
+        // Delayed messages from the old store do not count either.
         subject.propose()
         subject.match(3, from: 3)
         #expect(subject.core.commit == 2)
@@ -160,7 +160,7 @@ extension RaftPaperTests {
         #expect(subject.tick(100).isEmpty && subject.core.role == .follower)
         subject.append([old.withNewStore(of: 1)], term: 1, after: (1, 1), commit: 1, from: 2)
         #expect(!subject.core.mayVote)
-        // The first write saves that the older configuration is committed.
+        // The first write records that the older configuration is committed.
         while !subject.persist().contains(where: { $0.message == .matched(2, term: 1) }) {
             #expect(!subject.core.mayVote)
             try #require(subject.node.pending != nil)

@@ -22,7 +22,7 @@ extension RaftPaperTests {
     @Test("diss. §6.4 a round counts only acknowledgements of its own heartbeats, or of later ones")
     func roundCountsLaterAnswers() {
         var subject = RaftSubject.newLeader()
-        _ = subject.tick(5)  // an ordinary heartbeat, of round 0, is out when the read begins
+        _ = subject.tick(5)  // an ordinary heartbeat, of round 0, is in flight when the read begins
         let read = subject.read()
         subject.answerHeartbeat(round: 0, from: 2)
         subject.answerHeartbeat(round: 0, from: 3)
@@ -120,7 +120,7 @@ extension RaftPaperTests {
         let request = Message.readIndexRequest(ReadIndexRequest(term: 1, context: read.context))
         #expect(read.sent.to(2) == [request])
         func asksAtHeartbeat() -> Bool { subject.step(.heartbeat(1), from: 2).to(2).contains(request) }
-        // The answer may still be on its way.
+        // The response may still be in flight.
         #expect(subject.tick(4).isEmpty && !asksAtHeartbeat())
         #expect(subject.tick().isEmpty && asksAtHeartbeat() && !asksAtHeartbeat())
         #expect(subject.tick(5).isEmpty && asksAtHeartbeat())

@@ -35,7 +35,8 @@ extension RaftPaperTests {
         #expect(subject.core.commit == 5)
         subject.match(6, from: 4)
         #expect(subject.core.commit == 6)
-        // Duplicates, late ones, and claims beyond the log, which are refused, move nothing.
+        // Duplicate and late acknowledgements have no effect. Nor do claims beyond the end of the log, which are
+        // rejected.
         subject.match(3, from: 3)
         #expect(subject.refusal(of: .matched(900, term: 2), from: 5) == .acknowledgesUnknown(900, last: 6))
         #expect(subject.core.commit == 6 && subject.core.applicable == 6)
@@ -145,12 +146,14 @@ extension RaftPaperTests {
         var subject = RaftSubject.newLeader()
         subject.match(2, from: 3)
         #expect(subject.input { $0.disconnected(Names.member(2)) }.appends.isEmpty)
-        // All it has was acknowledged by the process before; the new one takes no commit index on that word.
+        // The follower's previous process acknowledged all its entries; the new process accepts no commit index on that
+        // basis.
         let probe = subject.answerHeartbeat(from: 2).appends
         #expect(probe.map(\.previousIndex) == [2] && probe[0].entries.isEmpty)
         subject.match(2, from: 2)
         #expect(subject.answerHeartbeat(from: 2).appends.isEmpty)
-        // A late acknowledgement of the process before looks the same; but the new one says where it stands.
+        // A late acknowledgement from the previous process looks the same, but the new process reports its own
+        // position.
         #expect(subject.answerHeartbeat(verified: 0, from: 2).appends.map(\.previousIndex) == [2])
     }
 
@@ -206,7 +209,7 @@ extension RaftPaperTests {
         var subject = RaftSubject()
         subject.holdsDisk = true
         #expect(subject.step(.append(term: 1, after: (1, 1), [1, 1]), from: 2).isEmpty)
-        // This one came while the first was being written: it has a write, and an acknowledgement, of its own.
+        // This append arrives while the first is being written, so it gets its own write and acknowledgement.
         #expect(subject.step(.append(term: 1, after: (3, 1), [1]), from: 2).isEmpty)
         #expect(subject.persist().to(2) == [.matched(3, term: 1)])
         #expect(subject.persist().to(2) == [.matched(4, term: 1)])
@@ -217,7 +220,7 @@ extension RaftPaperTests {
         var subject = RaftSubject()
         subject.holdsDisk = true
         subject.step(.append(term: 1, after: (1, 1), [1, 1, 1]), from: 2)
-        // Terms 2 and 3 replace them twice while the write is out; the last have the old ones' indexes.
+        // Terms 2 and 3 each replace the entries while the write is pending; the final entries reuse the old indexes.
         subject.step(.append(term: 2, after: (2, 1), [2]), from: 3)
         subject.step(.append(term: 3, after: (2, 1), [3, 3], commit: 4), from: 2)
         #expect(subject.core.commit == 4 && subject.core.applicable == 1)
@@ -339,7 +342,7 @@ extension RaftPaperTests {
         var appends: [AppendRequest] = []
         for _ in 0..<10 { appends += subject.propose().filter { $0.to == Names.member(2) }.appends }
         #expect(appends.count == 3 && appends.flatMap(\.entries).map(\.index) == [3, 4, 5])
-        // One acknowledgement makes room, and what waited shares the next append.
+        // One acknowledgement opens the window, and the waiting entries share the next append.
         appends = subject.match(4, from: 2).appends
         #expect(appends.flatMap(\.entries).map(\.index) == Array(6...12) && appends.count == 1)
     }
@@ -387,7 +390,7 @@ extension RaftPaperTests {
         let sent = subject.input { $0.fetched(entries, for: Names.member(3)) }
         #expect(sent.to(3).compactMap(\.asAppend).map(\.entries) == [entries])
         #expect(subject.takeFetches().map(\.from) == [11])
-        // An answer that nobody waits for any more.
+        // A result that is no longer needed.
         subject.input { $0.disconnected(Names.member(3)) }
         #expect(subject.input { $0.fetched(entries, for: Names.member(3)) }.to(3).allSatisfy { $0.asAppend == nil })
     }

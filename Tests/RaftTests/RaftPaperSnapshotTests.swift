@@ -3,7 +3,7 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// Logs that have lost their beginning, and snapshots that take its place: §7.
+/// Compacted logs, and the snapshots that replace the discarded entries: §7.
 extension RaftPaperTests {
     // MARK: The leader
 
@@ -15,7 +15,7 @@ extension RaftPaperTests {
         let sent = subject.step(.rejected(4, hint: (1, 1), term: 2), from: 3)
         #expect(subject.takeSnapshotsNeeded() == [Names.member(3)] && subject.core.isInstalling(Names.member(3)))
         #expect(sent.appends.isEmpty)
-        // Until it has that it is sent heartbeats alone, and asked for once.
+        // Until the member has the snapshot it is sent only heartbeats, and the snapshot is requested only once.
         subject.propose()
         let later = subject.tick(20, answeredBy: [2, 3])
         #expect(later.to(3).allSatisfy { $0.asHeartbeat?.commit == 0 } && !later.to(3).isEmpty)
@@ -95,7 +95,7 @@ extension RaftPaperTests {
         subject.step(.rejected(4, hint: (1, 1), term: 2), from: 3)
         #expect(subject.takeSnapshotsNeeded() == [Names.member(3)])
         for pause in [30, 60, 120] {
-            // A claim beyond the log is none either.
+            // A claim beyond the end of the log also counts as a failed transfer.
             subject.input { $0.snapshotEnded(for: Names.member(3), installed: pause == 60 ? 99 : nil) }
             #expect(!subject.core.isInstalling(Names.member(3)))
             #expect(subject.tick(pause - 1, answeredBy: [2, 3]).to(3).allSatisfy { $0.asHeartbeat != nil })
@@ -151,9 +151,9 @@ extension RaftPaperTests {
             #expect(subject.core.applicable == 4)
             subject.restart()
         }
-        // What stood after it is gone too; the log goes on with what the leader has.
+        // The entries after the snapshot are gone too; the log continues with the leader's entries.
         #expect(subject.step(.append(term: 3, after: (4, 3), [3]), from: 2).to(2) == [.matched(5, term: 3)])
-        // And an append from before it is taken from there on.
+        // An append that starts before the snapshot is accepted from the snapshot's index onwards.
         #expect(subject.step(.append(term: 3, after: (2, 1), [3, 3, 3, 3]), from: 2).to(2) == [.matched(6, term: 3)])
         #expect(subject.core.lastIndex == 6)
     }
@@ -163,7 +163,7 @@ extension RaftPaperTests {
         var subject = RaftSubject(terms: [1, 1, 1, 1, 1], commit: 1)
         #expect(subject.step(.offer(1, through: (3, 1)), from: 2).to(2) == [.installed(3, term: 1)])
         #expect(subject.core.lastIndex == 5 && subject.core.commit == 3 && subject.core.baseIndex == 0)
-        // Nor does an older one take back what is committed.
+        // Nor does an older snapshot roll back committed entries.
         #expect(subject.step(.offer(1, through: (2, 1)), from: 2).to(2) == [.installed(3, term: 1)])
         #expect(subject.takeSnapshotMessages().isEmpty)
         #expect(!subject.core.needsSnapshot(through: 5, term: 1) && !subject.core.needsSnapshot(through: 2, term: 1))
@@ -192,14 +192,14 @@ extension RaftPaperTests {
         #expect(subject.step(.timeoutNow(3), from: 2).isEmpty)
         #expect(subject.step(.heartbeat(3, commit: 9), from: 2).to(2).count == 1)
         #expect(subject.terms == [1, 1, 2, 2] && subject.core.commit == 2)
-        // To offers the shell says how far it is; it has all parts, so that more of them are dropped.
+        // The shell responds to offers with its progress. It already has all parts, so further ones are dropped.
         subject.step(.offer(3, through: (12, 3)), from: 2)
         subject.step(
             .snapshotEnd(.init(term: 3, transfer: 5, chunks: 0, records: 0, rawBytes: 0, checksum: 0)), from: 2)
         #expect(subject.takeSnapshotMessages() == [.offer(3, through: (12, 3))])
         #expect(subject.tick(300).isEmpty && subject.core.role == .follower)
         #expect(subject.step(.voteRequest(4, last: (9, 3)), from: 3).to(3) == [.vote(4, granted: true)])
-        // It comes from the leader of an earlier term; what is in it is committed all the same.
+        // The snapshot is from the leader of an earlier term, but its contents are still committed.
         let configuration = IndexedConfiguration(index: 1, configuration: Names.configuration(3))
         subject.finishInstalling(through: 9, term: 3, configuration)
         #expect(subject.core.lastIndex == 9 && subject.core.commit == 9 && subject.core.term == 4)
@@ -228,7 +228,7 @@ extension RaftPaperTests {
         #expect(subject.step(.offer(2, through: (9, 2)), from: 2).isEmpty)
         #expect(subject.takeSnapshotMessages() == [.offer(2, through: (9, 2)), .offer(3, through: (10, 2))])
         #expect(subject.core.leader == Names.member(3))
-        // What the shell answers goes to the leader of the day.
+        // The shell's response goes to the current leader.
         let sent = subject.input { $0.replyToSnapshot(5, .wants(sequence: 1)) }
         #expect(sent.map(\.to) == [Names.member(3)])
     }
@@ -279,7 +279,7 @@ extension Message {
     }
 }
 
-/// What is still under way when a snapshot takes the place of the log.
+/// Operations still in progress when a snapshot replaces the log.
 extension RaftPaperTests {
     private static let installed = IndexedConfiguration(index: 1, configuration: Names.configuration(3))
 
@@ -288,7 +288,7 @@ extension RaftPaperTests {
         var subject = RaftSubject(terms: [1, 1, 1, 1, 1, 1, 1, 1])
         subject.holdsDisk = true
         subject.input { $0.beginInstalling() }
-        // A term of its own is to be saved while the snapshot is put in place.
+        // A new term has to be saved while the snapshot is being installed.
         subject.step(.heartbeat(3), from: 2)
         #expect(subject.node.pending?.hardState?.term == 3 && subject.node.pending?.entries.isEmpty == true)
         subject.finishInstalling(through: 4, term: 2, Self.installed)

@@ -4,7 +4,7 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// A member that shows another store than the one on record, and a store that is not what it was.
+/// Members that present a different store from the recorded one, and stores that have lost data.
 extension RaftPaperTests {
     private static var options: RaftOptions {
         var options = RaftOptions()
@@ -27,7 +27,7 @@ extension RaftPaperTests {
         subject.core.configuration?.member(Names.member(number))?.store
     }
 
-    // MARK: Another store than the one on record
+    // MARK: A store that differs from the recorded one
 
     @Test("While the store on record is heard, a leader talks to no other; then to an empty one, later to a used one")
     func otherStoreIsRefused() {
@@ -43,7 +43,7 @@ extension RaftPaperTests {
         #expect(refusal(&subject, of: 2, state: .entries) == .isUsed)
         subject.tick(1, answeredBy: [3])
         #expect(refusal(&subject, of: 2, state: .entries) == nil)
-        // It is heard again, on whichever connection.
+        // The member is heard from again, on any connection.
         subject.answerHeartbeat(from: 2)
         #expect(refusal(&subject, of: 2, state: .entries) == .recordedIsHeard)
     }
@@ -67,7 +67,7 @@ extension RaftPaperTests {
         #expect(refusal(&subject, of: 2, state: .entries) == .recordedIsHeard)
         subject.tick(60)
         #expect(refusal(&subject, of: 2, state: .empty) == nil)
-        // It has never heard the other member, which owes it nothing.
+        // This node has never heard from the other member, which has no reason to contact it.
         #expect(refusal(&subject, of: 3, state: .empty) == nil)
     }
 
@@ -75,7 +75,7 @@ extension RaftPaperTests {
         "A node that hears no leader refuses nobody: it may have been away while the store that it knows was replaced")
     func nodeThatWasAwayRefusesNobody() {
         var subject = RaftSubject(options: Self.options)
-        // What it has on record is a zombie, which asks it for votes.
+        // The store that this node has on record is a zombie, which asks it for votes.
         subject.step(.voteRequest(2, last: (1, 1), isPreVote: true), from: 2)
         #expect(refusal(&subject, of: 2, state: .entries) == nil)
         // The replacement leads.
@@ -87,7 +87,7 @@ extension RaftPaperTests {
     @Test("A used store is recorded after the longer silence of the one on record alone, counted by each leader anew")
     func usedStoreIsRecordedLate() {
         var subject = RaftSubject(options: Self.options)
-        // Shown while this node followed.
+        // The store was presented while this node was a follower.
         subject.input { $0.identified(Names.member(2), store: Names.store(2, generation: 2), state: .entries) }
         subject.elect(by: [3])
         subject.match(2, from: 3)
@@ -103,7 +103,7 @@ extension RaftPaperTests {
         subject.tick(60, answeredBy: [3])
         subject.input { $0.identified(Names.member(2), store: Names.store(2, generation: 2), state: .empty) }
         subject.tick(1, answeredBy: [3])
-        // What it says counts for nothing while the other one is shown, but that it says something does.
+        // While the other store is presented, the recorded store's messages count only as signs of life.
         for _ in 0..<400 {
             subject.tick(1, answeredBy: [3])
             subject.answerHeartbeat(from: 2)
@@ -152,7 +152,7 @@ extension RaftPaperTests {
             term: term, durableIndex: durable, durableTerm: durableTerm, commitIndex: commit, commitTerm: commitTerm)
     }
 
-    /// Member 2 answers a Hello that the subject says now, or said when it knew `acknowledged`.
+    /// Member 2 responds to a Hello that the subject sends now, or sent when it knew `acknowledged`.
     private func answer(_ subject: inout RaftSubject, _ end: LogEnd, acknowledged: AcknowledgedLog?) -> [Outgoing] {
         subject.input {
             $0.identified(
@@ -172,11 +172,11 @@ extension RaftPaperTests {
         #expect(known == AcknowledgedLog(term: 2, store: Names.store(2), index: last))
         _ = answer(&subject, end(last - 1, 1), acknowledged: known)
         #expect(subject.core.progressOfPeers.first { $0.member == Names.member(2) }?.match == 0)
-        // It hears of it in place of heartbeats, and gets no entries.
+        // The member is sent the verdict instead of heartbeats, and gets no entries.
         let sent = subject.propose() + subject.tick(10, answeredBy: [3])
         #expect(verdicts(sent) == [.lost(last), .lost(last)])
         #expect(sent.to(2).count == 2)
-        // Nothing that it says counts: no match, no answer to a heartbeat, no vote of its own.
+        // None of its messages count: acknowledgements, heartbeat responses or votes.
         subject.match(last + 1, from: 2)
         #expect(subject.core.commit == last)
         subject.input { $0.disconnected(Names.member(2)) }
@@ -215,13 +215,13 @@ extension RaftPaperTests {
             return verdicts(subject.tick(5, answeredBy: [3])).isEmpty
         }
         #expect(!isTrusted(end(last - 1, 1)))
-        // The acknowledgement that overtook the answer is not in what was known before.
+        // An acknowledgement that overtook the response is not part of the previously known position.
         #expect(isTrusted(end(last - 1, 1)) { $0.index = last - 1 })
         // A later leader may have replaced what this one wrote.
         #expect(isTrusted(end(last - 1, 1, term: 3)))
         #expect(isTrusted(end(last - 1, 1)) { $0.term = 1 })
         #expect(isTrusted(end(last - 1, 1)) { $0.store = Names.store(2, generation: 9) })
-        // More than it promised, of whatever term.
+        // The log is longer than acknowledged; the term does not matter.
         #expect(isTrusted(end(last + 3, 1)))
         #expect(isTrusted(end(last, 2, commit: last, 2)))
     }

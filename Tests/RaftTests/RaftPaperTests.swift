@@ -164,7 +164,7 @@ struct RaftPaperTests {
         var subject = RaftSubject()
         subject.holdsDisk = true
         #expect(subject.step(.voteRequest(2, last: (1, 1)), from: 2).isEmpty)
-        // A repeated request does not get it out earlier either.
+        // A duplicate request does not release the vote earlier either.
         #expect(subject.step(.voteRequest(2, last: (1, 1)), from: 2).isEmpty)
         subject.restart()
         #expect(subject.step(.voteRequest(2, last: (1, 1)), from: 3).isEmpty)

@@ -4,7 +4,7 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// Leadership that is transferred, on request (dissertation §3.10) or because the leader's own disk fails it.
+/// Leadership transfer, on request (dissertation §3.10) or because the leader's disk fails.
 extension RaftPaperTests {
     // MARK: The leader
 
@@ -111,7 +111,7 @@ extension RaftPaperTests {
         subject.tick(6, answeredBy: [2])
         #expect(subject.core.lastIndex == 6)
 
-        // The change came first: nobody is told to stand before it is committed, nor one that it removes.
+        // The change came first: no member is told to campaign before it is committed, and a removed member never is.
         var changing = RaftSubject.leader()
         try changing.propose(.remove(Names.member(3)))
         #expect(changing.transferLeadership(to: 3) == false)
@@ -129,7 +129,7 @@ extension RaftPaperTests {
         let requests = subject.step(.timeoutNow(1), from: 2).voteRequests
         #expect(requests.count == 2 && requests.allSatisfy { !$0.isPreVote && $0.isLeadershipTransfer && $0.term == 2 })
         #expect(subject.core.role == .candidate && subject.vote == Names.member(1))
-        // Who hears a leader grants it all the same.
+        // A voter grants this vote even while it hears from a leader.
         var voter = RaftSubject()
         voter.step(.heartbeat(1), from: 2)
         #expect(voter.step(.voteRequest(2, last: (1, 1)), from: 3).isEmpty)
@@ -154,7 +154,7 @@ extension RaftPaperTests {
         for term in [2, 1] as [Term] { #expect(subject.step(.timeoutNow(term), from: 2).isEmpty) }
         #expect(subject.refusal(of: .timeoutNow(3), from: 3) == .secondLeader(term: 3, leader: Names.member(2)))
         #expect(subject.core.role == .follower && subject.core.term == 3)
-        // Of a term that nobody has led here yet: it is followed, and no more.
+        // If the message is from a term with no known leader, the node follows but does not campaign.
         #expect(subject.step(.timeoutNow(4), from: 3).isEmpty)
         #expect(subject.core.role == .follower && subject.core.term == 4)
 
@@ -163,7 +163,7 @@ extension RaftPaperTests {
         #expect(leader.core.isLeader && leader.core.term == 2)
     }
 
-    // MARK: A disk that fails its leader
+    // MARK: Disk failure at the leader
 
     @Test("A leader whose write is out for the longest election timeout resigns, and does not stand itself")
     func stalledDisk() {
@@ -172,7 +172,7 @@ extension RaftPaperTests {
         subject.propose()
         subject.match(6, from: 3)
         #expect(subject.tick(59, answeredBy: [2, 3]).timeoutNows.isEmpty && subject.core.isLeader)
-        // The one that has the entry is told.
+        // The member that has the entry is told to campaign.
         #expect(subject.tick(1, answeredBy: [2, 3]).timeoutNows == [3])
         #expect(!subject.core.isLeader && subject.node.timesDeposed == 1 && subject.core.isDiskStalled)
         #expect(subject.tick(500).isEmpty && subject.core.role == .follower && subject.core.term == 2)
@@ -190,7 +190,7 @@ extension RaftPaperTests {
         subject.propose()
         subject.tick(200, answeredBy: [2, 3])
         #expect(subject.core.isLeader)
-        // It goes as soon as somebody's has.
+        // It hands over as soon as another member's disk has the entry.
         subject.match(6, from: 3)
         #expect(subject.tick(1, answeredBy: [2]).timeoutNows == [3])
     }
@@ -210,7 +210,7 @@ extension RaftPaperTests {
         #expect(subject.tick(59, answeredBy: [2, 3]).timeoutNows.isEmpty && subject.core.isLeader)
         #expect(subject.tick(1, answeredBy: [2, 3]).timeoutNows == [2])
         #expect(subject.tick(500).isEmpty && subject.core.role == .follower)
-        // With room it is as any other again, and keeps what it had.
+        // Once it has space, it acts as a normal member again and keeps its entries.
         subject.input { $0.logHasRoom() }
         subject.persist()
         #expect(subject.core.applicable == 6 && subject.core.lastIndex == 6)

@@ -4,8 +4,8 @@ import VikTestSupport
 
 /// The scenarios in `Scripts`, each a list of commands with what they print: see ``RaftScriptWorld`` for the commands.
 ///
-/// A block is commands, a line `----` and the expected output up to an empty line. `VIK_REWRITE=1` writes what is
-/// printed now into the scripts, for review as a diff.
+/// A block consists of commands, a line `----` and the expected output up to an empty line. `VIK_REWRITE=1` writes what
+/// is printed now into the scripts, for review as a diff.
 @Suite("Raft, interaction scripts")
 struct RaftScriptTests {
     private static let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent()

@@ -40,7 +40,7 @@ struct RaftScriptWorld {
         var options = RaftOptions()
         options.electionTicks = 10...20
         options.heartbeatTicks = 2
-        // One entry an append.
+        // One entry per append.
         options.appendBytes = 1
         return options
     }()

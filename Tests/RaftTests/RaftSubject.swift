@@ -7,12 +7,12 @@ import VikWire
 /// One core, always member 1, whose peers the test plays itself.
 struct RaftSubject {
     private(set) var node: SimulatedNode
-    /// Whether writes stay out until ``persist()``; else they are durable at once.
+    /// Whether writes stay pending until ``persist()``; otherwise they are durable immediately.
     var holdsDisk = false
     private let memberCount: Int
     private var context: UInt64 = 0
 
-    /// - Parameter terms: of the entries in its log, the first of which is the configuration.
+    /// - Parameter terms: the terms of the entries in its log, the first of which is the configuration.
     init(
         members: Int = 3, terms: [Term] = [1], term: Term? = nil, vote: Int? = nil, commit: LogIndex = 0,
         options: RaftOptions = RaftOptions(), seed: UInt64 = 1
@@ -26,14 +26,14 @@ struct RaftSubject {
         identifyAll()
     }
 
-    /// On a disk of its own; nobody is identified yet.
+    /// Starts from the given disk, with no peer identified yet.
     init(disk: SimulatedDisk, members: Int = 3, options: RaftOptions = RaftOptions(), seed: UInt64 = 1) {
         memberCount = members
         node = SimulatedNode(id: Names.member(1), disk: disk, options: options, seed: seed)
     }
 
-    /// A leader in term 2 whose whole log all other members have. It has more entries than there are members, so that
-    /// no member that is added, and named after its entry, has a name that is taken.
+    /// A leader in term 2 whose log is fully replicated. It has more entries than there are members, so that a new
+    /// member's id, which is the index of its entry, is never already taken.
     static func leader(of members: Int = 3, options: RaftOptions = RaftOptions()) -> RaftSubject {
         var subject = RaftSubject(
             members: members, terms: Array(repeating: 1, count: members + 1), options: options)
@@ -82,7 +82,7 @@ struct RaftSubject {
         return sent
     }
 
-    /// - Returns: why the core refused the message; nil: it took it.
+    /// - Returns: the reason why the core rejected the message, or nil if it was accepted.
     mutating func refusal(of message: Message, from: Int) -> PeerViolation? {
         _ = stepAny(message, from: from)
         return node.takeRefusals().first
@@ -109,7 +109,7 @@ struct RaftSubject {
         return sent
     }
 
-    /// The write that is out finds no room for its entries.
+    /// Fails the pending write because there is no space for its entries.
     @discardableResult
     mutating func refuseWrite() -> [Outgoing] {
         let sent = node.refuseWrite()
@@ -117,7 +117,7 @@ struct RaftSubject {
         return sent
     }
 
-    /// Takes a snapshot that was received in the place of state and log.
+    /// Replaces the state and log with a received snapshot.
     @discardableResult
     mutating func install(through index: LogIndex, term: Term, _ configuration: IndexedConfiguration) -> [Outgoing] {
         input { $0.beginInstalling() } + finishInstalling(through: index, term: term, configuration)
@@ -232,14 +232,14 @@ struct RaftSubject {
             .appendReply(AppendReply(term: core.term, outcome: .matched(index))), from: from, generation: generation)
     }
 
-    /// `peers` have the whole log.
+    /// Has `peers` acknowledge the whole log.
     @discardableResult
     mutating func matchAll(by peers: [Int]) -> [Outgoing] {
         let last = core.lastIndex
         return peers.flatMap { match(last, from: $0) }
     }
 
-    /// Lets time pass while nobody but `peers` answers.
+    /// Advances time while only `peers` respond.
     @discardableResult
     mutating func tick(_ count: Int, answeredBy peers: [Int]) -> [Outgoing] {
         (0..<count).flatMap { _ in tick() + peers.flatMap { answerHeartbeat(from: $0) } }
@@ -259,7 +259,7 @@ extension [Outgoing] {
     var appends: [AppendRequest] { compactMap(\.message.asAppend) }
     var heartbeats: [Heartbeat] { compactMap(\.message.asHeartbeat) }
     var voteRequests: [VoteRequest] { compactMap(\.message.asVoteRequest) }
-    /// Who is told to stand for election.
+    /// The members that are told to start an election.
     var timeoutNows: [UInt64] {
         filter { if case .timeoutNow = $0.message { true } else { false } }.map(\.to.rawValue)
     }

@@ -3,14 +3,14 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// What is durable of one member: hard state and log, and of the state machine what a snapshot brought.
+/// One member's durable state: its hard state, its log, and any state installed from a snapshot.
 struct SimulatedDisk {
     var store: StoreID
     var hardState = HardState()
-    /// The entry before the first one, and the configuration that the state has which a snapshot brought.
+    /// The entry just before the log, and the configuration from the installed snapshot.
     private(set) var base: (index: LogIndex, term: Term) = (0, 0)
     private var stored: [IndexedConfiguration] = []
-    /// The entry with index i stands at i - 1 - base.
+    /// The entry with index i is stored at i - 1 - base.
     private(set) var entries: [Entry] = []
 
     init(store: StoreID) {
@@ -39,7 +39,7 @@ struct SimulatedDisk {
 
     /// Writes a group the way the log store does: the hard state first, then the entries.
     ///
-    /// - Parameter entryLimit: how many of its entries get to disk before the crash; nil: all.
+    /// - Parameter entryLimit: how many of its entries reach the disk before the crash; nil for all.
     mutating func write(_ group: PersistGroup, entryLimit: Int? = nil) {
         if let state = group.hardState {
             precondition(state.term >= hardState.term, "the term on disk goes down")
@@ -55,7 +55,7 @@ struct SimulatedDisk {
         entries.append(contentsOf: written)
     }
 
-    /// A snapshot takes the place of the state, and the log goes on after it.
+    /// Replaces the state with a snapshot; the log continues after it.
     mutating func install(through index: LogIndex, term: Term, _ configuration: IndexedConfiguration) {
         entries = []
         base = (index, term)

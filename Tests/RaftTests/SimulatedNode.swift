@@ -5,7 +5,7 @@ import VikWire
 
 /// One member: a RaftCore and the disk under it, with the shell's part played by the test.
 ///
-/// Every message that leaves is compared with the disk: nothing may claim what is not durable (invariant 1).
+/// Every outgoing message is checked against the disk: none may claim state that is not durable (invariant 1).
 struct SimulatedNode {
     let id: MemberID
     let options: RaftOptions
@@ -16,12 +16,12 @@ struct SimulatedNode {
     private(set) var fetches: [FetchRequest] = []
     private(set) var confirmedReads: [ConfirmedRead] = []
     private(set) var snapshotsNeeded: [MemberID] = []
-    /// Messages of snapshots that the core has left to the shell.
+    /// Snapshot messages that the core has left for the shell to handle.
     private(set) var snapshotMessages: [Message] = []
     private(set) var timesDeposed = 0
-    /// Claims that were not durable when they left.
+    /// Claims that were not durable when they were sent.
     private(set) var violations: [String] = []
-    /// Messages that no member sends which keeps to Raft.
+    /// The violations of Raft found in received messages.
     private(set) var refusals: [PeerViolation] = []
 
     init(id: MemberID, disk: SimulatedDisk, options: RaftOptions, seed: UInt64) {
@@ -31,14 +31,14 @@ struct SimulatedNode {
         core = RaftCore(id: id, store: disk.store, options: options, restoring: disk.restored, seed: seed)
     }
 
-    /// Gives the core an input and takes what it wants done; `false` leaves that for the next call, as a shell does
-    /// that has more input waiting.
+    /// Gives the core an input and collects its output. `false` leaves the output for the next call, like a shell with
+    /// more input waiting.
     mutating func input(takingReady: Bool = true, _ body: (inout RaftCore) -> Void) -> [Outgoing] {
         body(&core)
         return takingReady ? takeReady() : []
     }
 
-    /// Gives the core a message. One that it refuses changes nothing.
+    /// Gives the core a message. A rejected message changes nothing.
     mutating func step(
         _ message: Message, from: MemberID, store: StoreID, takingReady: Bool = true
     ) -> [Outgoing] {
@@ -71,7 +71,7 @@ struct SimulatedNode {
         return ready.messages
     }
 
-    /// The write that is out becomes durable.
+    /// Makes the pending write durable.
     mutating func persist(takingReady: Bool = true) -> [Outgoing] {
         guard let group = pending else { return [] }
         pending = nil
@@ -79,7 +79,7 @@ struct SimulatedNode {
         return input(takingReady: takingReady) { $0.persisted(group.sequence) }
     }
 
-    /// The disk has no room for the entries of the write that is out; its hard state is saved.
+    /// The disk has no room for the entries of the pending write; its hard state is saved.
     mutating func refuseWrite() -> [Outgoing] {
         guard let group = pending else { return [] }
         pending = nil
@@ -87,7 +87,7 @@ struct SimulatedNode {
         return input { $0.persistenceRefused(group.sequence) }
     }
 
-    /// A snapshot that was received takes the place of state and log.
+    /// Replaces the state and log with a received snapshot.
     mutating func install(through index: LogIndex, term: Term, _ configuration: IndexedConfiguration) -> [Outgoing] {
         disk.install(through: index, term: term, configuration)
         return input { $0.installed(through: index, term: term, configuration) }
@@ -122,7 +122,7 @@ struct SimulatedNode {
         return snapshotMessages
     }
 
-    /// What `outgoing` claims and the disk does not hold.
+    /// Describes any claim in `outgoing` that the disk does not support.
     private func falseClaim(of outgoing: Outgoing) -> String? {
         switch outgoing.message {
         case .voteRequest(let request):

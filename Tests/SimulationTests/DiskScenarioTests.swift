@@ -11,13 +11,13 @@ extension ScenarioTests {
         cluster(3, seed: seed) {
             $0.syncTime = 1_000...1_000
             $0.nodeOptions.minFreeBytes = UInt64(2 * $0.logOptions.segmentBytes)
-            // Nodes look at their disks seldom enough to be taken by surprise.
+            // Nodes check their free space rarely enough that a full disk takes them by surprise.
             $0.nodeOptions.housekeepingTicks = 200
         }
     }
 
-    /// A leader whose disk hangs leaves its office after one election timeout. Nobody waits for another one, and it
-    /// does not stand itself, even if nobody else can be elected.
+    /// A leader whose disk hangs steps down after one election timeout. The others do not wait for a second timeout,
+    /// and it does not campaign, even if no other node can be elected.
     @Test(arguments: 1...3 as ClosedRange<UInt64>) func stalledLeader(seed: UInt64) throws {
         let simulation = diskCluster(seed)
         let old = try #require(simulation.startCluster())
@@ -35,11 +35,11 @@ extension ScenarioTests {
         let stands = simulation.run(within: 8 * Self.electionTime) { simulation.core(of: old)?.role != .follower }
         #expect(!stands, "the disk still hangs")
         finish(simulation, seed: seed)
-        // The others have the write, and it is known to be committed; nobody may say that it is not.
+        // The others have the write and it is known to be committed, so it must not be reported as not applied.
         if case .notApplied? = simulation.outcome(of: write) { Issue.record("the write counts as not applied") }
     }
 
-    /// A leader whose log is full refuses writes, leaves its office, and is a member like any other once it has room.
+    /// A leader whose log is full rejects writes and steps down. It acts as a normal member once it has space.
     @Test(arguments: 1...3 as ClosedRange<UInt64>) func fullLeader(seed: UInt64) throws {
         let simulation = diskCluster(seed)
         let old = try #require(simulation.startCluster())
@@ -80,7 +80,7 @@ extension ScenarioTests {
             #expect(isWritten(simulation.awaitOutcome(of: simulation.put("k\(index)", at: old))))
         }
         simulation.crash(simulation.nodes[old], restartAfter: nil)
-        // One timeout until it is noticed, and one more if the vote was split: there is nobody to split it with.
+        // One timeout to detect the failure. A split vote would take another, but there is no rival candidate.
         let isElected = simulation.run(within: Self.electionTime + 2 * Self.moment) {
             simulation.core(of: other)?.isLeader == true
         }
@@ -97,8 +97,8 @@ extension ScenarioTests {
         finish(simulation, seed: seed)
     }
 
-    /// A leader that can make no further file hands over to one that can, and votes as ever; if nobody has room nothing
-    /// changes, and nobody loses its office in turns.
+    /// A leader that cannot create more files hands over to a node that can, and still votes. If no node has space,
+    /// leadership stays put instead of rotating.
     @Test(arguments: 1...5 as ClosedRange<UInt64>) func leaderWithoutFiles(seed: UInt64) throws {
         let simulation = diskCluster(seed)
         let old = try #require(simulation.startCluster())
@@ -107,14 +107,14 @@ extension ScenarioTests {
         simulation.useUpFiles(of: old)
         let new = try #require(simulation.awaitLeader(otherThan: [old], within: 10_000_000))
         #expect(isWritten(simulation.awaitOutcome(of: simulation.put("k", at: new))))
-        // Now all are full, one after the other: the office stays where the last of them had it.
+        // Now all disks fill up in turn, and leadership stays with the last node that held it.
         for position in others(simulation, than: old) { simulation.useUpFiles(of: position) }
         simulation.run(for: 10_000_000)
         let last = try #require(simulation.nodes.indices.first { simulation.core(of: $0)?.isLeader == true })
         let term = simulation.core(of: last)?.term
         simulation.run(for: 30_000_000)
         #expect(simulation.core(of: last)?.isLeader == true && simulation.core(of: last)?.term == term, "seed \(seed)")
-        // Full as they are, they elect another one.
+        // Even with full disks, they elect a new leader.
         simulation.crash(simulation.nodes[last], restartAfter: nil)
         #expect(simulation.awaitLeader(otherThan: [last], within: 10 * Self.electionTime) != nil)
         for position in simulation.nodes.indices { simulation.makeRoom(on: position) }

@@ -5,22 +5,22 @@ import VikWire
 
 /// First starts, and starts that only look like one.
 extension ScenarioTests {
-    /// Each founder comes when it likes and leaves out whom it likes. Once all are there, they are one cluster, whoever
-    /// was left out by whom, and whoever is gone by then.
+    /// Founders start at arbitrary times and leave out arbitrary peers. Once all have started they form one cluster,
+    /// regardless of which were left out or have since gone down.
     @Test(.ownThreads) func foundersThatLeaveOutOthers() {
         for seed in 1...20 as ClosedRange<UInt64> {
             let simulation = cluster([2, 3, 3, 4, 5][Int(seed % 5)], seed: seed) { $0.scatterFounders() }
             simulation.startAll()
             simulation.run(for: seed % 3 * 700_000)
-            // One that others may have counted on before there was a first entry.
+            // A founder that others may have relied on before the first entry existed.
             if seed % 4 == 0 { simulation.crash(simulation.nodes[0], restartAfter: 3_000_000) }
             simulation.run(for: 3_000_000)
             finish(simulation, seed: seed)
         }
     }
 
-    /// A cluster that was bootstrapped by one node has grown. That node starts with an empty disk, as if it had never
-    /// run: it bootstraps no other cluster, and is a member again.
+    /// A cluster bootstrapped by one node has grown. When that node restarts with an empty disk, it rejoins instead of
+    /// bootstrapping a second cluster.
     @Test(arguments: 1...4 as ClosedRange<UInt64>) func emptyDiskOfTheOnlyFounder(seed: UInt64) throws {
         let simulation = cluster(1, seed: seed) { $0.spareCount = 2 }
         #expect(simulation.startCluster() == 0)

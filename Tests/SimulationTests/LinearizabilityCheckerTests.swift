@@ -85,7 +85,7 @@ import VikTestSupport
         #expect(key == "y")
     }
 
-    /// Histories of a register that is linearizable by construction, and the same with one read spoilt.
+    /// Histories of a register that is linearizable by construction, and the same with one read corrupted.
     @Test(arguments: 0..<50) func randomHistories(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         var operations: [Operation] = []

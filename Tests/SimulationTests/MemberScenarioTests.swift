@@ -3,10 +3,10 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// Members that come and go while others are away: known dangers, one a test, on the simulator. Faults end, nobody is
-/// restarted, nobody is told anything: a live majority elects, writes and reads.
+/// Simulated membership changes while some members are down, with one known hazard per test. Once the faults end, a
+/// live majority must elect a leader, write and read without restarts or intervention.
 extension ScenarioTests {
-    /// A voter comes back that knows neither who was added nor who was removed while it was away.
+    /// A voter returns, unaware of the members that were added and removed while it was down.
     @Test(arguments: 1...6 as ClosedRange<UInt64>) func voterThatMissedTwoChanges(seed: UInt64) throws {
         let simulation = cluster(3, seed: seed) { $0.spareCount = 1 }
         let leader = try #require(simulation.startCluster())
@@ -37,7 +37,7 @@ extension ScenarioTests {
         if let violation = simulation.violation { Issue.record("seed \(seed): \(violation)") }
     }
 
-    /// A member lost its disk and is recorded with the new one while a voter is away; then the two are alone.
+    /// A member's replacement disk is recorded while a voter is down; then only those two are left.
     @Test(arguments: 1...6 as ClosedRange<UInt64>) func voterThatMissedANewStore(seed: UInt64) throws {
         let simulation = cluster(5, seed: seed)
         let leader = try #require(simulation.startCluster())
@@ -49,7 +49,8 @@ extension ScenarioTests {
         #expect(simulation.run(within: 5_000_000) { simulation.coverage[.readmissions] == 1 })
         #expect(isWritten(simulation.awaitOutcome(of: simulation.put("k", at: leader))))
         simulation.run(for: Self.electionTime)
-        // The leader and another are gone; the wiped one, one that knows and one that does not are a majority.
+        // The leader and one other node are down. The majority consists of the wiped node, a node that knows its new
+        // store and one that does not.
         simulation.crash(simulation.nodes[leader], restartAfter: nil)
         simulation.crash(simulation.nodes[peers[2]], restartAfter: nil)
         simulation.restart(peers[0])
@@ -58,8 +59,8 @@ extension ScenarioTests {
         #expect(simulation.coverage[.majorityServedAlone] == 1)
     }
 
-    /// A member moves to another address while a voter is away; then the two are alone, and the voter dials where the
-    /// member was.
+    /// A member changes its address while a voter is down; then only those two are left, and the voter dials the old
+    /// address.
     @Test(arguments: 1...6 as ClosedRange<UInt64>) func voterThatMissedAMove(seed: UInt64) throws {
         let simulation = cluster(3, seed: seed)
         let leader = try #require(simulation.startCluster())
@@ -84,7 +85,8 @@ extension ScenarioTests {
         if let violation = simulation.violation { Issue.record("seed \(seed): \(violation)") }
     }
 
-    /// Leadership is transferred to a node whose heartbeats get to all, and whose connections for entries never open.
+    /// Leadership is transferred to a node whose heartbeats reach all members, and whose connections for entries never
+    /// open.
     @Test(arguments: 1...4 as ClosedRange<UInt64>) func leaderThatNeverCouldSendEntries(seed: UInt64) throws {
         let simulation = cluster(3, seed: seed)
         let old = try #require(simulation.startCluster())
@@ -100,7 +102,7 @@ extension ScenarioTests {
         if let violation = simulation.violation { Issue.record("seed \(seed): \(violation)") }
     }
 
-    /// A leader whose entries get to nobody, and its heartbeats to all, makes room for one that can commit.
+    /// A leader whose heartbeats reach all members but whose entries reach none yields to one that can commit.
     @Test(arguments: 1...4 as ClosedRange<UInt64>) func leaderCutOffFromSendingEntries(seed: UInt64) throws {
         let simulation = cluster(3, seed: seed)
         let leader = try #require(simulation.startCluster())
@@ -112,13 +114,13 @@ extension ScenarioTests {
             Issue.record("seed \(seed): a write that got to nobody ended as \(simulation.outcome(of: lost) as Any)")
             return
         }
-        // It does not stand in the new one's way.
+        // The old leader does not disrupt the new one.
         simulation.run(for: 20 * Self.electionTime)
         #expect(simulation.leaderPosition == new)
         if let violation = simulation.violation { Issue.record("seed \(seed): \(violation)") }
     }
 
-    /// A read that waits for confirmations when the quorum shrinks is answered, and so are all after it.
+    /// A read that is waiting for confirmations when the quorum shrinks completes, as do all later reads.
     @Test(arguments: 1...4 as ClosedRange<UInt64>) func readsWhileTheQuorumShrinks(seed: UInt64) throws {
         for count in [2, 4] {
             let simulation = cluster(count, seed: seed)

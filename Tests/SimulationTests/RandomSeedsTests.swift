@@ -3,8 +3,8 @@ import Glibc
 import Testing
 import VikTestSupport
 
-/// Many seeds, each a world of its own. `VIK_SEED=n` replays one with its trace, `VIK_HISTORY=path` then keeps what its
-/// clients saw; `VIK_SIM_SEEDS=n` runs n of them.
+/// Runs an independent simulation for each of many seeds. `VIK_SEED=n` replays one with its trace, and
+/// `VIK_HISTORY=path` then saves its client history; `VIK_SIM_SEEDS=n` runs n seeds.
 @Suite(.serialized) struct RandomSeedsTests {
     private static func number(_ variable: String) -> UInt64? {
         getenv(variable).flatMap { UInt64(String(cString: $0)) }

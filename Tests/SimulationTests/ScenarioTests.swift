@@ -4,8 +4,8 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// One known danger each, in a cluster that is calm otherwise. All of the simulator's checks hold throughout; with
-/// `VIK_TRACE` set, what happens is printed.
+/// Each test covers one known hazard in an otherwise healthy cluster. All of the simulator's checks apply throughout.
+/// Set `VIK_TRACE` to print a trace.
 @Suite(.serialized) struct ScenarioTests {
     /// The longest election timeout.
     static let electionTime: UInt64 = 200_000
@@ -55,7 +55,7 @@ import VikWire
     @Test(arguments: 1...4 as ClosedRange<UInt64>) func leaderInAMinority(seed: UInt64) throws {
         let simulation = cluster(5, seed: seed) { $0.nodeOptions.requestWaitTicks = 500 }
         let old = try #require(simulation.startCluster())
-        // A leader answers reads once its own disk has the cluster's first entry.
+        // A leader serves reads once its own disk has the cluster's first entry.
         simulation.run(for: Self.electionTime / 4)
         let friend = others(simulation, than: old)[0]
         simulation.split([[old, friend], others(simulation, than: old).filter { $0 != friend }])
@@ -82,7 +82,7 @@ import VikWire
         #expect(simulation.coverage[.logTruncated] > 0)
     }
 
-    /// one-way-link: a leader that is heard but hears nobody steps down, and the rest elects another.
+    /// one-way-link: a leader that can send but not receive steps down, and the others elect a new one.
     @Test(arguments: 1...4 as ClosedRange<UInt64>) func oneWayLink(seed: UInt64) throws {
         let simulation = cluster(3, seed: seed)
         let old = try #require(simulation.startCluster())
@@ -118,7 +118,7 @@ import VikWire
         #expect(simulation.leaderPosition == leader && simulation.core(of: leader)?.term == term)
     }
 
-    /// pause-leader: a leader that slept through an election answers no read from the past.
+    /// pause-leader: a leader that slept through an election serves no stale reads.
     @Test(arguments: 1...8 as ClosedRange<UInt64>) func pausedLeader(seed: UInt64) throws {
         let simulation = cluster(3, seed: seed)
         let old = try #require(simulation.startCluster())
@@ -127,7 +127,7 @@ import VikWire
         var reads = seed % 4 == 0 ? [] : [simulation.get("k", at: old)]
         simulation.run(for: seed * 50)
         simulation.pause(simulation.nodes[old])
-        // Awake, the old leader hears of the new one at once, or nothing at all.
+        // After resuming, the old leader either learns of the new one immediately or hears nothing at all.
         if seed % 2 == 0 { simulation.split([[old], others(simulation, than: old)]) }
         let new = try #require(simulation.awaitLeader(otherThan: [old]))
         #expect(isWritten(simulation.awaitOutcome(of: simulation.put("k", at: new))))
@@ -137,13 +137,13 @@ import VikWire
         finish(simulation, seed: seed)
     }
 
-    /// readindex-new-leader: a new leader answers reads only once it knows what the old one committed.
+    /// readindex-new-leader: a new leader serves reads only once it knows what the old one committed.
     @Test(arguments: 1...10 as ClosedRange<UInt64>) func readsAtANewLeader(seed: UInt64) throws {
         let simulation = cluster(3, seed: seed) { $0.syncTime = 5_000...20_000 }
         let old = try #require(simulation.startCluster())
         let writes = (0..<10).map { _ in simulation.put("k", at: old) }
         simulation.run(within: 1_000_000) { isWritten(simulation.outcome(of: writes[5])) }
-        // The last acknowledged writes are committed, but no follower has heard so.
+        // The last acknowledged writes are committed, but no follower knows that yet.
         simulation.crash(simulation.nodes[old], restartAfter: nil)
         let isElected = simulation.run(within: 5_000_000) { simulation.leaderPosition != nil }
         #expect(isElected)
@@ -154,7 +154,7 @@ import VikWire
         finish(simulation, seed: seed)
     }
 
-    /// Another leader's entry at the index of a proposal is no answer to it.
+    /// Another leader's entry at a proposal's index must not be taken as that proposal's result.
     @Test(arguments: 1...4 as ClosedRange<UInt64>) func entryOfAnotherTerm(seed: UInt64) throws {
         let simulation = cluster(3, seed: seed) { $0.nodeOptions.requestWaitTicks = 1_000 }
         let old = try #require(simulation.startCluster())
@@ -199,12 +199,12 @@ import VikWire
         finish(simulation, seed: seed)
     }
 
-    /// amnesia: a node that lost its disk counts for nothing until the others have recorded its new one.
+    /// amnesia: a node that lost its disk does not count until the others have recorded its new one.
     @Test(arguments: 1...6 as ClosedRange<UInt64>) func amnesia(seed: UInt64) throws {
         let simulation = cluster(3, seed: seed)
         let leader = try #require(simulation.startCluster())
         let peers = others(simulation, than: leader)
-        // One peer holds what is committed, the other nothing of it.
+        // One peer holds the committed entries, and the other has none of them.
         simulation.split([[leader, peers[0]], [peers[1]]])
         for index in 0..<10 {
             #expect(isWritten(simulation.awaitOutcome(of: simulation.put("k\(index)", at: leader))))
@@ -212,7 +212,7 @@ import VikWire
         simulation.wipe(simulation.nodes[peers[0]], restartAfter: 10_000)
         simulation.run(for: 5 * Self.electionTime)
         #expect(!isWritten(simulation.awaitOutcome(of: simulation.put("k", at: leader))))
-        // Now the leader is away, and only the two are left that know nothing: they must not elect one of them.
+        // Now the leader is cut off. The two remaining nodes lack the entries, so neither may be elected.
         simulation.split([[leader], peers])
         simulation.run(for: 20 * Self.electionTime)
         for peer in peers { #expect(simulation.core(of: peer)?.isLeader == false) }
@@ -221,7 +221,7 @@ import VikWire
         #expect(simulation.coverage[.readmissions] == 1)
     }
 
-    /// liveness-heal: whatever happened, a whole network and running nodes are enough.
+    /// liveness-heal: after any faults, a healed network and running nodes are enough to make progress.
     @Test(arguments: 1...4 as ClosedRange<UInt64>) func healing(seed: UInt64) throws {
         let simulation = cluster(5, seed: seed)
         _ = try #require(simulation.startCluster())

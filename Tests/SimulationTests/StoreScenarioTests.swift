@@ -3,7 +3,7 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// Disks that come back: one that was replaced, one that was away, one that is an older copy of itself.
+/// Disks that reappear after being replaced, temporarily missing, or rolled back to an older copy.
 extension ScenarioTests {
     /// Three nodes that have written something: their leader, and a follower for the test's disks.
     private func writtenCluster(seed: UInt64) throws -> (simulation: Simulation, leader: Int, node: SimulatedNode) {
@@ -25,8 +25,8 @@ extension ScenarioTests {
         simulation.isOnRecord(simulation.nodes[position], at: leader)
     }
 
-    /// zombie: the machine that was replaced comes back in turns with its replacement. Neither throws the other out at
-    /// once, the term does not climb, and every write succeeds.
+    /// zombie: a replaced machine and its replacement take turns running. Neither displaces the other immediately, the
+    /// term does not climb, and every write succeeds.
     @Test(arguments: 1...4 as ClosedRange<UInt64>) func replacedDisksInTurns(seed: UInt64) throws {
         let (simulation, leader, node) = try writtenCluster(seed: seed)
         simulation.wipe(node, restartAfter: 10_000)
@@ -35,7 +35,7 @@ extension ScenarioTests {
         for round in 0..<6 {
             simulation.bringBack(node, restartAfter: 20_000)
             let isZombie = round % 2 == 0
-            // Less than the patience with a used store.
+            // Less than the timeout for a previously used store.
             simulation.run(for: 1_000_000)
             #expect(isRecorded(node.position, at: leader, simulation) == !isZombie, "round \(round)")
             write(3, at: leader, simulation)
@@ -44,8 +44,8 @@ extension ScenarioTests {
         finish(simulation, seed: seed)
     }
 
-    /// The disk was not there at one start, an empty one was recorded; then it is back for good, and takes its place
-    /// again.
+    /// The disk was missing at one start, so an empty one was recorded. The original then returns for good and is
+    /// recorded again.
     @Test(arguments: 1...4 as ClosedRange<UInt64>) func diskThatWasAwayAtOneStart(seed: UInt64) throws {
         let (simulation, leader, node) = try writtenCluster(seed: seed)
         simulation.wipe(node, restartAfter: 10_000)
@@ -72,8 +72,8 @@ extension ScenarioTests {
         finish(simulation, seed: seed)
     }
 
-    /// rollback: an older copy of a follower's disk is put back. The leader notices at the first answer, the node
-    /// stops, the others go on; with an empty disk it is a member again.
+    /// rollback: a follower's disk is replaced with an older copy. The leader notices at the first response, the node
+    /// stops, and the others continue. With an empty disk the node rejoins.
     @Test(arguments: 1...6 as ClosedRange<UInt64>) func olderCopyOfAFollower(seed: UInt64) throws {
         let (simulation, leader, node) = try writtenCluster(seed: seed)
         simulation.run(for: Self.electionTime)
@@ -91,8 +91,8 @@ extension ScenarioTests {
         #expect(simulation.coverage[.readmissions] == 1)
     }
 
-    /// A leader that loses entries which only it had acknowledged to nobody is no rollback, nor is a follower whose
-    /// entries a new leader replaces: connections come and go while logs are cut.
+    /// It is not a rollback when a leader loses entries that only it had and never acknowledged, or when a new leader
+    /// replaces a follower's entries. Connections open and close while logs are truncated.
     @Test(arguments: 1...6 as ClosedRange<UInt64>) func truncatedLogsAreNoRollback(seed: UInt64) throws {
         let simulation = cluster(3, seed: seed) { $0.syncTime = 1_000...20_000 }
         _ = try #require(simulation.startCluster())
@@ -102,7 +102,8 @@ extension ScenarioTests {
             let rest = others(simulation, than: leader)
             for index in 0..<5 { _ = simulation.put("k\(index)", at: leader) }
             simulation.run(for: UInt64(round) * 2_000)
-            // One follower has what the other lacks; then the leader is alone, and its log is cut when it is back.
+            // One follower has entries that the other lacks. The leader is then isolated, and its log is truncated when
+            // it returns.
             simulation.split([[leader, rest[round % 2]], [rest[1 - round % 2]]])
             simulation.run(for: 10_000)
             simulation.split([[leader], rest])

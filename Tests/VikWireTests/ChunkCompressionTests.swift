@@ -45,7 +45,7 @@ import VikWire
     }
 
     /// A stream that decompresses to a thousand times its size never yields more than the declared number of bytes, and
-    /// an impossible number is refused before anything is allocated.
+    /// an impossible number is rejected before anything is allocated.
     @Test func bombsAreRefused() throws {
         let codec = Codec()
         // A block whose code uses two bits for 258 zeros, so that each byte stands for 1,032 of them.

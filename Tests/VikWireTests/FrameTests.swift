@@ -53,7 +53,7 @@ import VikWire
         #expect(Self.error(header) == expected)
     }
 
-    /// As the table of types in `proto-spec.md` has them.
+    /// Matches the table of types in `proto-spec.md`.
     @Test(
         arguments: [
             (.hello, 12...1_024), (.helloReply, 12...1_024), (.authenticationChallenge, 44...44),
@@ -68,7 +68,7 @@ import VikWire
         func error(_ length: UInt32) -> WireError? {
             var header = ByteBuffer()
             header.writeMultipleIntegers(length, type.rawValue, UInt8(0), UInt16(0), UInt32(0))
-            // One byte of the body is missing at least, so a good header waits.
+            // At least one byte of the body is missing, so the decoder waits if the header is valid.
             return Self.error(header, mode: type.mode)
         }
         #expect(error(sizes.lowerBound) == nil && error(sizes.upperBound) == nil)
@@ -124,7 +124,7 @@ import VikWire
                     case .messages(.bulk): known == .append || (64...67).contains(type)
                     case .nothing: false
                     }
-                // Few frames can have this length, so other frames must be refused by their type first.
+                // Few frames can have this length, so other frames must be rejected by their type first.
                 var header = ByteBuffer()
                 header.writeMultipleIntegers(UInt32(100), type, UInt8(0), UInt16(0), UInt32(0))
                 let isUnknown = Self.error(header, mode: mode) == .unknown(field: "frame type", value: UInt64(type))
@@ -133,7 +133,7 @@ import VikWire
         }
     }
 
-    /// Somebody has given the port of an API for that of replication, or the other way round.
+    /// The API port was given instead of the replication port, or vice versa.
     @Test func httpIsCalledSo() {
         for line in ["HTTP/1.1 400 Bad Request", "GET /health HTTP/1.1", "PUT /kv/a2V5 HTTP/1.1", "DELETE /kv/a2V5"] {
             #expect(Self.error(ByteBuffer(string: line), mode: .joinReply) == .http, "\(line)")

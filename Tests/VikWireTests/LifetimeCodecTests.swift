@@ -19,7 +19,7 @@ import VikWire
         for count in 0..<encoded.readableBytes {
             #expect(throws: WireError.self) { try Transaction(from: encoded.getSlice(at: 0, length: count)!) }
         }
-        // Builds that know no lifetimes know no such layout.
+        // Builds without lifetimes do not recognize this layout.
         var old = encoded
         old.setInteger(UInt8(1), at: 0)
         #expect(throws: WireError.unknown(field: "operation kind", value: 4)) { try Transaction(from: old) }
@@ -44,7 +44,7 @@ import VikWire
         }
     }
 
-    /// The list of what ends is in the order of the times.
+    /// The expiry list is sorted by deadline.
     @Test func deadlinesAreInTheirOrder() {
         let deadlines = [Deadline(255, .lease(9)), Deadline(256, .key([0])), Deadline(256, .key([0, 0]))]
         #expect(zip(deadlines, deadlines.dropFirst()).allSatisfy { $0.bytes.lexicographicallyPrecedes($1.bytes) })

@@ -3,7 +3,7 @@ import Testing
 import VikTestSupport
 import VikWire
 
-/// Messages that decoders must refuse although frame and checksum are valid.
+/// Messages that decoders must reject although frame and checksum are valid.
 @Suite struct MessageCodecTests {
     private static func refusal(of bytes: ByteBuffer, on channel: PeerChannel = .control) -> WireError? {
         do throws(WireError) {
@@ -70,7 +70,7 @@ import VikWire
             }
         }
         let atLimit = refusal(limit)
-        // This one is refused because there are more chunks than records.
+        // This one is rejected because there are more chunks than records.
         if case .tooLarge? = atLimit { Issue.record("\(limit) is refused") }
         if name != "snapshot-end" { #expect(atLimit == nil) }
     }

@@ -33,7 +33,7 @@ enum Samples {
         hello.logEnd = LogEnd(term: 7, durableIndex: 1002, durableTerm: 7, commitIndex: 1001, commitTerm: 6)
         return hello
     }()
-    /// A reply that refuses the dialler's store.
+    /// A reply that rejects the dialler's store.
     static let helloReplyRefused: Hello = {
         var hello = helloReplyWithLogEnd
         hello.isStoreRefused = true

@@ -41,7 +41,7 @@ import VikWire
         #expect(buffer == SpecExamples[name])
         let frame = try #require(try FrameDecoder(mode: mode).next(from: &buffer))
         #expect(try read(frame) == value)
-        // Shorter and longer bodies are refused.
+        // Shorter and longer bodies are rejected.
         for missing in 1..<SpecExamples[name].readableBytes - Frame.headerBytes {
             var cut = SpecExamples[name].reframed { $0.moveWriterIndex(to: $0.writerIndex - missing) }
             #expect(throws: WireError.self) {

@@ -39,7 +39,7 @@ import VikWire
         #expect(throws: WireError.self) { try Transaction(from: long) }
     }
 
-    /// What is out of bounds, or what only a later build knows, at each place that has a meaning.
+    /// Tries out-of-range values, and values that only a later build knows, in each meaningful field.
     @Test(arguments: [
         (0, 3), (1, 0xFF), (3, 0xFF), (5, 0xFF), (7, 0), (7, 5), (8, 0), (8, 5), (9, 0xFF), (11, 0xFF), (14, 7),
         (27, 0), (27, 4), (28, 0xFF), (30, 0xFF), (43, 4), (44, 0xFF), (46, 0xFF), (51, 0xFF),

@@ -4,12 +4,12 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// Everything that peers send, changed at random. What a decoder accepts is encoded to the same bytes again, so it has
-/// one meaning for all; what it refuses is a ``WireError``.
+/// Randomly mutates everything that peers send. Accepted input must re-encode to the same bytes, so that it is
+/// unambiguous; rejected input must throw a ``WireError``.
 @Suite struct WireFuzzTests {
-    /// An array of entries may take this many times the bytes that they arrived in.
+    /// The maximum ratio of an entry array's size in memory to its size on the wire.
     private static let maxExpansion = 4
-    /// The most that zlib makes of a byte.
+    /// zlib's maximum expansion ratio.
     private static let maxInflation = 1_032
 
     private static let frames: [(value: GoldenValue, bytes: ByteBuffer)] = {
@@ -24,7 +24,7 @@ import VikWire
     func bodies(type: MessageType) throws {
         let samples = Self.frames.filter { $0.bytes.messageType == type }
         let sample = try #require(samples.first).value
-        // These tell only that a version is shared; which ones the sender speaks is not kept.
+        // Decoding these only checks for a common version; the sender's version range is not kept.
         let isCanonical = type != .joinRequest && type != .authenticationChallenge
         Fuzzer.run(samples.map { Self.bytes($0.bytes.body) }, refusal: WireError.self) { input, _ in
             let frame = ByteBuffer.frame(type, ByteBuffer(bytes: input))

@@ -4,7 +4,7 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// What a transaction leaves in the engine, and what its client reads along.
+/// The state that a transaction leaves in the engine, and the results of its reads.
 @Suite struct AppliedTransactionTests {
     private static let key: [UInt8] = [1]
 
@@ -21,17 +21,18 @@ import VikWire
         EntryKind.transaction, Transaction(then: [.put(key: key, value: [7])]).encoded()
     )
 
-    /// The same value of the same version, which transactions can tell apart all the same.
+    /// The value and version are the same, but a transaction could still tell the two states apart.
     @Test func theStatesHashTellsHistoriesApart() throws {
         let older = try Self.engine([Self.put, Self.conditionalPut])
         let younger = try Self.engine([(.noOp, ByteBuffer()), Self.conditionalPut])
         let blind = try Self.engine([(.noOp, ByteBuffer()), Self.put])
         #expect(try older.view().stateHash() != younger.view().stateHash())
-        // A key that begins with the write needs no head, whoever wrote it.
+        // A newly created key needs no head, whether a command or a transaction wrote it.
         #expect(try blind.view().stateHash() == younger.view().stateHash())
     }
 
-    /// The log tells what a transaction did whose conditions held, unless it deleted what it found in a range.
+    /// If a transaction's conditions held, its log entry fully describes its effects, unless it deleted keys in a
+    /// range.
     @Test(arguments: [
         (Transaction(then: [.put(key: key, value: [8])]), 0),
         (Transaction(conditions: [missing], then: [], otherwise: [.delete(key: key)]), 1),
@@ -51,7 +52,7 @@ import VikWire
         #expect(found == records)
     }
 
-    /// Whatever the cluster remembers of itself reaches other nodes. Spaces from the first local one on do not.
+    /// The cluster's own records are sent to other nodes. The local key spaces are not.
     @Test func onlyLocalSpacesAreLeftOut() throws {
         #expect(KeySpace.allCases.filter { $0.rawValue < KeySpace.firstLocal.rawValue } == [.system, .user])
         let transaction = Transaction(then: [.deleteRange(start: [], end: [], limit: nil)])
@@ -67,7 +68,7 @@ import VikWire
 
     private static let missing = Transaction.Condition(key: key, .number(.version, .equal, [0]))
 
-    /// A transaction that writes nothing is a read of one index, whatever is applied meanwhile.
+    /// A read-only transaction reads at a single index, even while later entries are applied.
     @Test func aReadSeesNothingLater() throws {
         let engine = try Self.engine([Self.put])
         let view = engine.view()
@@ -112,7 +113,7 @@ import VikWire
         #expect(found.map { $0 == .omitted } == [false, false, true, true])
     }
 
-    /// A comparison needs no more of a stored value than what it is compared with, and one byte.
+    /// A comparison reads at most one byte more of a stored value than the length of its operand.
     @Test func valuesAreComparedAsAWhole() throws {
         let values: [[UInt8]] = [[], [1], [1, 2], [1, 2, 0], [1, 2, 3], [1, 3], [2]]
         for stored in values {
@@ -140,14 +141,14 @@ import VikWire
                         return
                     }
                     #expect((decision.outcome == .then) == isTrue, "\(stored) \(comparison) \(operand)")
-                    // What was read for the comparison is no answer to its client.
+                    // The prefix read for the comparison must not be returned to the client as the value.
                     #expect(found == [.value(StoredValue(bytes: stored, version: 2, created: 1, writes: 2))])
                 }
             }
         }
     }
 
-    /// Who asks for versions, or how values begin, does not fill the cache with them.
+    /// Conditions on versions or value prefixes do not fill the cache with large values.
     @Test func conditionsOnLargeValuesTakeLittle() throws {
         let engine = try Engine.open { $0.memtableMaxBytes = 16 << 20 }
         var log = TestLog()
@@ -168,7 +169,7 @@ import VikWire
         try expectEqual(engine, log.model)
     }
 
-    /// The apply lane need not read what the entry says that it will compare.
+    /// Values that an entry compares are prefetched, so the apply lane need not read them from disk.
     @Test func largeValuesAreWarmedAsFarAsTheyAreCompared() throws {
         let engine = try Engine.open { $0.memtableMaxBytes = 16 << 20 }
         var log = TestLog()

@@ -2,7 +2,7 @@ import Testing
 import VikDB
 import VikTestSupport
 
-/// The block cache compared with a dictionary: it returns what was inserted, and keeps to its limit.
+/// The block cache compared with a dictionary: it returns what was inserted, and stays within its limit.
 @Suite struct BlockCacheTests {
     private func block(_ file: UInt64, _ offset: UInt64, bytes: Int) -> Block {
         let memory = UnsafeMutableRawPointer.allocate(byteCount: bytes, alignment: 8)

@@ -4,8 +4,8 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// Compressed blocks have the same contents, and are smaller or not compressed. Forged ones cost no memory and end no
-/// process.
+/// Compression preserves a block's contents and is used only if it saves space. Forged blocks cannot exhaust memory or
+/// crash the process.
 struct BlockCompressionTests {
     private static func options(_ compression: BlockCompression) -> EngineOptions {
         var options = EngineOptions()
@@ -103,7 +103,7 @@ struct BlockCompressionTests {
         #expect(contents == plain.getSlice(at: 0, length: plain.readableBytes - TableBytes.trailerBytes)!)
     }
 
-    /// What a forged table with correct checksums may say about a block, and the error that answers it.
+    /// Ways to forge a block while keeping the checksums valid, each with the expected error.
     enum Forgery: CaseIterable {
         case oneByteLess, oneByteMore, nothing, aboveTheLimit, moreThanTheStreamCanHold, noStream, anotherStream,
             unknown

@@ -4,7 +4,7 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// Every kind of cursor, moved in both directions with turns anywhere, compared with a sorted array.
+/// Moves every kind of cursor, changing direction at random, and compares it with a sorted array.
 struct CursorTests {
     private struct Version {
         var key: [UInt8]
@@ -106,7 +106,8 @@ struct CursorTests {
     /// Contents that no writer produces are an error when the block is read, even if the checksum matches.
     @Test func damagedBlocks() throws {
         let bytes = Self.fourEntries()
-        // Two restarts and their number; each entry has 8 bytes of lengths, 15 of the key, but one shared, and 2.
+        // The block ends with two restarts and their count. Each entry has 8 bytes of lengths, a 15-byte key (one byte
+        // may be shared) and a 2-byte value.
         let (first, second) = (bytes.count - 12, bytes.count - 8)
         #expect(bytes[first + 3] == 0 && bytes[second + 3] == 49)
         for (position, offset) in [(first, 25), (second, 25), (second, 48), (second, 50)] as [(Int, UInt8)] {
@@ -118,7 +119,7 @@ struct CursorTests {
         }
     }
 
-    /// Random bytes are refused, or can be walked like a block: no step leaves them.
+    /// Random bytes are either rejected or can be walked like a block without going out of bounds.
     @Test func anyBytesAreRefusedOrWalked() throws {
         let bytes = Self.fourEntries()
         var refused = 0

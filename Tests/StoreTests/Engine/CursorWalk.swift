@@ -2,7 +2,7 @@ import Testing
 import VikDB
 import VikWire
 
-/// Any kind of cursor, as a walk moves it. Keys are in the form that the cursor uses.
+/// The common interface through which a walk moves a cursor. Keys are in the cursor's own format.
 protocol WalkedCursor: AnyObject {
     /// Nil if the cursor is not valid.
     var entry: WalkedEntry? { get }
@@ -124,7 +124,7 @@ final class BlockWalk: WalkedCursor {
     func previous() throws { cursor.previous() }
 }
 
-/// Keys are as the client wrote them. It ends where they do, at either end.
+/// Walks user keys as the client wrote them, and stops at either end of the user key space.
 final class VisibleWalk: WalkedCursor {
     private var cursor: VisibleCursor
 

@@ -4,7 +4,7 @@ import VikTestSupport
 import VikWire
 
 /// Files that are missing, cut short, or hold bytes from elsewhere cause an error that names file and offset, or have
-/// no effect. They never cause a wrong answer (invariants 16 and 33). `StoreCorruptionTests` flips every byte.
+/// no effect. They never cause a wrong result (invariants 16 and 33). `StoreCorruptionTests` flips every byte.
 struct EngineCorruptionTests {
     private static var options: EngineOptions {
         var options = EngineOptions()
@@ -86,8 +86,8 @@ struct EngineCorruptionTests {
         return starts[1]
     }
 
-    /// Cuts the manifest short at every byte. That loses at most the edits that CURRENT does not call durable, and
-    /// never leads to a mix of versions.
+    /// Truncates the manifest at every byte. This loses at most the edits that CURRENT does not mark as durable, and
+    /// never produces a mix of versions.
     @Test func aTornManifestIsTheStateBefore() throws {
         let fileSystem = MemoryFileSystem()
         var log = TestLog()

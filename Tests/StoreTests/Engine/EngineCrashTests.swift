@@ -3,7 +3,7 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// A crash after every call of the file system (invariants 18 and 34).
+/// Crashes after every file system call (invariants 18 and 34).
 struct EngineCrashTests {
     /// Overwrites and deletes keys, with flushes and merges in between. Stops at the first error.
     private static func workload(_ engine: Engine, _ log: inout TestLog, rounds: Int = 6) throws {
@@ -19,7 +19,7 @@ struct EngineCrashTests {
 
     /// The same on a fresh disk that crashes after some calls, or not at all if there are fewer.
     ///
-    /// - Returns: the log, and up to where the engine had said that its tables hold it.
+    /// - Returns: the log, and the last index that the engine reported as flushed.
     private func workload(
         on fileSystem: MemoryFileSystem, crashAfter calls: Int, rounds: Int = 6
     ) throws -> (log: TestLog, acknowledged: LogIndex) {

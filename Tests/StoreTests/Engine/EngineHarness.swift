@@ -15,10 +15,10 @@ struct Model {
         self.configuration = configuration
     }
 
-    /// As they are stored.
+    /// The values in their stored form.
     var values: [[UInt8]: StoredValue] { cluster.values }
 
-    /// - Returns: what a transaction, or a lease command, came to.
+    /// - Returns: the result of a transaction or lease command.
     @discardableResult
     mutating func apply(_ entry: Entry) throws -> CommandResult? {
         switch entry.kind {
@@ -53,11 +53,11 @@ struct Model {
 struct TestLog {
     private(set) var entries: [Entry] = []
     private(set) var model = Model()
-    /// What each entry came to, if it is a transaction or a lease command.
+    /// The result of each entry that is a transaction or a lease command.
     private(set) var results: [CommandResult?] = []
 
     private var nextIndex: LogIndex { LogIndex(entries.count + 1) }
-    /// That of the next entry.
+    /// The term of the next entry.
     var term: Term { 1 + nextIndex / 10 }
 
     mutating func append(_ payload: ByteBuffer, kind: EntryKind = .command) throws {

@@ -3,7 +3,7 @@ import Testing
 import VikDB
 import VikTestSupport
 
-/// One list of operations must give the answers of a sorted dictionary, under all kinds of options (invariant 35).
+/// One list of operations must give the same results as a sorted dictionary, under all kinds of options (invariant 35).
 /// `VIK_SEED=n` replays one list with its trace, `VIK_MODEL_SEEDS=n` runs n of them.
 struct EngineModelTests {
     private static let operations = 250

@@ -28,7 +28,7 @@ struct EngineTests {
         #expect(flushed == .value(StoredValue(bytes: [3], version: 3)))
     }
 
-    /// The system reports a failed write to whoever asks next, and only once.
+    /// The kernel reports a failed write only once, to the next caller that checks.
     @Test func anErrorWhileATableIsWrittenOutIsFinal() throws {
         let fileSystem = MemoryFileSystem()
         let engine = try Engine.open(fileSystem) { $0.memtableMaxBytes = 4 << 20 }
@@ -183,7 +183,7 @@ struct EngineTests {
         #expect(try Engine.open(fileSystem).statistics.counters == EngineCounters())
     }
 
-    /// Installing a snapshot counts as no work, and does not reset what was counted before.
+    /// Installing a snapshot neither increases nor resets the work counters.
     @Test func aSnapshotLeavesTheWorkAsItIs() throws {
         var log = TestLog()
         try log.put("key", "value")

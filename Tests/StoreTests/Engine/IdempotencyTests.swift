@@ -33,7 +33,7 @@ import VikWire
             return decision
         }
 
-        /// The leader has served for so long, and ends what it finds.
+        /// Advances the leader's clock to `milliseconds` and expires everything that is due.
         func wait(until milliseconds: UInt64) throws {
             let due = try engine.view().deadlines(
                 from: ListedDeadlines.start, after: milliseconds, in: 1, limit: 1_000, maxBytes: 1 << 20
@@ -55,7 +55,7 @@ import VikWire
         #expect(try store.value == "b")
     }
 
-    /// What a plain write does, it does with a key, too.
+    /// A plain write behaves the same with an idempotency key.
     @Test func aCommandDoesNotLookAtWhatWasThere() throws {
         let store = try Store()
         _ = try store.apply(.command, Command.put(key: [1], value: [1]))
@@ -64,7 +64,7 @@ import VikWire
         #expect(try store.engine.view().execute(.get(key: [1])) == .value(StoredValue(bytes: [2], version: 2)))
     }
 
-    /// A refusal stays one, although the conditions would hold by now.
+    /// A rejected transaction is rejected again on retry, even if its conditions now hold.
     @Test func refusalsAreRemembered() throws {
         let store = try Store()
         var transaction = Transaction(
@@ -78,7 +78,7 @@ import VikWire
         #expect(try store.value == nil)
     }
 
-    /// Whoever has said since when there can have been a first run never gets a second one.
+    /// A request that states the earliest point at which it could have first run is never applied twice.
     @Test func whatIsForgottenIsNotRepeated() throws {
         let store = try Store()
         #expect(try store.put("a", "first") == Decision(.then))
@@ -100,13 +100,13 @@ import VikWire
         #expect(try store.put("3", "3") { $0.maxKeys = 10 }.firstRun == 4)
         try store.wait(until: 11 * 60_000)
         #expect(try store.put("x", "x") { $0.maxKeys = 10 } == Decision(.then))
-        // Two make way for one, so that there are fewer in the end.
+        // Each new key evicts two old ones, so the count shrinks.
         #expect(store.engine.statistics.idempotencyKeys == 9)
         #expect(try store.put("2", "2").firstRun == 3)
         #expect(try store.put("1", "1", since: 1) == Decision(.keyForgotten))
     }
 
-    /// A node that gets a snapshot must answer repetitions as the others do.
+    /// A node that installs a snapshot must respond to retries as the other nodes do.
     @Test func snapshotsHaveThem() throws {
         let store = try Store()
         #expect(try store.put("a", "first") == Decision(.then))
@@ -120,7 +120,7 @@ import VikWire
         #expect(try store.put("a", "first").firstRun == 1)
     }
 
-    /// What a store without them writes is what it wrote before, so that an earlier build may read it.
+    /// A store without idempotency keys keeps the older table format, so that an earlier build can read it.
     @Test func onlyKeysNeedNewTables() throws {
         for (key, version) in [(nil, 2), (IdempotencyKey([1], for: ByteBuffer()), 5)] as [(IdempotencyKey?, UInt32)] {
             var transaction = Transaction(then: [.put(key: [1], value: [])])

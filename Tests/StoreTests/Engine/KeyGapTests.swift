@@ -4,7 +4,7 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// Ranges are deleted where many keys were deleted before. What that takes shows in how many entries one call applies.
+/// Range deletes over many already deleted keys. Their cost shows in the number of entries that one call applies.
 @Suite struct KeyGapTests {
     private static let deletedKeys = 20_000
 
@@ -19,7 +19,7 @@ import VikWire
         return command
     }
 
-    /// An engine whose log has deleted its keys, but for the first and the last.
+    /// An engine in which all keys except the first and the last have been deleted.
     private static func desert() throws -> (TestLog, Engine) {
         var log = TestLog()
         for first in stride(from: 0, to: deletedKeys, by: 1_000) {
@@ -39,7 +39,7 @@ import VikWire
         return Transaction(then: Array(repeating: deletion, count: times)).encoded()
     }
 
-    /// How many of the entries that `engine` lacks each further call applies.
+    /// Applies the entries that `engine` lacks, and returns the number applied by each call.
     private static func runs(_ log: TestLog, _ engine: Engine) throws -> [Int] {
         var runs: [Int] = []
         while Int(engine.appliedIndex) < log.entries.count {
@@ -53,23 +53,23 @@ import VikWire
         return runs
     }
 
-    /// The first one steps over them, and everybody gets an answer before the next one begins.
+    /// The first range delete steps over the deleted keys, and results are returned before the next one begins.
     @Test func deletedKeysAreSteppedOverOnce() throws {
         var (log, engine) = try Self.desert()
         for _ in 0..<50 { try log.append(Self.deletion(1..<Self.deletedKeys, times: 16), kind: .transaction) }
-        // Parts of it, and more than it.
+        // Ranges within the gap, and ranges that extend beyond it.
         for number in 1...20 { try log.append(Self.deletion(number..<10_000 + number, times: 1), kind: .transaction) }
         #expect(try Self.runs(log, engine) == [1, 69])
     }
 
-    /// A range ends where it ends, however many deleted keys follow.
+    /// The scan stops at the end of the range, however many deleted keys follow.
     @Test func nobodyLooksBehindTheRange() throws {
         var (log, engine) = try Self.desert()
         for number in 1...50 { try log.append(Self.deletion(number..<number + 10, times: 1), kind: .transaction) }
         #expect(try Self.runs(log, engine) == [50])
     }
 
-    /// Keys that are written into a gap are found there, whoever writes them.
+    /// Keys written into a gap are found, whichever kind of entry wrote them.
     @Test func writtenKeysAreFound() throws {
         var (log, engine) = try Self.desert()
         let all = Self.deletion(1..<Self.deletedKeys, times: 1)

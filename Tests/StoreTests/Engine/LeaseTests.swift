@@ -4,7 +4,7 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// What the engine does with leases and deadlines that no random test comes to.
+/// Lease and deadline cases that the randomized tests do not reach.
 @Suite struct LeaseTests {
     private static func key(_ number: Int) -> [UInt8] { Array("k\(number)".utf8) }
 
@@ -12,7 +12,7 @@ import VikWire
         Transaction(then: keys.map { .put(key: key($0), value: [], lifetime) }).encoded()
     }
 
-    /// It has as many keys as it may. Those that others have overwritten do not count, but nobody says that they were.
+    /// Fills a lease to its key limit. Overwritten keys no longer count, but the lease is not notified of overwrites.
     @Test func aLeaseHasAThousandKeys() throws {
         let engine = try Engine.open()
         var index: LogIndex = 0
@@ -28,14 +28,14 @@ import VikWire
         }
         _ = try apply(.lease, LeaseCommand.grant(milliseconds: 60_000).encoded())
         #expect(try outcome(0..<999) == .then)
-        // What it has counts once.
+        // Keys that are already attached are not counted twice.
         #expect(try outcome(0..<999) == .then)
         #expect(try outcome(998..<1_001) == .leaseFull)
         #expect(try engine.get("k1000") == nil)
         #expect(try outcome(999..<1_000) == .then)
         #expect(try outcome(1_000..<1_001) == .leaseFull)
         for number in 0..<5 { _ = try apply(.command, Command.put(key: Self.key(number), value: [1])) }
-        // To count takes reads, so it is done now and then.
+        // Recounting costs reads, so it happens only occasionally.
         #expect(try outcome(1_000..<1_001) == .leaseFull)
         for _ in 0..<1_000 { _ = try apply(.noOp, ByteBuffer()) }
         #expect(try outcome(1_000..<1_005) == .then)
@@ -43,7 +43,7 @@ import VikWire
         #expect(try engine.view().items().count == 5)
     }
 
-    /// What a store without them writes is what it ever wrote, so that an earlier build may read it.
+    /// A store without expiring keys keeps the older table format, so that an earlier build can read it.
     @Test func onlyWhatEndsNeedsNewTables() throws {
         for (payload, version) in [(Self.put(0..<1, .unlimited), 2), (Self.put(0..<1, .limited(1_000)), 4)] {
             let disk = MemoryFileSystem()

@@ -101,7 +101,7 @@ struct ModelPlan {
     let hasLargeValues: Bool
     private var random: SplitMix64
     private let maxKeyBytes: Int
-    /// The end of some keys. A long one makes the edits of the manifest long.
+    /// A suffix for some keys. A long suffix produces long manifest edits.
     private let ending: [UInt8]
     private var views = [Model?](repeating: nil, count: ModelPlan.viewSlots)
     var longestKeyBytes: Int { maxKeyBytes + ending.count }
@@ -187,7 +187,7 @@ struct ModelPlan {
         case 32..<34: try log.append(LeaseCommand.random(on: log.model.cluster, &random).encoded(), kind: .lease)
         case 0: try log.append(ByteBuffer(), kind: .noOp)
         case 1:
-            // Applying transactions reads its level.
+            // Applying a transaction reads the cluster's level from the configuration.
             let member = Member(id: MemberID(rawValue: 1), store: .zero, address: "a:1", nodeName: "\(random.next())")
             let configuration = Configuration(clusterID: ClusterID(using: &random), members: [member], level: .newest)
             try log.append(configuration.encoded(), kind: .configuration)
@@ -261,7 +261,7 @@ struct ModelPlan {
     }
 
     private func walk(from start: [UInt8], _ steps: [Bool]) -> [RangePage.Item?] {
-        // A cursor does not say which version it is.
+        // A cursor does not report versions.
         let items = log.model.items(from: [], to: []).map { RangePage.Item(key: $0.key, value: $0.value, version: 0) }
         let user = items.firstIndex { !$0.key.lexicographicallyPrecedes(start) }
         var position = user ?? items.endIndex

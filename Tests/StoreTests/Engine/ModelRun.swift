@@ -7,7 +7,7 @@ import VikWire
 /// Runs a ``ModelPlan`` on an engine with its own options, as a node would: the log outlives the engine, and after a
 /// crash it is applied again from the flushed position.
 struct ModelRun {
-    /// What the engine is doing when a call of the file system fails.
+    /// What the engine is doing when a file system call fails.
     private enum Phase {
         case start, read, flush, merge, install
     }
@@ -24,7 +24,7 @@ struct ModelRun {
     private var views = [EngineView?](repeating: nil, count: ModelPlan.viewSlots)
     /// The last index applied.
     private var written: LogIndex = 0
-    /// The last flushed index seen. No crash may take it back.
+    /// The last flushed index seen. It must not decrease after a crash.
     private var acknowledged: LogIndex = 0
     private var phase = Phase.start
     private var keep = MemoryFileSystem.Keep.none
@@ -36,8 +36,7 @@ struct ModelRun {
         try open()
     }
 
-    /// - Returns: the answer of the operation; nil if it has none, or if a crash or restart took the view that it
-    ///   reads.
+    /// - Returns: the operation's result; nil if it has none, or if its view was lost in a crash or restart.
     mutating func execute(_ operation: ModelOperation) throws -> ModelAnswer? {
         do {
             return try attempt(operation)
@@ -114,7 +113,7 @@ struct ModelRun {
         engine.forgetEffects(through: engine.appliedIndex)
         while try runJob(engine) {}
         try expectEqual(engine, log.model)
-        // Leases go on, and may name keys.
+        // Leases remain, and may still list keys.
         let known = try ClusterModel(of: engine).records
         let left = engine.statistics.tableBytes
         if left > 0 { covered[.leftAfterClearing] += 1 }
@@ -127,7 +126,7 @@ struct ModelRun {
         try expectEqual(engine, log.model)
         let rest = engine.statistics.levels
         try #require(rest.allSatisfy { $0.tombstones == 0 }, "\(rest)")
-        // What the cluster knows, and what the last transaction did, which goes with the next merge.
+        // Only the cluster's records remain, plus the last transaction's effects, which the next merge drops.
         try #require(rest.reduce(0) { $0 + $1.entries } <= UInt64(known + 1), "\(rest)")
         if engine.statistics.counters.mergesByCause[.tombstones] ?? 0 > 0 { covered[.reclaimed] += 1 }
     }
@@ -228,7 +227,7 @@ struct ModelRun {
         return true
     }
 
-    /// Reads CURRENT without a call that counts for the next crash.
+    /// Reads CURRENT without counting towards the next crash point.
     private var manifestNumber: [UInt8] {
         Array(fileSystem.contents(of: Self.directory + "/CURRENT")![12..<20])
     }
@@ -310,7 +309,7 @@ struct ModelRun {
         try apply(upTo: written, opened)
     }
 
-    /// The power fails, sometimes again during the next start. Then the operation is repeated.
+    /// The power fails, sometimes again during the next start. Then the operation is retried.
     private mutating func recover(from error: StorageError, in operation: ModelOperation) throws -> ModelAnswer? {
         count(error)
         if let engine { acknowledged = max(acknowledged, engine.flushed.index) }

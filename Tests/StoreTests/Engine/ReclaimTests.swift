@@ -5,8 +5,8 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// Deleted and overwritten values free their disk space: by itself if tombstones show it, and otherwise when the disk
-/// is nearly full or an operator asks for it.
+/// The disk space of deleted and overwritten values is reclaimed: automatically if tombstones reveal it, and otherwise
+/// when the disk is nearly full or an operator requests it.
 struct ReclaimTests {
     private static let keys = 300
 
@@ -76,7 +76,7 @@ struct ReclaimTests {
         #expect(fileSystem.usedBytes < Int(full) / 5)
     }
 
-    /// Deletes that only the log has are counted again when a restart applies them.
+    /// Unflushed deletes are counted again when a restart replays them.
     @Test func aRestartBeforeTheFlushForgetsNothing() throws {
         let fileSystem = MemoryFileSystem()
         var options = Self.options()

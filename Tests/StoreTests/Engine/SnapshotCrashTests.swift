@@ -182,7 +182,7 @@ struct SnapshotCrashTests {
         #expect(failures > 50)
     }
 
-    /// If the disk is full, the snapshot is refused and leaves no file. Once there is room, it can be received again.
+    /// If the disk is full, the snapshot is rejected and leaves no file. Once there is room, it can be received again.
     @Test func fullDiskIsSurvived() throws {
         let snapshot = try Snapshot()
         var refused = 0

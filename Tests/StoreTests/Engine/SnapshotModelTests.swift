@@ -144,7 +144,7 @@ struct SnapshotModelTests {
             try target.engine.install(writer, at: position)
         }
 
-        /// Applies more entries after the snapshot, here and after a restart.
+        /// Applies more entries after the snapshot, both before and after a restart.
         private mutating func goOn(_ position: FlushedPosition) throws {
             try source.log.appendRandom(10, &random)
             try source.log.bringUp(source.engine)

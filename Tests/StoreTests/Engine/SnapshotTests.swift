@@ -11,7 +11,7 @@ struct SnapshotTests {
         try fileSystem.list("/db").filter { $0.hasSuffix(".sst") }
     }
 
-    /// An engine with another state, partly in tables.
+    /// An engine with a different state, partly in tables.
     private static func used(_ fileSystem: MemoryFileSystem) throws -> (engine: Engine, log: TestLog) {
         let engine = try Engine.open(fileSystem)
         var log = TestLog()
@@ -129,7 +129,7 @@ struct SnapshotTests {
         #expect(try engine.view().items().count == 100)
     }
 
-    /// A snapshot that is abandoned, released or refused leaves no file.
+    /// A snapshot that is abandoned, released or rejected leaves no file.
     @Test func whatIsNotInstalledIsRemoved() throws {
         let fileSystem = MemoryFileSystem()
         let (engine, log) = try Self.used(fileSystem)
@@ -179,7 +179,7 @@ struct SnapshotTests {
             record { $0.space = 0 },
             record { $0.kind = 2 },
             record { $0.kind = 0 },
-            // Heads without an end, from the future, and about to overflow.
+            // Heads that are unterminated, from the future, or about to overflow.
             record { ($0.kind, $0.value) = (3, [9, 1]) },
             record { ($0.kind, $0.value) = (3, head(created: 4, writes: 1)) },
             record { ($0.kind, $0.value) = (3, head(created: 0, writes: 1)) },
@@ -222,7 +222,8 @@ struct SnapshotTests {
         #expect(try engine.view().items().map(\.key) == [[5], [6]])
     }
 
-    /// Cuts a small chunk at every byte, and flips every byte. What is still a snapshot is accepted, all else refused.
+    /// Truncates a small chunk at every byte, and flips every byte. The result is accepted only if it is still a valid
+    /// snapshot.
     @Test func damagedChunksAreRefusedOrStillSnapshots() throws {
         let fileSystem = MemoryFileSystem()
         let (engine, log) = try Self.used(fileSystem)

@@ -29,7 +29,7 @@ struct TableBytes {
         bytes = try #require(fileSystem.contents(of: path))
     }
 
-    /// That of its format.
+    /// The table's format version.
     var version: UInt32 { integer(at: bytes.count - Self.footerBytes + 44) }
 
     func integer<Number: FixedWidthInteger>(at offset: Int) -> Number {

@@ -4,7 +4,7 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// The table cache keeps to its limits, and reads are correct whatever they are.
+/// The table cache stays within its limits, and reads are correct with any limits.
 @Suite struct TableCacheTests {
     private let files = OpenFileCount()
 
@@ -76,7 +76,7 @@ import VikWire
             let before = files.opened
             _ = try engine.get("key-\(number)")
             #expect(files.opened == before + 1)
-            // The hand skips a table that was read since it last passed.
+            // The clock hand skips a table that was read since it last passed.
             #expect(try engine.get("key-3") == "value-3")
             #expect(files.opened == before + 1, "the table of key-3 was pushed out by that of key-\(number)")
         }
@@ -97,7 +97,7 @@ import VikWire
         for number in 0..<8 {
             #expect(cursor.userKey.elementsEqual("key-\(number)".utf8))
             try cursor.next()
-            // Others take the only place in the meantime.
+            // Other tables take the only cache slot in the meantime.
             #expect(try engine.get("key-\(7 - number)") == "value-\(7 - number)")
         }
         #expect(cursor.userKey.elementsEqual("shared".utf8))

@@ -72,7 +72,7 @@ struct TableTests {
         }
     }
 
-    /// The index has very little of long keys that differ early.
+    /// The index stores only short prefixes of long keys that differ early.
     @Test func theIndexHasOnlyWhatTellsBlocksApart() throws {
         var options = EngineOptions()
         options.memtableMaxBytes = 2 << 20

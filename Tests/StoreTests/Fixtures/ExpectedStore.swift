@@ -3,7 +3,7 @@ import NIOCore
 import VikDB
 import VikWire
 
-/// The expected contents of a fixture's store, from its `expected.json`. No codec of VikDB takes part in reading it.
+/// The expected contents of a fixture's store, from its `expected.json`. It is read without any of VikDB's codecs.
 struct ExpectedStore: Codable, Equatable {
     struct Position: Codable, Equatable {
         var index: LogIndex
@@ -45,7 +45,7 @@ struct ExpectedStore: Codable, Equatable {
         var kind: String
         var operations: [Operation]?
         var configuration: Members?
-        /// Of a transaction, as it is.
+        /// The raw payload of a transaction.
         var payload: String?
     }
 
@@ -53,10 +53,10 @@ struct ExpectedStore: Codable, Equatable {
         var key: String
         var value: String
         var version: LogIndex
-        /// Only where a transaction has written to a key that was there before.
+        /// Set only if a transaction has written to an existing key.
         var created: LogIndex?
         var writes: UInt64?
-        /// Only of keys that end by themselves.
+        /// Set only for keys that expire.
         var deadline: UInt64?
         var lease: LogIndex?
     }

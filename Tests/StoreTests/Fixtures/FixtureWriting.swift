@@ -392,8 +392,8 @@ final class StoreMaker {
         store = nil
     }
 
-    /// The tables are on the levels where they are wanted: at least so many on each, because effects of transactions
-    /// have tables of their own.
+    /// Requires at least the given number of tables on each level. There may be more, because transaction effects have
+    /// tables of their own.
     private func requireTables(_ counts: [Int]) throws {
         let levels = store!.engine.statistics.levels.map(\.tables)
         for (level, tables) in levels.enumerated() {

@@ -50,7 +50,7 @@ struct FileDumpTests {
         #expect(lines[5].hasSuffix(" is current"))
     }
 
-    /// What transactions did that their entries do not tell.
+    /// Transaction effects that cannot be derived from the log entries.
     @Test func effects() throws {
         let fileSystem = MemoryFileSystem()
         let engine = try Engine.open(directory: "/db", fileSystem: fileSystem)
@@ -114,7 +114,7 @@ struct FileDumpTests {
         #expect(lines.count == 1 && lines[0].hasPrefix("store ") && lines[0].count == 38)
     }
 
-    /// A file is recognized by its contents, or by its name if these are damaged. Other files are refused.
+    /// A file is recognized by its contents, or by its name if these are damaged. Other files are rejected.
     @Test func kindsAreRecognized() throws {
         let fileSystem = try SmallStore().fileSystem
         for (path, bytes) in try SmallStore.files(fileSystem) {

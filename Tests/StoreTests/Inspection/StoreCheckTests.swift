@@ -44,7 +44,7 @@ struct StoreCheckTests {
         #expect(!fileSystem.exists(SmallStore.log + "/lock"))
     }
 
-    /// A file system without locks is no reason to learn nothing.
+    /// The check still runs on a file system without locks.
     @Test(arguments: [ENOLCK, EOPNOTSUPP]) func whereNothingCanBeLocked(code: Int32) throws {
         let fileSystem = try Self.store()
         fileSystem.failNext("lock", code: code)
@@ -144,7 +144,7 @@ struct StoreCheckTests {
         #expect(Set(try segments().problems.map(\.path)) == [before, damaged])
     }
 
-    /// If nothing valid names the tables, each of them is read all the same.
+    /// Every table is read even if no valid manifest lists it.
     @Test func tablesAreReadWithoutAManifest() throws {
         for name in ["CURRENT", "MANIFEST-000003"] {
             let fileSystem = try Self.store()

@@ -69,7 +69,7 @@ struct StoreCorruptionTests {
         }
     }
 
-    /// The offset from which on a file contains nothing of importance.
+    /// The offset at which a file's meaningful contents end.
     private func endOfRecords(_ name: String, _ bytes: [UInt8]) throws -> Int {
         switch name {
         case "wal/00000001.log":

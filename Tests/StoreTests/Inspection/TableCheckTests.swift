@@ -4,8 +4,8 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// Tables with valid checksums but inconsistent contents, as no engine writes them. The check finds even what no reader
-/// would notice.
+/// Tables with valid checksums but inconsistent contents, which no engine writes. The check finds even inconsistencies
+/// that no reader would notice.
 struct TableCheckTests {
     enum Forgery: CaseIterable {
         case filterDenies, filterOfHalfALine, keysOutOfOrder, keyOfTheNextBlock, unknownKind, tombstoneWithValue
@@ -35,7 +35,7 @@ struct TableCheckTests {
                 table.sealFooter()
                 return (filter.offset, "a filter of 32 bytes is not made of whole lines")
             case .keysOutOfOrder:
-                // Of the second key, which shares the first bytes of the first one.
+                // Changes the second key, which shares a prefix with the first.
                 table.bytes[second + 8] = 0
                 table.seal(first)
                 table.bytes.replaceSubrange(filter.contents, with: repeatElement(0xff, count: filter.length))
@@ -58,11 +58,14 @@ struct TableCheckTests {
                 table.seal(first)
                 return (0, "a key was written by entry 53, which the tables do not hold")
             case .keyBehindItsIndexEntry:
-                // The last index entry is the last key, entry included; now it is one of an entry that came later.
+                // The last index entry holds the last key, including its log index. Change that to a later log index.
                 let last = index.offset + index.length - 4 * (blocks.count + 1) - 12 - 13
                 table.set(UInt64(1 << 40), at: last)
                 table.seal(index)
-                return (index.offset, "the index ends the block at offset \(blocks.last!.offset) before that block's last key")
+                return (
+                    index.offset,
+                    "the index ends the block at offset \(blocks.last!.offset) before that block's last key"
+                )
             case .blocksSwapped:
                 let handle = index.offset + 8 + Int(table.integer(at: index.offset + 2) as UInt16)
                 table.set(UInt64(blocks[1].offset), at: handle)

@@ -3,8 +3,8 @@ import Testing
 import VikDB
 import VikTestSupport
 
-/// A disk that runs a closure once, just before or after a file is next opened for reading, in place of another thread
-/// that gets in between.
+/// A disk that runs a closure once, just before or after a file is next opened for reading, to simulate interleaving
+/// with another thread.
 final class InterruptedFileSystem: ForwardingFileSystem {
     enum Moment {
         case before

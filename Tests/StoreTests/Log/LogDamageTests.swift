@@ -83,7 +83,7 @@ import VikWire
         expectCorrupt(renamed, "00000001.log")
     }
 
-    /// Behind the end is an intact copy of an earlier record, which would supersede everything after it.
+    /// Past the end is an intact copy of an earlier record, which would supersede everything after it.
     @Test func aWholeRecordOfAnotherPlaceIsNotRead() throws {
         let fileSystem = MemoryFileSystem()
         let (log, _) = try openLog(fileSystem)
@@ -137,7 +137,7 @@ import VikWire
         }
     }
 
-    /// Data from a newer build is refused and never skipped: the kind or flags of an entry, the kind of a record, the
+    /// Data from a newer build is rejected and never skipped: the kind or flags of an entry, the kind of a record, the
     /// format of a file.
     @Test(arguments: [(64 + 32 + 4, "entry kind"), (64 + 32 + 5, "entry flags"), (64 + 24, "kind"), (11, "format")])
     func theUnknownIsRefused(offset: Int, word: String) throws {

@@ -189,7 +189,7 @@ import VikWire
         #expect(try openLog(fileSystem).recovered.firstIndex == 42)
     }
 
-    /// No file may be removed before the log can durably do without it.
+    /// No file may be removed until the durable log no longer needs it.
     @Test func aNewSegmentThatFailsDiscardsNothing() throws {
         var isComplete = false
         var calls = 0

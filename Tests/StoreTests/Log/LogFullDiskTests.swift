@@ -5,10 +5,10 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// Writes find no room although it was reserved, as on file systems that copy on write.
+/// Writes run out of space even though it was reserved, as on copy-on-write file systems.
 @Suite struct LogFullDiskTests {
     private static let segment = logDirectory + "/00000001.log"
-    /// Records are of one entry each, and several go into one write.
+    /// Each record holds one entry, and each write holds several records.
     private static let entryBytes = 600 << 10
 
     private static func open(_ fileSystem: MemoryFileSystem) throws(StorageError) -> (LogStore, RecoveredLog) {
@@ -17,7 +17,7 @@ import VikWire
 
     private static func entry(_ index: LogIndex, term: Term) -> Entry { logEntry(index, term: term, bytes: entryBytes) }
 
-    /// Three entries are durable. A write with four more finds no room after two of them.
+    /// Three entries are durable. A write of four more runs out of space after two.
     private static func refusedLog(_ fileSystem: MemoryFileSystem) throws -> LogStore {
         let (log, _) = try open(fileSystem)
         try log.append((1...3).map { entry($0, term: 1) })
@@ -47,8 +47,8 @@ import VikWire
         #expect(try everything(in: again, recovered) == (1...7).map { Self.entry($0, term: 1) })
     }
 
-    /// Another leader's entry takes the place of those that were refused. Its record ends where one of theirs begins,
-    /// which must never follow it: whatever fails or crashes between.
+    /// Another leader's entry replaces the rejected ones. Its record ends exactly where one of theirs begins. That
+    /// stale record must never be read as its successor, despite any error or crash in between.
     @Test(arguments: MemoryFileSystem.Keep.allCases)
     func whatWasRefusedNeverFollowsOtherEntries(keep: MemoryFileSystem.Keep) throws {
         var random = SplitMix64(seed: 3)
@@ -79,7 +79,7 @@ import VikWire
         #expect(lengths.contains(3) || keep == .all)
     }
 
-    /// A term that is not saved cannot be told, so whoever saves it waits; who may do without does not.
+    /// A term must be saved before it is announced, so a required save waits for space. An optional save does not.
     @Test func theHardStateWaitsForRoom() throws {
         let fileSystem = MemoryFileSystem()
         let (log, _) = try Self.open(fileSystem)
@@ -114,7 +114,7 @@ import VikWire
         #expect(throws: lost) { try refused.append([Self.entry(4, term: 1)]) }
     }
 
-    /// On NFS the error may be that of the write before, which no sync would report again.
+    /// On NFS the error may belong to the previous write, and no sync would report it again.
     @Test func aRefusalBehindUnsyncedEntriesIsFinal() throws {
         let fileSystem = MemoryFileSystem()
         let (log, _) = try Self.open(fileSystem)

@@ -118,7 +118,7 @@ struct LogModel {
     }
 }
 
-/// All entries of the log, read in portions.
+/// All entries of the log, read in batches.
 func everything(in store: LogStore, _ recovered: RecoveredLog) throws(StorageError) -> [Entry] {
     var entries: [Entry] = []
     while recovered.firstIndex + UInt64(entries.count) <= recovered.lastIndex {

@@ -40,7 +40,8 @@ import VikWire
         #expect(fileSystem.callCount == calls + 2)
     }
 
-    /// Where first writes cost more, zeros go ahead of the records; behind many records they would not pay.
+    /// Where the first write to a block costs more, zeros are written ahead of the records. This would not pay off
+    /// after a large batch of records.
     @Test func recordsOverwriteZeros() throws {
         for (count, expected) in [(10, 2...3), (300, 100...100)] {
             let disk = ExtentRecorder()

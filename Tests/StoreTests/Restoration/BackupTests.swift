@@ -5,7 +5,7 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// Backup files: what they hold, and that none with a fault passes for a good one.
+/// The contents of backup files, and the detection of damaged ones.
 @Suite struct BackupTests {
     @Test(arguments: [1, 47, 1_000, 1 << 20]) func whatItHolds(pieceBytes: Int) throws {
         let source = try LastMember()
@@ -19,7 +19,7 @@ import VikWire
         #expect(reader.bytesRead == UInt64(source.backup.count))
     }
 
-    /// What the first build with backups wrote, which every later one can restore.
+    /// A backup from the first build that supported them. Every later build must be able to restore it.
     @Test func theFixture() throws {
         let path = Fixtures.folder("backup-1").appending(path: "small.vik").path
         let bytes = try PosixFileSystem().open(path, .read).bytes(at: 0, count: 1 << 20)
@@ -56,7 +56,7 @@ import VikWire
         #expect(throws: BackupError.self) { try LastMember.verify(backup + [0]) }
     }
 
-    /// Every frame is whole, but one is missing, or comes twice.
+    /// Every frame is intact, but one is missing or duplicated.
     @Test func everyMissingPartIsFound() throws {
         let backup = try LastMember().backup
         var frames: [Range<Int>] = []
@@ -75,7 +75,7 @@ import VikWire
         }
     }
 
-    /// Parts of two backups, each of them whole.
+    /// Splices parts of two intact backups.
     @Test func splicedBackups() throws {
         let (one, other) = (try LastMember().backup, try LastMember(salt: 2).backup)
         for cut in stride(from: 48, to: min(one.count, other.count), by: 1) {

@@ -77,7 +77,7 @@ struct LastMember {
         withExtendedLifetime(identity) {}
     }
 
-    /// The state that the backup has.
+    /// The state in the backup.
     var backedUp: Model {
         get throws {
             let source = try Self.read(fileSystem.copy())
@@ -131,7 +131,7 @@ struct LastMember {
 }
 
 extension Engine {
-    /// Whether clients read what the model has, with its versions.
+    /// Expects the user data and its versions to match the model.
     func expectUserData(of model: Model, _ comment: Comment = "") throws {
         let found = try view().items()
         try #require(found == model.items(from: [], to: []), comment)

@@ -64,14 +64,14 @@ import VikWire
         #expect(configurations.count == 1)
     }
 
-    /// Two lives of one backup share nothing, also if the first one was as busy as a cluster can be.
+    /// Two clusters restored from one backup share nothing, even if the first ran at the highest possible write rate.
     @Test func laterClustersBeginLater() throws {
         let backup = try LastMember().backup
         let first = try restore(backup, into: MemoryFileSystem(), seed: 1)
         let second = try restore(backup, into: MemoryFileSystem(), at: Self.time + 60, seed: 2)
         #expect(second.clusterID != first.clusterID)
         #expect(second.index >= first.index + 60 * 100_000)
-        // A clock that is wrong makes it leap all the same, and costs later ones nothing.
+        // The index jumps ahead even if the clock is wrong, without affecting later restores.
         for time in [0, .max] as [UInt64] {
             let leap = try restore(backup, into: MemoryFileSystem(), at: time)
             #expect(leap.index > 1 << 32 && leap.index < 1 << 34)
@@ -92,7 +92,7 @@ import VikWire
         return Succession.index(after: last, above: floor, at: time, using: &random)
     }
 
-    /// Whatever is known of the former cluster, and whatever the clock says.
+    /// Holds for any state of the former cluster and any clock reading.
     @Test(arguments: [0, 1_000, 1 << 42, 1 << 47] as [LogIndex], [0, time, .max] as [UInt64])
     func clustersOfOneMomentShareNoVersion(last: LogIndex, time: UInt64) throws {
         let indexes = try (1...20).map { try #require(Self.succession(after: last, at: time, seed: $0)) }.sorted()
@@ -100,8 +100,8 @@ import VikWire
         #expect(indexes[0] > last && indexes[19] < MemberID.indexLimit)
     }
 
-    /// One day of an unlucky operator: whatever is restored or recovered later has the higher versions, though none of
-    /// the backups knows of the clusters after it.
+    /// Several restores and recoveries in one day: each gets higher versions than the last, although no backup knows of
+    /// the clusters created after it.
     @Test func laterClustersOfOneDayBeginLater() throws {
         let hour: UInt64 = 3_600
         let first = try #require(Self.succession(after: 1_000, seed: 2))
@@ -119,7 +119,7 @@ import VikWire
         }
     }
 
-    /// The clock of the machine is behind, and its operator knows what clients have seen.
+    /// The machine's clock is behind, and the operator knows which versions clients have seen.
     @Test func versionsBeginAboveWhatTheOperatorNames() throws {
         let seen: LogIndex = 5 << 40
         #expect(try #require(Self.succession(after: 1_000)) < seen)
@@ -158,7 +158,7 @@ import VikWire
         #expect(fileSystem.callCount == 0)
     }
 
-    /// After a crash at any call no node starts on a part, and the restore can be run again.
+    /// After a crash at any call, no node starts on a partial store, and the restore can be run again.
     @Test(arguments: MemoryFileSystem.Keep.allCases)
     func restoreCrashesAtEveryCall(keep: MemoryFileSystem.Keep) throws {
         let source = try LastMember()
@@ -174,7 +174,7 @@ import VikWire
             let copy = fileSystem.copy()
             do {
                 let new = try read(copy)
-                // Nothing at all was written, or everything.
+                // Either nothing or everything was written.
                 if new.state.lastIndex > 0 {
                     try new.engine.expectUserData(of: expected, "crash after \(calls) calls, keep \(keep)")
                     complete += 1
@@ -187,7 +187,7 @@ import VikWire
                 refused += 1
             }
             if (try? restore(source.backup, into: fileSystem, seed: 6)) == nil {
-                // It was complete already.
+                // The restore had already completed.
                 try #require(try read(fileSystem).state.lastIndex > 0, "crash after \(calls) calls, keep \(keep)")
             }
             try read(fileSystem).engine.expectUserData(of: expected, "crash after \(calls) calls, keep \(keep)")
@@ -197,7 +197,7 @@ import VikWire
         #expect(refused > 20 && complete > 0)
     }
 
-    /// The stores of a cluster are finished one after the other, and a run that was cut off in between can be repeated.
+    /// A cluster's stores are finished one at a time, and a run that is interrupted between them can be retried.
     @Test func restoreOfAClusterCrashesAtEveryCall() throws {
         let source = try LastMember()
         let expected = try source.backedUp
@@ -209,7 +209,7 @@ import VikWire
             let isDone = (try? restore(source.backup, into: fileSystem, places)) != nil
             let wasReached = fileSystem.hasReachedCrashPoint
             fileSystem.crash(keep: .random, using: &random)
-            // What cannot be repeated was complete already.
+            // If the retry is rejected, the restore had already completed.
             if !isDone { _ = try? restore(source.backup, into: fileSystem, places, seed: 6) }
             var stores: Set<[StoreID]> = []
             for number in 1...3 {
@@ -283,7 +283,7 @@ import VikWire
                 let contents = try LastMember.read(fileSystem.copy())
                 if contents.state.configurations.last?.configuration.clusterID == LastMember.clusterID {
                     try #require(!isDone, comment)
-                    // What was never committed is still nothing else.
+                    // Uncommitted entries are still uncommitted.
                     try #require(contents.state.hardState.commit == LogIndex(LastMember.committed), comment)
                     try #require(contents.entries.count == LastMember.last, comment)
                     former += 1

@@ -52,8 +52,8 @@ import VikDB
         let isThere = OneTimeEvent()
     }
 
-    /// Runs what must not wait for the reader, on a thread of its own: a writer that blocks fails the test, and does
-    /// not hang it.
+    /// Runs code that must not wait for the reader. It gets its own thread, so that a blocked writer fails the test
+    /// instead of hanging it.
     private static func withoutWaiting<Value: Sendable>(_ body: @escaping @Sendable () -> Value) throws -> Value {
         let result = Result<Value>()
         let isStarted = DetachedThread.run {

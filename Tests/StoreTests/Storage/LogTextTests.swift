@@ -1,7 +1,7 @@
 import Testing
 import VikDB
 
-/// Names of strangers in the lines of a log.
+/// Untrusted names in log lines.
 @Suite struct LogTextTests {
     @Test func deceptiveCharactersAreReplaced() {
         let ranges: [ClosedRange<UInt32>] = [

@@ -134,7 +134,7 @@ import VikWire
         }
     }
 
-    /// Who only reads keeps writers off and is kept off by them, but not by other readers.
+    /// A read lock conflicts with write locks, but not with other read locks.
     @Test func aLockForReadingNeedsNoWritableFile() throws {
         try withTemporaryDirectory { root in
             let path = root + "/lock"

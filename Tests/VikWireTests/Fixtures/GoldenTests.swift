@@ -15,7 +15,7 @@ struct GoldenTests {
         "heartbeat-last": "a read round is at most 2^62; rounds are counted from 1 in each term"
     ]
 
-    /// Each version's file has what it added.
+    /// Each version's file holds the values added in that version.
     private static let golden = [
         "protocol-1", "protocol-2", "protocol-2-questions", "protocol-3", "protocol-4",
     ].flatMap(GoldenFile.read)
@@ -43,7 +43,7 @@ struct GoldenTests {
         #expect(types == Set(MessageType.allCases))
     }
 
-    /// Fields that earlier descriptions lack, where they say nothing.
+    /// Removes fields that earlier descriptions lack, if they carry no information.
     private static func withoutLaterFields(_ description: String) -> String {
         [", lease: 0", ", ending: nil", ", firstRun: 0", ", idempotencyKey: nil", ", isBlind: false"].reduce(
             description

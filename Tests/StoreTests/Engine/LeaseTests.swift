@@ -53,4 +53,21 @@ import VikWire
             #expect(try TableBytes(in: "/db", disk).version == UInt32(version))
         }
     }
+
+    /// The count is exported as a counter metric, so it must never decrease.
+    @Test func theCountOfExpiredKeysSurvivesASnapshot() throws {
+        let engine = try Engine.open()
+        func apply(_ kind: EntryKind, _ payload: ByteBuffer) throws {
+            _ = try engine.apply([Entry(index: engine.appliedIndex + 1, term: 1, kind: kind, payload: payload)])
+        }
+        try apply(.lease, LeaseCommand.grant(milliseconds: 60_000).encoded())
+        try apply(.transaction, Self.put(0..<3, .leased(1)))
+        try apply(.lease, LeaseCommand.end(1).encoded())
+        #expect(engine.statistics.counters.endedKeys == 3)
+
+        try engine.install(engine.snapshotWriter(for: 9), at: FlushedPosition(index: 9, term: 1))
+        // The count is published when entries are applied, so a reset would only show after the next one.
+        try apply(.noOp, ByteBuffer())
+        #expect(engine.statistics.counters.endedKeys == 3)
+    }
 }

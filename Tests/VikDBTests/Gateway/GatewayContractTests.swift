@@ -400,8 +400,8 @@ import VikWire
             (.notAnswered(.notLeader(leader: nil)), false, 503, nil, true, "consistency=stale"),
             (
                 .notAnswered(.behind), false, 503, nil, true,
-                "this node is behind: it has not yet applied what this read must see, and the read waited as long as "
-                    + "it may; without min_index, consistency=stale reads what this node has"
+                "this node is behind: it has not yet applied what this read must see, and the read timed out; "
+                    + "without min_index, consistency=stale reads what this node has"
             ),
             (.notAnswered(.overloaded), false, 429, nil, true, "try again"),
             (.notAnswered(.notReady("installing a snapshot")), false, 503, nil, true, "installing a snapshot"),

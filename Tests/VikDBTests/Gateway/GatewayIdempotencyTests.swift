@@ -55,7 +55,7 @@ import VikTestSupport
     @Test(arguments: [
         (["Idempotency-Key:"], "has 0 characters"), (["Idempotency-Key: \(String(repeating: "x", count: 256))"], "256"),
         (["Idempotency-Key: a", "Idempotency-Key: b"], "given twice"), (["Idempotency-Key: ä"], "ASCII"),
-        (["Idempotency-Key: a", "Idempotency-Since: yesterday"], "no version"),
+        (["Idempotency-Key: a", "Idempotency-Since: yesterday"], "not a version"),
     ]) func whatIsWrongIsNamed(headers: [String], mention: String) async throws {
         try await Self.run { _, client in
             let answer = try #require(client.request("PUT", "/kv/YQ==", Self.body, headers: headers))

@@ -61,12 +61,12 @@ import VikWire
         (#"{"then":[{"op":"delete_range","prefix":"YQ==","end_key":"Yg=="}]}"#, "one or the other"),
         (#"{"if":[{"key":"YQ=="}],"then":[{"op":"get","key":"YQ=="}]}"#, #"lacks "value""#),
         (#"{"if":[{"key":"YQ==","value":1}],"then":[]}"#, "target is missing"),
-        (#"{"if":[{"key":"YQ==","target":"version","value":"1"}],"then":[]}"#, "no number"),
+        (#"{"if":[{"key":"YQ==","target":"version","value":"1"}],"then":[]}"#, "not a number"),
         (#"{"if":[{"key":"YQ==","target":"version","op":"=","value":1}],"then":[]}"#, "op is unknown"),
         (#"{"if":[{"key":"YQ==","target":"version","value":-1}],"then":[]}"#, "whole number"),
         (#"{"if":[{"key":"YQ==","target":"version","value":18446744073709551616}],"then":[]}"#, "whole number"),
         (#"{"if":[{"key":"YQ==","target":"exists","op":"<","value":true}],"then":[]}"#, "exists"),
-        (#"{"if":[{"key":"YQ==","target":"value","value":true}],"then":[]}"#, "no string"),
+        (#"{"if":[{"key":"YQ==","target":"value","value":true}],"then":[]}"#, "not a Base64 string"),
     ]) func whatIsWrongIsNamed(body: String, mention: String) throws {
         let failure = #expect(throws: HTTPFailure.self) { try Self.parsed(body) }
         #expect(

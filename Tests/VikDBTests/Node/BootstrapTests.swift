@@ -229,7 +229,8 @@ import VikWire
         #expect(obstacle(hasSeenTerm: true) == nil)
         bootstrap.record(Self.hello(1, .entries))
         #expect(
-            Self.configuration(bootstrap) == nil && obstacle()!.contains("the cluster has data, as node1 (b:1) says"))
+            Self.configuration(bootstrap) == nil
+                && obstacle()!.contains("the cluster has data, according to node1 (b:1)"))
         bootstrap.record(Self.hello(1, nodeName: "node0", .entries))
         #expect(obstacle()!.contains("-node-id node0"))
         bootstrap.record(Self.hello(1, .entries, recorded: Self.member(0).store))

@@ -47,10 +47,10 @@ import VikWire
             Issue.record("a member that does not know questions was asked")
             return
         }
-        #expect(why.contains("earlier version"))
+        #expect(why.contains("older version"))
         let token = node.ask(.metrics, of: "node2")
         node.handle(.appendsCutOff(ShellHarness.member(2)))
-        #expect(Self.refusal(node.outcome(of: token)) == .notReady("the member does not answer"))
+        #expect(Self.refusal(node.outcome(of: token)) == .notReady("the member is not responding"))
         #expect(Self.refusal(node.outcome(of: node.ask(.status, of: "node2"))) != nil)
     }
 
@@ -60,7 +60,7 @@ import VikWire
             node.ask(.status, of: "node2"), node.administer(.promote(nodeName: "node3"), passesOn: true)
         )
         node.waitInVain()
-        #expect(Self.refusal(node.outcome(of: text)) == .notReady("the member does not answer"))
+        #expect(Self.refusal(node.outcome(of: text)) == .notReady("the member is not responding"))
         guard case .unknown? = node.outcome(of: change) else {
             Issue.record("\(String(describing: node.outcome(of: change)))")
             return

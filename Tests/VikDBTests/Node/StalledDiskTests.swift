@@ -77,7 +77,7 @@ import VikWire
         node.tick(Self.stall + 1, running: [.apply, .read])
         #expect(node.status.diskStall != nil)
         #expect(node.status.commitIndex == 2 && node.status.appliedIndex == 1)
-        #expect(node.status.applyStall == "what was committed 2 s ago is not applied yet")
+        #expect(node.status.applyStall == "entries committed 2 s ago are not applied yet")
         #expect(node.metrics.applyBehindMilliseconds == UInt64(Self.stall) * 10)
         node.run(.log, .apply)
         node.tick()

@@ -69,7 +69,7 @@ import VikTestSupport
             try Self.credentials(
                 authorities: Self.authority.files.certificate.cut(by: 100) + Self.authority.files.certificate)
         }
-        #expect(CredentialsError.noCertificate.hint(about: Self.own.key) == ", but private key")
+        #expect(CredentialsError.noCertificate.hint(about: Self.own.key) == ", only private key")
         // Nothing of a key, however it was spoiled.
         let bare = String(decoding: Self.own.key, as: UTF8.self).replacing("KEY-----\n", with: "KEY")
         #expect(CredentialsError.noCertificate.hint(about: Array(bare.utf8)) == "")

@@ -82,7 +82,7 @@ import VikTestSupport
     /// One side says what is wrong, in words.
     @Test(arguments: [
         (["expired.pem"], ["authority.pem"], "the certificate of CN=VikDB tests: expired expired on 2021-01-01 00:00"),
-        (["future.pem"], ["authority.pem"], "is valid from 2110-01-01 00:00 UTC on, and it is 20"),
+        (["future.pem"], ["authority.pem"], "is not valid until 2110-01-01 00:00 UTC, and it is 20"),
         (["node.pem"], ["former-authority.pem"], "the certificate of CN=VikDB tests: authority expired on 2021-01-01"),
         (["node.pem"], ["other-authority.pem"], "is signed by CN=VikDB tests: authority, which is not trusted"),
         (["by-intermediate.pem"], ["authority.pem"], "is signed by CN=VikDB tests: intermediate, which is not trusted"),

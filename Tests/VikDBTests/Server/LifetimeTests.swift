@@ -131,18 +131,18 @@ import VikTestSupport
         ("PUT", "/kv/YQ==", #"{"value":"MQ==","ttl":-1}"#, "\"ttl\" is not a number of seconds"),
         ("PUT", "/kv/YQ==", #"{"value":"MQ==","ttl":"60"}"#, "\"ttl\" is not a number of seconds"),
         ("PUT", "/kv/YQ==", #"{"value":"MQ==","ttl":999999999999999999999}"#, "\"ttl\" is not a number of seconds"),
-        ("PUT", "/kv/YQ==", #"{"value":"MQ==","ttl":60,"lease":7}"#, "exclude each other"),
+        ("PUT", "/kv/YQ==", #"{"value":"MQ==","ttl":60,"lease":7}"#, "are mutually exclusive"),
         ("PUT", "/kv/YQ==", #"{"value":"MQ==","ttl":18446744073709551.999}"#, "\"ttl\" is not a number of seconds"),
         ("PUT", "/raw/a?ttl=1.500h", "1", "\"ttl\" is not a number of seconds"),
         ("PUT", "/raw/a?ttl=60s", "1", "\"ttl\" is not a number of seconds"),
         ("PUT", "/raw/a?ttl=.5", "1", "\"ttl\" is not a number of seconds"),
-        ("PUT", "/raw/a?ttl=60&keep_ttl=true", "1", "exclude each other"),
+        ("PUT", "/raw/a?ttl=60&keep_ttl=true", "1", "are mutually exclusive"),
         ("PUT", "/raw/a?lease=0", "1", "\"lease\" is not the \"id\""),
         ("PUT", "/raw/a?tttl=60", "1", "unknown parameter \"tttl\""),
         ("POST", "/lease", "{}", "\"ttl\" is missing"),
         ("POST", "/lease/renew", #"{"ids":[]}"#, "\"ids\" is missing or empty"),
         ("POST", "/lease/renew", #"{"ids":["7"]}"#, "\"ids\"[0] is not the \"id\""),
-        ("DELETE", "/lease/seven", "", "not the \"id\" of one"),
+        ("DELETE", "/lease/seven", "", "not a valid lease \"id\""),
     ])
     func whatIsNoTimeIsRefused(_ method: String, _ target: String, _ body: String, _ message: String) throws {
         try withNode { node in

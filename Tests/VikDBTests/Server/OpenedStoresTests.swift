@@ -21,7 +21,9 @@ import VikTestSupport
                 try Self.open(root, directory.name, mode: mode)
                 Issue.record("opened")
             } catch {
-                #expect("\(error)".hasPrefix("\(directory.flag) \(root)/\(directory.name): everybody can write there"))
+                #expect(
+                    "\(error)".hasPrefix("\(directory.flag) \(root)/\(directory.name): the directory is world-writable")
+                )
             }
             #expect(access("\(root)/\(directory.name)/lock", F_OK) != 0, "nothing is created")
         }

@@ -157,16 +157,16 @@ import VikWire
         let own = try Self.find(first, store: Self.store(0), stored: stored, local: "10.0.0.2")
         #expect(own.id == alone.id && own.address == Self.cluster[1] && own.peers.isEmpty && own.founders.isEmpty)
         let refusal = Self.refusal(Self.joining("node0"), store: Self.store(0), stored: stored)
-        #expect(refusal.contains("cannot join a cluster with it"), "\(refusal)")
+        #expect(refusal.contains("standalone node's data, so it cannot join a cluster"), "\(refusal)")
         // The others would be empty, and never hear it.
         let several = Self.refusal(Self.bootstrap("node0"), store: Self.store(0), stored: stored)
-        #expect(several.contains("start it with its own address alone"), "\(several)")
+        #expect(several.contains("start it with only its own address, then add"), "\(several)")
 
         let last = Configuration(clusterID: Self.clusterID, members: [Self.founder(0)])
         let again = try Self.find(nil, store: Self.founder(0).store, stored: last)
         #expect(again.id == Self.founder(0).id && again.address == nil && again.founders.isEmpty)
         let member = Self.refusal(nil, store: Self.founder(0).store, stored: Self.stored)
-        #expect(member.contains("not to a node alone"), "\(member)")
+        #expect(member.contains("not a standalone node"), "\(member)")
     }
 
     @Test func machinesWithNewAddresses() throws {
@@ -219,7 +219,7 @@ import VikWire
         let refusal = Self.refusal(
             Self.joining("node9"), store: Self.store(9), stored: Self.stored,
             joined: JoinedMember(id: Self.joiner.id, configuration: other))
-        #expect(refusal.contains("another cluster"), "\(refusal)")
+        #expect(refusal.contains("a different cluster"), "\(refusal)")
     }
 
     // MARK: The own address among those of -cluster (invariant 12)

@@ -105,7 +105,7 @@ import VikWire
         try await Self.member { node in
             node.joinReply.withLock { $0 = nil }
             #expect(await Self.failure(node.port)?.contains("its log says why") == true)
-            #expect(node.log.warnings.count { $0.contains("no majority confirms") } == 1, "\(node.log.warnings)")
+            #expect(node.log.warnings.count { $0.contains("no majority has confirmed") } == 1, "\(node.log.warnings)")
         }
     }
 

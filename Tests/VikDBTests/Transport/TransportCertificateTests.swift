@@ -90,7 +90,7 @@ import VikWire
     @Test func certificateIsNotEnough() async throws {
         try await Self.expectStrangers(
             try Self.credentials(secrets: [Self.secret]), try Self.credentials(secrets: [TransportSecretTests.other]),
-            because: "does not hold the secret of this node's")
+            because: "does not hold this node's secret")
     }
 
     @Test func certificateOfAnotherHost() async throws {

@@ -73,7 +73,7 @@ import VikWire
     }
 
     @Test func differentSecrets() async throws {
-        let texts = ["does not hold the secret of this node's", "may hold another"]
+        let texts = ["does not hold this node's secret", "may hold another"]
         try await Self.strangers([Self.secret], [Self.other], firstLogs: texts, secondLogs: texts)
     }
 
@@ -84,7 +84,7 @@ import VikWire
                 "this node uses -cluster-secret-file, the peer has none", "it may have no -cluster-secret-file",
             ],
             secondLogs: [
-                "the peer encrypts, by -cluster-secret-file or -peer-cert-file, and this node has neither",
+                "the peer encrypts using -cluster-secret-file or -peer-cert-file, and this node has neither",
                 "its log says why",
             ])
     }
@@ -343,7 +343,7 @@ import VikWire
                 try await eventually("several refusals") { refusals.withLock { $0 } >= 4 }
                 #expect(node.seen.withLock { $0.greeted.isEmpty })
             }
-            #expect(far.log.warnings.contains { $0.contains("does not hold the secret of this node's") })
+            #expect(far.log.warnings.contains { $0.contains("does not hold this node's secret") })
         }
     }
 }

@@ -37,7 +37,7 @@ extension ProcessTests {
                 "POST", "members", #"{"node_id":"node2","address":"127.0.0.1:\#(Ports.take())","voter":false}"#)
             #expect(added.status == 200, "\(added.text)")
 
-            // All lines are there once the node has ended.
+            // The audit log is complete once the node has exited.
             node.signal(SIGTERM)
             #expect(try node.waitForExit(within: 15) == .code(0), "\(node.log)")
             let lines = try TextFile.read(path).split(separator: "\n").map {

@@ -6,7 +6,7 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// docs/backup-and-recovery.md: the commands of each section, as they stand, against the cluster that it is about.
+    /// Runs the commands in each section of docs/backup-and-recovery.md, as written, against a matching cluster.
     @Suite struct BackupAndRecoveryTests {
         /// The page's commands by section.
         private static let sections: [String: String] = {
@@ -25,7 +25,7 @@ extension ProcessTests {
             return sections
         }()
 
-        /// A cluster of three with some keys, and a directory with its data as `make run` has it.
+        /// A three-node cluster with some keys, and a directory with its data laid out as by `make run`.
         private final class World {
             let cluster = ClusterProcess()
             let directory = TemporaryDirectory()
@@ -42,8 +42,7 @@ extension ProcessTests {
                 symlink("/" + data, directory.path + "/data")
             }
 
-            /// Runs the commands of sections one after the other, in one shell. What they start in the background ends
-            /// with it.
+            /// Runs the sections' commands in order, in one shell. Background jobs are killed when the shell exits.
             func run(_ titles: String...) throws -> Finished {
                 var script =
                     "set -e\nPATH=\(Program.vikdb.dropLast("/vikdb".count)):$PATH\ntrap 'kill $(jobs -p) 2>/dev/null || true' EXIT\n"
@@ -55,7 +54,7 @@ extension ProcessTests {
             }
         }
 
-        /// Nothing follows a backup in a pipe, whatever the pipe is called.
+        /// No other output follows a piped backup, however the pipe is named.
         @Test(arguments: ["-", "/dev/stdout"]) func backUpIntoAPipe(name: String) throws {
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }
@@ -88,7 +87,7 @@ extension ProcessTests {
             #expect(run.output.contains("imported 10 keys"), "\(run.output)")
         }
 
-        /// Nothing is counted before a majority has it.
+        /// Keys are not reported as imported until a majority has them.
         @Test func importWithoutAMajority() throws {
             let cluster = ClusterProcess(flags: ["-request-wait", "300"])
             try cluster.start()
@@ -100,7 +99,7 @@ extension ProcessTests {
             let run = try Finished(
                 Program.vikdb,
                 ["import", directory.path + "/keys.ndjson", "-endpoints", "127.0.0.1:\(survivor.apiPort)"], within: 60)
-            // The node refuses the keys, or has them in its log before it notices: then they may be written later.
+            // The node rejects the keys, or logs them before it notices the outage and may commit them later.
             #expect([.code(3), .code(4)].contains(run.exit) && !run.output.contains("imported"), "\(run.output)")
             #expect(run.errors.contains("0 keys were imported before"), "\(run.errors)")
         }
@@ -111,8 +110,8 @@ extension ProcessTests {
             #expect(run.exit == .code(0), "\(run.output)\(run.errors)")
         }
 
-        /// It is not the founder that empty nodes with its address in `-cluster` expect there. They found no cluster
-        /// all the same, and it takes members as soon as it is ready.
+        /// A formerly standalone node is not the founder that empty nodes listing it in `-cluster` expect. They must
+        /// still not bootstrap a cluster, and it accepts members as soon as it is ready.
         @Test func aNodeThatWasAloneTellsOthersToJoin() throws {
             let directory = TemporaryDirectory()
             let (addresses, api) = (Ports.take(2).map { "127.0.0.1:\($0)" }, Ports.take(2))
@@ -151,14 +150,14 @@ extension ProcessTests {
             try poll(within: 20, for: "a way to join; \(empty.log)") {
                 empty.log.contains("vikdb add node2 \(addresses[1])") ? () : nil
             }
-            // With the flags that it has.
+            // The empty node joins without changing its flags.
             let cluster = ClusterProcess([first, empty], in: directory)
             defer { extendLifetime(cluster) }
             try cluster.add(empty, at: Int(addresses[1].dropFirst("127.0.0.1:".count))!)
             try empty.waitUntilReady()
         }
 
-        /// The last of three goes on alone. The others come back, and are refused by it.
+        /// The only survivor of three continues alone, and rejects the others when they return.
         @Test func aLostMajority() throws {
             let world = try World()
             let nodes = world.cluster.nodes
@@ -167,7 +166,7 @@ extension ProcessTests {
             #expect(refused.exit != .code(0) && refused.errors.contains("is locked"), "\(refused.errors)")
             nodes[0].signal(SIGTERM)
             #expect(try nodes[0].waitForExit(within: 10) == .code(0))
-            // Those that are left are a majority.
+            // The remaining nodes are still a majority.
             let early = try world.run("A lost majority")
             #expect(early.exit != .code(0) && early.errors.contains("that is a majority"), "\(early.errors)")
             for node in nodes[1...] { node.kill() }
@@ -184,11 +183,11 @@ extension ProcessTests {
                 return refusals >= 2 && nodes[1].log.contains("belongs to another cluster") ? () : nil
             }
             #expect(try client.request("GET", "/kv/a2V0").json().value == "eQ==")
-            // They are a majority of the former cluster, which has other data from now on.
+            // They are a majority of the old cluster, whose data now diverges.
             _ = try world.cluster.waitForLeader(among: Array(nodes[1...]))
             #expect(try nodes[1].client().request("GET", "/kv/a2V0").json().value == "eA==")
-            // With empty directories they would bootstrap another one, but for what the first says. They join it,
-            // whatever their flags say.
+            // With empty directories they would bootstrap another cluster, but the survivor tells them about its own.
+            // They join it regardless of their flags.
             for node in nodes[1...] {
                 node.kill()
                 node.wipe()
@@ -205,7 +204,7 @@ extension ProcessTests {
             #expect(try nodes[1].client().request("GET", "/kv/a2V0").json().value == "eQ==")
         }
 
-        /// What `vikdb restore` makes of a stored backup: where the new cluster's log begins.
+        /// Restores a fixture backup and returns the index at which the new cluster's log begins.
         private static func restore(into directory: String, _ flags: String...) throws -> UInt64 {
             let run = try Finished(
                 Program.vikdb,
@@ -217,7 +216,7 @@ extension ProcessTests {
             return try #require(run.output.split(whereSeparator: \.isWhitespace).last.flatMap { UInt64($0) })
         }
 
-        /// Clusters from one backup, made at once, and one that is told what clients have seen.
+        /// Restores one backup several times in quick succession, then once with `-above-version`.
         @Test func eachRestoreHasVersionsOfItsOwn() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
@@ -226,7 +225,7 @@ extension ProcessTests {
             let seen = indexes.max()! + 1 << 30
             let above = try Self.restore(into: directory.path + "/above", "-above-version", "\(seen)")
             #expect(above > seen && above < 1 << 48)
-            // Clients see it.
+            // Clients see the higher versions.
             let node = NodeProcess(
                 nodeName: "node", apiPort: Ports.take(), directory: directory.path + "/above", flags: [])
             defer { node.kill() }
@@ -241,7 +240,7 @@ extension ProcessTests {
             #expect(recovered.exit == .code(64) && recovered.errors.contains("expected a whole number"))
         }
 
-        /// Nodes that give no backup, or half of one: the next is asked, and the file is from one node alone.
+        /// If a node sends nothing or fails partway, the next is tried. The whole file comes from one node.
         @Test func aBackupFromTheNextNode() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
@@ -264,13 +263,13 @@ extension ProcessTests {
             #expect(lines[0].contains("does not answer") && lines[1].hasSuffix("starting over with http://\(source)"))
             #expect(try Finished(Program.vikdb, ["backup", "-verify", file]).output == run.output)
 
-            // What is out cannot be taken back.
+            // Piped output cannot be taken back, so the backup does not restart.
             let piped = try Finished(
                 Program.vikdb, ["backup", "-", "-endpoints", "127.0.0.1:\(half.port),\(source)"], within: 20)
             #expect(piped.exit == .code(1) && !piped.errors.contains("starting over"), "\(piped.errors)")
         }
 
-        /// All machines have moved: the same stores at other addresses.
+        /// All machines have moved: the same stores are at new addresses.
         @Test func newAddresses() throws {
             let directory = TemporaryDirectory()
             let (old, new) = (Ports.take(3), Ports.take(3))
@@ -293,11 +292,11 @@ extension ProcessTests {
                 try before.waitForLeader().client().request("PUT", "/kv/YQ", body: #"{"value":"eA=="}"#).status == 200)
             for node in before.nodes { node.signal(SIGTERM) }
             for node in before.nodes { #expect(try node.waitForExit(within: 10) == .code(0)) }
-            // Somebody else has the old addresses now.
+            // Another process now holds the old addresses.
             let others = try old.map { try PortHolder($0) }
             defer { extendLifetime(others) }
 
-            // Without the flag the node says what it needs.
+            // Without the flag, the node asks for it.
             let lost = cluster(new, [])
             try lost.nodes[0].start()
             #expect(try lost.nodes[0].waitForExit(within: 20) == .code(1))
@@ -317,7 +316,7 @@ extension ProcessTests {
             for node in moved.nodes { node.signal(SIGTERM) }
             for node in moved.nodes { #expect(try node.waitForExit(within: 10) == .code(0)) }
 
-            // Now they are stored, and the flag can go.
+            // The addresses are now stored, so the flag is no longer needed.
             let after = cluster(new, [])
             try after.start()
             #expect(try after.nodes[0].client().request("GET", "/kv/YQ").json().value == "eA==")
@@ -325,7 +324,7 @@ extension ProcessTests {
     }
 }
 
-/// A node that breaks off in the middle of each answer. Has a thread of its own, which ends with the last reference.
+/// A server that disconnects halfway through each response. Runs on its own thread until deinitialized.
 private final class HalfAnswer: Sendable {
     let port = Ports.take()
     private let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)

@@ -36,7 +36,7 @@ extension ProcessTests {
             }
         }
 
-        /// A short run: it must verify what it wrote and say so, for people and for programs.
+        /// A short run must verify its writes and report that in both text and JSON.
         @Test func benchmarkVerifiesWhatItWrote() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
@@ -52,7 +52,7 @@ extension ProcessTests {
             #expect(figures.verifiedKeys > 0)
         }
 
-        /// Each number of clients has its figures in the table, the JSON, the page, and a later comparison.
+        /// Each client count appears in the table, the JSON, the HTML report and a later comparison.
         @Test func clientCountsAreMeasuredInOneCall() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
@@ -82,7 +82,7 @@ extension ProcessTests {
             #expect(other.errors.contains("values was 256 B and is 9 B, the number of clients was 2, 16 and is 8"))
         }
 
-        /// The killed nodes come back, and have all that was acknowledged.
+        /// The killed nodes restart and have every acknowledged write.
         @Test func failoverIsMeasured() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
@@ -98,13 +98,13 @@ extension ProcessTests {
             let figures = try Figures(json: json)
             #expect(figures.verified)
             let failover = try #require(figures.failover)
-            // Nobody stands for election sooner.
+            // No election starts sooner than this.
             #expect(failover.allMs.count == 2 && failover.allMs.allSatisfy { $0 > 100 })
             #expect(failover.maxMs == failover.allMs.max() && failover.medianMs <= failover.maxMs)
             #expect(try FileManager.default.contentsOfDirectory(atPath: directory.path) == ["report.json"])
         }
 
-        /// Whether it can clean up or not, none of its nodes survives it, not even one that is just starting.
+        /// No node outlives the benchmark, even if the node is still starting or the benchmark cannot clean up.
         @Test(arguments: [SIGINT, SIGKILL], 1...3)
         func nodesEndWithTheBenchmark(_ signal: Int32, started: Int) throws {
             let directory = TemporaryDirectory()
@@ -121,7 +121,7 @@ extension ProcessTests {
             let exit = try run.wait(within: 20)
             #expect(exit == (signal == SIGINT ? .code(128 + SIGINT) : .signal(SIGKILL)))
             _ = try poll(within: 10, for: "the nodes' end") { nodes(in: directory.path) == 0 ? true : nil }
-            // One that was being started shows its flags only now.
+            // A node that was being spawned takes a moment to show its flags.
             usleep(200_000)
             #expect(nodes(in: directory.path) == 0)
             if signal == SIGINT {
@@ -129,7 +129,7 @@ extension ProcessTests {
             }
         }
 
-        /// Processes that were told to keep their files there.
+        /// Counts the node processes that keep their files in `directory`.
         private func nodes(in directory: String) -> Int {
             let processes = (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []
             return processes.filter { Int($0) != nil }.count { process in
@@ -138,7 +138,7 @@ extension ProcessTests {
             }
         }
 
-        /// An open loop comes no faster than it is told, whatever the cluster could do.
+        /// An open loop never exceeds its rate, however fast the cluster is.
         @Test func openLoopKeepsItsRate() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
@@ -150,18 +150,18 @@ extension ProcessTests {
             #expect(run.output.contains("open loop of 500 puts/s"))
             let figures = try Figures(json: json)
             #expect(try #require(figures.commitsPerSecond) <= 501)
-            // Left out if the leader changes, which one node alone cannot do.
+            // The stages are omitted if the leader changes, which cannot happen with one node.
             let stages = try #require(figures.leaderStagesUs)
             #expect(stages.keys.sorted() == ["answer", "apply", "log", "queue", "replicate"])
             #expect(try #require(stages["log"]) > 0 && run.output.contains("log, % of it"))
         }
 
-        /// The same against nodes that run already, through their API.
+        /// Benchmarks nodes that are already running, through their API.
         @Test func benchmarkDrivesARunningCluster() throws {
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }
             try cluster.start()
-            // The leader comes last, so that the first puts are redirected: that is no failure.
+            // List the leader last, so that the first puts are redirected. Redirects are not errors.
             let leader = try cluster.waitForLeader()
             let nodes = cluster.nodes.filter { $0 !== leader } + [leader]
             let targets = nodes.map { "http://\($0.host):\($0.apiPort)" }.joined(separator: ",")

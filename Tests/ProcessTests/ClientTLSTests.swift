@@ -3,11 +3,11 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// `-tls-cert-file`, `-tls-key-file` and `-tls-client-ca-file`, tried with curl.
+    /// Tests `-tls-cert-file`, `-tls-key-file` and `-tls-client-ca-file` with curl.
     @Suite struct ClientTLSTests {
         private static let authority = ["--cacert", Certificates.path("authority.pem")]
 
-        /// Asks the node at `port` of this machine.
+        /// Sends a request to the local node at `port`.
         private static func curl(
             _ port: Int, _ path: String, _ arguments: [String] = authority, url: String = "https://127.0.0.1"
         ) throws -> Finished {
@@ -20,7 +20,7 @@ extension ProcessTests {
             return ["-tls-cert-file", Certificates.path(certificate), "-tls-key-file", directory + "/node.key"]
         }
 
-        /// Runs `body` with the port of a node alone.
+        /// Runs `body` with the port of a standalone node.
         private static func serving(
             certificate: String = "node.pem", _ flags: [String] = [], with client: [String] = authority,
             _ body: (Int) throws -> Void

@@ -3,9 +3,9 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// Clusters with `-cluster-secret-file`, and without.
+    /// Clusters with and without `-cluster-secret-file`.
     @Suite struct ClusterSecretTests {
-        /// Made as `vikdb secret -help` says.
+        /// Creates a secret as `vikdb secret -help` describes.
         private func makeSecret(_ path: String) throws {
             let run = try Finished("/bin/sh", ["-c", "umask 077; \(Program.vikdb) secret > \(path)"], within: 10)
             #expect(run.exit == .code(0) && run.errors.isEmpty)
@@ -24,7 +24,7 @@ extension ProcessTests {
             #expect(full.exit == .code(1) && full.errors.hasPrefix("vikdb: standard output: "))
         }
 
-        /// Neither a file that others know nor one that others can guess protects anything.
+        /// A secret that others can read or guess gives no protection.
         @Test(arguments: [
             ("vikdb secret > secret; chmod o+r secret", "everybody can read or change it; chmod o= it"),
             ("mkfifo secret", "it is not a regular file; copy its contents to one"),
@@ -68,7 +68,7 @@ extension ProcessTests {
                 #expect(!node.log.contains("no -cluster-secret-file") && !node.log.contains(secret.dropLast()))
             }
 
-            // One that has another secret, or none, is shut out; both sides say why. With the right one it is back.
+            // A node without the right secret is rejected, and both sides log why. With the right one it rejoins.
             let outsider = cluster.nodes.first { $0 !== leader }!
             outsider.kill()
             try makeSecret(path)

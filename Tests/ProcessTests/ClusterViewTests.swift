@@ -3,9 +3,9 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// What `vikdb status` and `vikdb top` show of a cluster, while nodes are away too.
+    /// The output of `vikdb status` and `vikdb top`, including while nodes are down.
     @Suite struct ClusterViewTests {
-        /// The row of a member, without styles.
+        /// A member's row, without styling.
         private static func row(of node: NodeProcess, in table: String) -> Substring {
             table.split(separator: "\n").first { $0.hasPrefix(node.nodeName) } ?? ""
         }
@@ -22,7 +22,7 @@ extension ProcessTests {
             let others = cluster.nodes.filter { $0 !== first }
             for columns in [60, 80, 200] { try topFits(columns: columns, others[0]) }
 
-            // The next leader has never heard the dead node, and cannot know how much of the log it has.
+            // The next leader has never heard from the dead node, so it cannot know its lag.
             others[0].kill()
             #expect(
                 try others[1].client().request("POST", "/cluster/leader?forward=true").status == 200)
@@ -37,7 +37,7 @@ extension ProcessTests {
                 try Self.row(of: others[0], in: Self.status(others[1]).output).contains("follower") ? nil : ()
             }
 
-            // The last one left does not know what became of the others.
+            // The last survivor does not know the state of the others.
             others[1].kill()
             let last = try poll(within: 30, for: "the end of the leadership") {
                 let status = try Self.status(first)

@@ -4,7 +4,7 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// `vikdb get`, `put`, and the other commands that ask a cluster.
+    /// `vikdb get`, `put`, and the other client commands.
     @Suite struct CommandLineTests {
         private static func run(_ node: NodeProcess, _ arguments: String...) throws -> Finished {
             try run([node], arguments)
@@ -36,7 +36,7 @@ extension ProcessTests {
             #expect(try Self.run(node, "put", "a/b c", "x", "-if-version", "\(version)").exit == .code(0))
             #expect(try Self.run(node, "put", "a/b c", "y", "-if-version", "\(version)").exit == .code(2))
             #expect(try Self.run(node, "delete", "none", "-if-exists").exit == .code(2))
-            // What is wrong on this machine is no answer of the cluster.
+            // A local I/O error has its own exit status.
             #expect(try Self.run(node, "put", "b", "-file", "/none").exit == .code(74))
             #expect(try Self.run(node, "put", "a/b c", "-file", "/proc/version").exit == .code(0))
             #expect(try Self.run(node, "get", "a/b c").output == TextFile.read("/proc/version") + "\n")
@@ -44,7 +44,7 @@ extension ProcessTests {
             #expect(try Self.run(node, "get", "a/b c").exit == .code(1))
         }
 
-        /// More keys than a page has, forwards and backwards, and with bytes that no text has.
+        /// Scans several pages of keys, forwards and backwards, in a store that also has non-text bytes.
         @Test func scans() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
@@ -69,7 +69,7 @@ extension ProcessTests {
             #expect(try Self.run(node, "scan", "-count").output == "1\n")
         }
 
-        /// What one command prints, another reads.
+        /// One command's output is valid input for another.
         @Test func pipes() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
@@ -93,7 +93,7 @@ extension ProcessTests {
             #expect(keysAlone.exit == .code(1) && keysAlone.errors.contains("line 1: \"value\" is missing"))
         }
 
-        /// Who has no node learns so at once, and what to do.
+        /// If no node is running, the command says so immediately and then suggests a fix.
         @Test func withoutANode() throws {
             let endpoints = Ports.take(2).map { "http://127.0.0.1:\($0)" }
             let directory = TemporaryDirectory()
@@ -113,7 +113,7 @@ extension ProcessTests {
             #expect(run.output.isEmpty)
         }
 
-        /// What is printed does not end in the backup, which would be damaged then.
+        /// With standard output closed, messages must not end up in the backup and corrupt it.
         @Test func withoutStandardOutput() throws {
             let single = try SingleNode()
             let directory = TemporaryDirectory()
@@ -125,7 +125,7 @@ extension ProcessTests {
             #expect(run.exit == .code(0), "\(run.errors)")
         }
 
-        /// A node that is being restarted is waited for.
+        /// Commands wait for a node that is restarting.
         @Test func whileTheNodeRestarts() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
@@ -159,7 +159,7 @@ extension ProcessTests {
             #expect(first.exit == .code(0) && first.output == "lock\tme and \"you\"\n", "\(first.errors)")
             let second = try Self.run(node, "txn", script)
             #expect(second.exit == .code(2) && second.output == first.output)
-            // What scan prints of a value can go back into a script, which may be saved as on Windows.
+            // A script accepts values as scan prints them, and may be saved in Windows format.
             try "\u{FEFF}put x \"multi\\nline\\\\\\u{200e}\"\r\nget x\r\n".write(
                 toFile: script, atomically: true, encoding: .utf8)
             #expect(try Self.run(node, "txn", script).output == "x\tmulti\\nline\\\\\\u{200e}\n")
@@ -168,7 +168,7 @@ extension ProcessTests {
             #expect(wrong.exit == .code(64) && wrong.errors.contains("line 1"))
         }
 
-        /// Any node will do for everything, also while others are down.
+        /// Every command works through any node, even while others are down.
         @Test func aCluster() throws {
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }
@@ -186,7 +186,7 @@ extension ProcessTests {
             #expect(!top.output.contains("not responding"))
             #expect(try Self.run(cluster.nodes, ["health"]).exit == .code(0))
 
-            // Through a follower, members and leader are changed as well.
+            // Membership and leadership changes also work through a follower.
             let transfer = try Self.run(followers[0], "transfer", followers[0].nodeName)
             #expect(transfer.exit == .code(0), "\(transfer.errors)")
             #expect(try cluster.waitForLeader() === followers[0])
@@ -194,7 +194,7 @@ extension ProcessTests {
             #expect(try Self.run(followers[1], "remove", "node4").exit == .code(0))
             #expect(try Self.run(followers[1], "remove", "node4").exit == .code(1))
 
-            // A node that hangs keeps nobody from the others.
+            // A hung node does not keep clients from reaching the others.
             leader.signal(SIGSTOP)
             let start = Date()
             #expect(try Self.run([leader, followers[0]], ["put", "b", "1"]).exit == .code(0))
@@ -215,7 +215,8 @@ extension ProcessTests {
         }
 
         @Test(arguments: [
-            (["gte", "a"], "there is no command \"gte\""), (["put", "a", "b", "-if-absent", "-if-exists"], "mutually exclusive"),
+            (["gte", "a"], "there is no command \"gte\""),
+            (["put", "a", "b", "-if-absent", "-if-exists"], "mutually exclusive"),
             (["delete"], "expected either a key or -prefix"), (["put", "a"], "expected either a value or -file"),
             (["scan", "-count", "-limit", "3"], "-count"), (["get", "a", "-output", "xml"], "vikdb get -help"),
             (["get", "a", "-endpoints", "ftp://x"], "expected http://host:port"),

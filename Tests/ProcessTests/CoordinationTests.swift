@@ -5,7 +5,7 @@ import VikTestSupport
 extension ProcessTests {
     /// Clients that coordinate through conditions and transactions while leaders are killed.
     @Suite struct CoordinationTests {
-        /// What became of a write.
+        /// The outcome of a write.
         private enum Outcome {
             case done
             /// The condition did not hold.
@@ -14,7 +14,7 @@ extension ProcessTests {
             case unknown
         }
 
-        /// One client, which asks any node. For one thread.
+        /// A client that sends each request to a random node. Not thread-safe.
         private struct Client {
             let nodes: [HTTPClient]
             var random: SeededRandom
@@ -26,7 +26,7 @@ extension ProcessTests {
 
             mutating func anyNode() -> HTTPClient { nodes[Int(random.next() % UInt64(nodes.count))] }
 
-            /// Nil if no node answers with a value, or that there is none.
+            /// Returns nil if the request fails, and a nil value if the key does not exist.
             mutating func read(_ key: String) -> (value: String?, tag: String)? {
                 guard let answer = try? anyNode().request("GET", "/raw/" + key) else { return nil }
                 if answer.status == 404 { return (nil, "") }
@@ -66,7 +66,7 @@ extension ProcessTests {
             return kills
         }
 
-        /// A counter by compare-and-set, which all clients increment: no increment is lost or counted twice.
+        /// All clients increment one counter with compare-and-set: no increment is lost or counted twice. Set
         /// `VIK_INCREMENTS=n` for a longer run.
         @Test func aCounter() throws {
             let share = Repetitions.count("VIK_INCREMENTS", default: 4_000) / 16
@@ -101,7 +101,7 @@ extension ProcessTests {
                 }
             }
             defer {
-                // It may be about to start a node, which must not outlive the test.
+                // The killer may be about to start a node, which must not outlive the test.
                 stop.raise()
                 try? killer.wait(within: 60)
             }
@@ -117,7 +117,7 @@ extension ProcessTests {
             #expect(final >= done.value && final <= done.value + unknown.value)
         }
 
-        /// Transfers between accounts, by transactions. Whoever reads all of them at one moment finds the same sum.
+        /// Transactions transfer money between accounts. Every consistent read of all accounts sees the same sum.
         @Test func accounts() throws {
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }
@@ -170,7 +170,7 @@ extension ProcessTests {
                         else { continue }
                         values = answer.text.matches(of: /"value":"([^"]*)"/).map { String($0.1) }
                     } else {
-                        // The pages of one state, each read for itself.
+                        // Read one snapshot, with a separate request per page.
                         guard let pages = Self.pages(of: client.anyNode()) else { continue }
                         values = pages
                     }
@@ -197,7 +197,7 @@ extension ProcessTests {
             #expect(moved.value > 0 && read.value > 0)
         }
 
-        /// Nil if a page is not answered, or its state is gone with its node.
+        /// Returns nil if a request fails or the snapshot was lost with its node.
         private static func pages(of client: HTTPClient) -> [String]? {
             var values: [String] = []
             var path: String? = "/kv/range?prefix=account/&limit=3&snapshot=true"

@@ -11,7 +11,7 @@ extension ProcessTests {
             return run
         }
 
-        /// As docs/operations.md says, with a SIGHUP in place of a restart.
+        /// Follows the procedure in docs/operations.md, reloading with SIGHUP.
         @Test func secretIsReplacedUnderLoad() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
@@ -42,7 +42,7 @@ extension ProcessTests {
             #expect(history.operations.allSatisfy { $0.outcome == .ok }, "\(history.failures)")
             try judge(history)
 
-            // Whoever has the old secret alone is a stranger now.
+            // A node with only the old secret is now rejected.
             let node = cluster.nodes[0]
             node.kill()
             TextFile.write(old, to: path)
@@ -76,7 +76,7 @@ extension ProcessTests {
             }
             _ = try poll(within: 20, for: "an answer; the log:\n\(node.log)") { try isTrusted(by: "old") ? true : nil }
 
-            // Half of a pair is no use, and leaves the former one in place.
+            // A certificate without its key is rejected, and the old pair stays in use.
             TextFile.write(TextFile.read("\(root)/new/127.0.0.1.pem"), to: root + "/api.pem")
             node.signal(SIGHUP)
             _ = try poll(within: 10, for: "a complaint") {
@@ -84,7 +84,7 @@ extension ProcessTests {
             }
             #expect(try isTrusted(by: "old"))
 
-            // Without a signal, too; and once nobody can replace the files any more, though they have not changed.
+            // Once the directory is private again, the files are reloaded without a signal or a further change.
             try #require(chmod(root, 0o777) == 0)
             use("new")
             node.signal(SIGHUP)
@@ -96,7 +96,7 @@ extension ProcessTests {
             #expect(try !isTrusted(by: "old"))
         }
 
-        /// Files that can be read, but with which the node would be alone.
+        /// These files are readable, but would isolate the node.
         @Test func certificatesThatShutTheNodeOutAreNotTakenUp() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
@@ -123,7 +123,7 @@ extension ProcessTests {
                     _ = try poll(within: 10, for: "a complaint") { node.log.contains(sentence) ? true : nil }
                 }
             }
-            // A restart of one node shows that the others still let it in.
+            // Restarting one node shows that the others still accept it.
             #expect(try node.client().request("PUT", "/kv/YQ", body: #"{"value":"eA=="}"#).status == 200)
             use("own/ca.pem", as: "ca")
             let follower = try #require(cluster.nodes.first { $0 !== node })
@@ -154,7 +154,7 @@ extension ProcessTests {
             }
         }
 
-        /// What it signs is refused everywhere until it has new dates. What it has signed before is good again then.
+        /// An expired CA's certificates are rejected everywhere. Renewing the CA makes them valid again.
         @Test func anExpiredAuthorityIsRenewed() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
@@ -177,7 +177,7 @@ extension ProcessTests {
             #expect(try Finished(Program.vikdb, certs, within: 10).exit == .code(64))
         }
 
-        /// Nodes and commands that trust an intermediate authority alone, and one that was renewed beside what it was.
+        /// Nodes and commands can trust only an intermediate CA, or a renewed CA alongside its old certificate.
         @Test func authoritiesAsOperatorsNameThem() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
@@ -208,7 +208,7 @@ extension ProcessTests {
             #expect(wrong.exit == .code(64) && wrong.errors.contains("no certificate in PEM, only private key"))
         }
 
-        /// `vikdb certs` as its help says, for peers and clients.
+        /// Uses `vikdb certs` as its help describes, for peers and clients.
         @Test func clusterOfCertificates() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }

@@ -3,7 +3,7 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// A node whose log was damaged while it was down must not start as if nothing had been there.
+    /// A node whose log was damaged while it was down must not start as if the entries had never existed.
     @Suite struct DamagedLogTests {
         @Test(arguments: [Damage.flippedByte, .truncated])
         func nodeRefusesToStart(damage: Damage) throws {

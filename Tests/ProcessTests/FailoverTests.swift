@@ -4,8 +4,8 @@ import VikTestSupport
 
 extension ProcessTests {
     @Suite struct FailoverTests {
-        /// The leader is killed again and again under load: no acknowledged write may be lost, and every answer must
-        /// fit one order of all operations.
+        /// The leader is killed repeatedly under load. No acknowledged write may be lost, and the history must be
+        /// linearizable.
         @Test func killedLeadersLoseNothing() throws {
             let rounds = Repetitions.count("VIK_KILLS", default: 10)
             let cluster = ClusterProcess()
@@ -32,8 +32,7 @@ extension ProcessTests {
             try judge(history)
         }
 
-        /// All nodes are killed at once and started again: nothing is lost, and no read is answered as if the store
-        /// were empty.
+        /// All nodes are killed at once and restarted. Nothing is lost, and no read sees an empty store.
         @Test func killedClusterComesBackWhole() throws {
             let cluster = ClusterProcess(flags: ["-memtable-max-size", "65536", "-log-segment-size", "65536"])
             defer { extendLifetime(cluster) }
@@ -61,8 +60,8 @@ extension ProcessTests {
             try judge(try load.finish())
         }
 
-        /// A leader that stands still for longer than an election timeout, then goes on as if nothing had happened. A
-        /// read that it was sent meanwhile is the first thing that it finds.
+        /// A leader is paused for longer than an election timeout, then resumes as if nothing had happened. The first
+        /// thing it sees is a read sent during the pause.
         @Test func stoppedLeader() throws {
             let rounds = Repetitions.count("VIK_PAUSES", default: 3)
             let cluster = ClusterProcess()
@@ -85,7 +84,7 @@ extension ProcessTests {
                     let answer = try? leader.client().request("GET", "/kv/\(Takeovers.probe.pathKey)")
                     read.change { $0 = answer }
                 }
-                // The kernel takes the request; then one more than the leader could know of is written.
+                // Let the kernel buffer the request, then write a value that the paused leader cannot know about.
                 usleep(50_000)
                 let newest = "\(round), newest"
                 _ = try poll(within: 5, for: "a write at the new leader") {

@@ -3,10 +3,10 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// First starts where not everything is as the founders' flags have it.
+    /// First starts in which the environment does not quite match the founders' flags.
     @Suite struct FirstStartTests {
-        /// Debian's installer and cloud-init let each machine's own name stand for 127.0.1.1 there, and the others know
-        /// it by its address.
+        /// Debian's installer and cloud-init map each machine's own name to 127.0.1.1, while other machines resolve it
+        /// to its real address.
         @Test(.enabled(if: NetworkNamespaces.isWanted, "network namespaces need root"))
         func machinesWhoseOwnNameIsALoopbackAddress() throws {
             let network = try NetworkNamespaces(3)
@@ -37,7 +37,7 @@ extension ProcessTests {
             #expect(try leader.client().request("PUT", "/kv/YQ", body: #"{"value":"eA=="}"#).status == 200)
         }
 
-        /// The first of two does not wait for the other, without which nobody can be elected.
+        /// The first of two founders is told not to wait for the other, but no leader can be elected without it.
         @Test func founderThatWasLeftOutComesLater() throws {
             let directory = TemporaryDirectory()
             let (api, replication) = (Ports.take(2), Ports.take(2))
@@ -53,7 +53,7 @@ extension ProcessTests {
             let cluster = ClusterProcess(nodes, in: directory)
             defer { extendLifetime(cluster) }
             try nodes[0].start()
-            // For longer than it waits for the other.
+            // Sleep past the timeout for absent founders.
             usleep(3_700_000)
             try nodes[0].waitUntilServing()
             #expect(nodes[0].readiness()?.text.contains("waiting for \(addresses[1])") == true)

@@ -3,9 +3,9 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// A configuration that a shell follows with nothing but curl, behind a proxy.
+    /// A shell script follows configuration changes through a proxy, using only curl.
     @Suite struct FollowedConfigurationTests {
-        /// Notes the id of each change, and goes on from the last one that came when a stream ends.
+        /// Records the id of each change, and resumes from the last one when a stream ends.
         private static let script = """
             while [ ! -e end ]; do
               curl -sN "$1/kv/watch?prefix=config/&since=$(cat id)" | while read -r line; do
@@ -42,7 +42,7 @@ extension ProcessTests {
                 var number = 0
                 while !end.isSet {
                     number += 1
-                    // What a proxy has lost on its way may be done. With its key it is not done twice.
+                    // A write that fails at the proxy may have been applied. The idempotency key makes retries safe.
                     let answer = try? poll(within: 60, for: "a write") {
                         let answer = try? client.request(
                             "PUT", "/raw/config/\(number % 9)", body: "\(number)",

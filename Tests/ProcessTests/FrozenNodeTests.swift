@@ -3,9 +3,9 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// What a node was sent before it was frozen, and finds when it goes on.
+    /// Requests that a frozen node finds in its buffers when it resumes.
     @Suite struct FrozenNodeTests {
-        /// An import that has its connection to the node before that is frozen. It reads its lines from a pipe.
+        /// An import that connects before the node is frozen. It reads its lines from a pipe.
         private struct Import {
             let name: String
             let run: ChildProcess
@@ -21,7 +21,7 @@ extension ProcessTests {
                 try #require(input >= 0)
             }
 
-            /// Of its two keys.
+            /// One of the import's two keys.
             func key(_ number: Int) -> String { "\(name)/\(number)" }
 
             func send(_ number: Int) throws {
@@ -35,8 +35,8 @@ extension ProcessTests {
             }
         }
 
-        /// Imports go on without the node, and end. What others write after that stays. Whether the node would have
-        /// passed on what it was sent is a matter of chance, hence several.
+        /// Imports finish without the frozen node, and later writes must not be overwritten. Whether the node would
+        /// forward a stale request depends on timing, so several imports run.
         @Test(arguments: ["follower", "leader"]) func noImportOverwritesNewerValues(frozen role: String) throws {
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }
@@ -61,7 +61,7 @@ extension ProcessTests {
 
             for one in imports { try Self.put("new", under: one.key(1), at: other) }
             frozen.signal(SIGCONT)
-            // What the node was sent earlier comes before this.
+            // The node handles its buffered requests before this write.
             try frozen.waitUntilReady()
             try Self.put("new", under: "last", at: frozen)
             for one in imports { #expect(try Self.value(of: one.key(1), at: other) == "new") }

@@ -3,7 +3,7 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// A node on a small file system of its own, in a mount namespace of its own.
+    /// A node on a small, dedicated file system in a private mount namespace.
     @Suite(.enabled(if: NetworkNamespaces.isWanted, "mount namespaces need root")) struct FullDiskTests {
         private static func node(_ options: String, in directory: TemporaryDirectory) throws -> NodeProcess {
             let node = NodeProcess(
@@ -21,7 +21,7 @@ extension ProcessTests {
             try client.request("PUT", "/kv/\(key.pathKey)", body: #"{"value":"\#("v".base64)"}"#).status
         }
 
-        /// Used up, freed, used up again: the node says so, names the file, and goes on.
+        /// Inodes run out, are freed and run out again. The node reports it, names the file and recovers.
         @Test func withoutInodesADiskIsFull() throws {
             let directory = TemporaryDirectory()
             let node = try Self.node("size=200m,nr_inodes=80", in: directory)
@@ -42,7 +42,7 @@ extension ProcessTests {
                 }
                 #expect(made > 20 && errno == ENOSPC)
                 _ = try poll(within: 10, for: "507") { try Self.put(client, "full") == 507 ? true : nil }
-                // Space is sought, which a flush begins with, once in ten seconds.
+                // The node tries to free space, starting with a flush, once every ten seconds.
                 let ready = try poll(within: 20, for: "the file in /readyz; its log:\n\(node.log)") {
                     let ready = try client.request("GET", "/readyz")
                     return ready.status == 503 && (round == 2 || ready.text.contains("no room for")) ? ready : nil

@@ -3,9 +3,9 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// The guide, command by command, in a directory with a link to `vikdb` as the guide has it. Two things are not as
-    /// they stand there, and the guide says so: the ports, because several tests may run on a machine, and which node
-    /// the writes go to that the guide sends to the leader, because another node than the first may lead.
+    /// Runs the guide command by command, in a directory with a link to `vikdb`. As the guide notes, two things differ:
+    /// the ports, because several tests may share a machine, and the target of direct writes to the leader, because
+    /// node 1 may not be the leader.
     @Suite struct GuideTests {
         @Test func everyCommandDoesWhatTheGuideSays() throws {
             let ports = Ports.take(6)
@@ -30,7 +30,7 @@ extension ProcessTests {
                 #expect(node.errors.contains("localhost:\(ports[2 * index + 1])"))
             }
 
-            // How curl reports is not part of the commands.
+            // Configure curl's output without changing the commands.
             TextFile.write(
                 #"""
                 silent
@@ -68,14 +68,14 @@ extension ProcessTests {
                     #expect(body.role == (leader == ports[0] ? "leader" : "follower"))
                     #expect(body.memtableSize != nil && body.walSize != nil && body.sstableCount != nil)
                 default:
-                    // The guide reads the key that it has deleted before.
+                    // The guide reads a key that it deleted earlier.
                     seen.insert("get")
                     #expect(status == 404 && body.error == "key not found", "\(command)")
                 }
             }
             #expect(seen == ["put", "delete", "batch", "range", "status", "health", "get"])
 
-            // What the guide's first PUT stored is there at every node.
+            // Every node has the value from the guide's first PUT.
             for port in [ports[0], ports[2], ports[4]] {
                 let answer = try HTTPClient(port: port).request("GET", "/kv/bXkta2V5").json()
                 #expect(answer.value == "bXktdmFsdWU=")
@@ -86,7 +86,7 @@ extension ProcessTests {
             for node in nodes { #expect(try node.wait(within: 10) == .code(0)) }
         }
 
-        /// The same commands, but that the nodes have a secret and certificates, and `http` becomes `https`.
+        /// The same commands, with a secret and certificates on the nodes and `https` instead of `http`.
         @Test func everyCommandWorksEncrypted() throws {
             let ports = Ports.take(6)
             let commands = GuideCommands(ports: ports)
@@ -121,12 +121,12 @@ extension ProcessTests {
             for command in commands.curls {
                 let secure = commands.aimed(command, atLeader: leader).replacing("http://", with: "https://")
                 let (status, _) = try run(secure, in: directory.path)
-                // The guide reads the key that it has deleted before.
+                // The guide reads a key that it deleted earlier.
                 #expect(status == 200 || status == 404 && !command.contains(" -X "), "\(secure)")
             }
         }
 
-        /// A write at a follower: 307 with the same path and query at the leader.
+        /// A follower redirects writes with 307 to the same path and query on the leader.
         private func redirects(from followers: [Int], to leader: Int) throws {
             for port in followers {
                 let client = HTTPClient(port: port)

@@ -3,13 +3,13 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// `-hold-level`, with which an operator keeps the way back to the release before open.
+    /// `-hold-level`, which keeps a downgrade to the previous release possible.
     @Suite struct HeldLevelTests {
         private static func create(_ key: String, at node: NodeProcess) throws -> Int {
             try node.client().request("PUT", "/raw/\(key)", body: "", headers: ["If-None-Match: *"]).status
         }
 
-        /// The flags of the last node that holds the level decide, and later they change nothing any more.
+        /// The level is held as long as any node has the flag. Once the level has risen, the flag has no effect.
         @Test func untilNoNodeHoldsIt() throws {
             let directory = TemporaryDirectory()
             let ports = (0..<3).map { _ in (api: Ports.take(), replication: Ports.take()) }

@@ -3,7 +3,7 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// `vikdb check` and `vikdb dump` on the files of a node: while it runs, once it is stopped, and damaged.
+    /// `vikdb check` and `vikdb dump` on the files of a running, a stopped and a damaged node.
     @Suite struct InspectionTests {
         @Test func checkAndDump() throws {
             let node = try SingleNode(flags: ["-log-segment-size", "65536", "-sstable-compression", "zlib"])
@@ -40,7 +40,7 @@ extension ProcessTests {
             #expect(json.exit == .code(1))
             #expect(json.output.hasPrefix(#"{"ok":false,"problems":1,"notes":0,"parts":[{"place":"#))
             #expect(json.output.contains(#""problems":[{"file":"\#(segment)","offset":"#))
-            // The node says the same.
+            // The node reports the same damage.
             try node.process.start()
             #expect(try node.process.waitForExit(within: 10) == .code(1))
             #expect(node.process.log.contains(place.drop { $0 == " " }))

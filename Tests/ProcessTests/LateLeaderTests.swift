@@ -3,7 +3,7 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// Nodes with an empty log, led by a member that was added after all that they were told of.
+    /// Nodes with an empty log, whose leader is newer than any member they know about.
     @Suite struct LateLeaderTests {
         private final class Stage {
             let directory = TemporaryDirectory()
@@ -29,7 +29,7 @@ extension ProcessTests {
 
             var cluster: ClusterProcess { ClusterProcess(nodes, in: directory) }
 
-            /// Starts node 1, the only voter, and adds nodes 2 and 3. Node 2 runs, and can tell node 3 who it is.
+            /// Starts node 1, the only voter, and adds nodes 2 and 3. Node 2 is running and can give node 3 its id.
             func add(_ second: NodeProcess, _ joiner: NodeProcess, to cluster: ClusterProcess) throws {
                 let first = nodes[0]
                 try first.start()
@@ -54,7 +54,7 @@ extension ProcessTests {
             }
         }
 
-        /// It asked who it is, then nobody spoke to it until another member, added since, leads.
+        /// The node asks for its member id, then hears nothing until a member added later becomes the leader.
         @Test func joiningNodeTakesALeaderThatWasAddedAfterItAsked() throws {
             let stage = Stage(founders: 1)
             let second = stage.node(2, ["-join", stage.list])
@@ -64,7 +64,7 @@ extension ProcessTests {
             defer { extendLifetime(cluster) }
             try stage.add(second, joiner, to: cluster)
             try joiner.start()
-            // It knows who it is, and stops before it listens: nobody has spoken to it yet.
+            // Pause it once it has its id but before it listens, so that no peer has contacted it yet.
             _ = try poll(within: 10, everyMilliseconds: 1, for: "an answer; its log:\n\(joiner.log)") {
                 joiner.log.contains("the cluster knows this node") ? true : nil
             }
@@ -75,7 +75,7 @@ extension ProcessTests {
             try Self.expectJoined(joiner, following: late)
         }
 
-        /// Its disk was lost, and -cluster does not name the leader.
+        /// The founder has lost its disk, and the leader is not in its -cluster.
         @Test func wipedFounderTakesALeaderThatWasAddedLater() throws {
             let stage = Stage(founders: 3)
             let late = stage.node(4, ["-join", stage.list])
@@ -90,8 +90,8 @@ extension ProcessTests {
             try Self.expectJoined(lost, following: late)
         }
 
-        /// A node was removed and added again, under another id, while the member that it asks was away: that one must
-        /// not tell it the former id.
+        /// A node is removed and re-added under a new id while its -join target is down. That member must not give it
+        /// the old id.
         @Test func memberThatWasAwayTellsNoFormerID() throws {
             let stage = Stage(founders: 1)
             let second = stage.node(2, ["-join", stage.list])

@@ -4,10 +4,10 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// Nodes on systems that listen and accept in other ways than most.
+    /// Nodes on systems where listening and accepting behave unusually.
     @Suite struct ListeningTests {
-        /// Without a host a node listens on all interfaces, whatever they are. Here only IPv4 has an address, as in a
-        /// container; once there is no IPv6 at all, and once IPv6 sockets are for IPv6 alone.
+        /// Without a host, a node listens on all available interfaces. Here there is only an IPv4 address, as in a
+        /// container. One case has no IPv6 at all, and the other has IPv6-only sockets.
         @Test(
             .enabled(if: NetworkNamespaces.isWanted, "a network of its own needs root"),
             arguments: ["VIK_WITHOUT_IPV6=1", "VIK_WITH_IPV6=1"])
@@ -37,7 +37,7 @@ extension ProcessTests {
             #expect(run.exit == .code(0) && run.output.contains("ok leader"), "\(run.errors)\(run.output)")
         }
 
-        /// An error of accept(2) about one connection costs that connection alone, at each of the node's sockets.
+        /// On every listener, an accept(2) error for one connection affects only that connection.
         @Test(arguments: [EPROTO, EPERM])
         func refusedConnections(code: Int32) throws {
             let system = try OddSystem()
@@ -53,8 +53,7 @@ extension ProcessTests {
             try node.start()
             try node.waitUntilServing()
             for port in [node.apiPort, replication] {
-                // Each second one is accepted. What speaks HTTP to the replication port is told so, by a closed
-                // connection.
+                // Every second connection is accepted. The replication port closes connections that speak HTTP.
                 let answers = (0..<8).map { _ in
                     TestClient(host: "127.0.0.1", port: port, timeout: 5).map { client in
                         client.send("GET /livez HTTP/1.1\r\nHost: x\r\n\r\n") && client.receiveMore()

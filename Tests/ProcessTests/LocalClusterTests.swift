@@ -3,7 +3,7 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// `make run`, once it has built: in a folder with a space in its name, at ports of its own.
+    /// The script behind `make run`, on custom ports and in a directory with a space in its name.
     @Suite struct LocalClusterTests {
         private final class Checkout {
             let directory = TemporaryDirectory()
@@ -16,15 +16,15 @@ extension ProcessTests {
                 try #require(made.exit == .code(0))
                 symlink(Repository.root + "/scripts/run-cluster.sh", path + "/scripts/run-cluster.sh")
                 symlink(Program.vikdb, path + "/vikdb")
-                // Six in a row.
+                // Six consecutive ports.
                 port = try #require(
                     (0..<1_000).lazy.map { _ in Ports.take(6) }.first { $0.last == $0[0] + 5 }?.first)
             }
 
-            /// The threads of tests block signals, and shells would go on doing so.
+            /// Test threads block signals, and shells would inherit that mask.
             private static let unblock = "sigprocmask(SIG_SETMASK, POSIX::SigSet->new); exec @ARGV"
 
-            /// In a shell whose standard input is not that of the tests.
+            /// Starts `command` in a shell that does not share the tests' standard input.
             func start(_ command: String, logs: String) throws -> ChildProcess {
                 let shell = ["perl", "-MPOSIX", "-e", Self.unblock, "bash", "-c", command]
                 return try ChildProcess(
@@ -37,7 +37,7 @@ extension ProcessTests {
                 return (exit, child.output + child.errors)
             }
 
-            /// The nodes that listen, by whatever process started them.
+            /// Whether any node is listening, regardless of which process started it.
             func hasNodes() throws -> Bool { try run("scripts/run-cluster.sh --check").exit != .code(0) }
         }
 
@@ -53,14 +53,14 @@ extension ProcessTests {
             #expect(run.exit == .code(0), "\(run.text)")
             #expect(run.text.contains("hello\n") && run.text.contains("hello again") && run.text.contains("follower"))
 
-            // Somebody forgets that it runs, and starts it once more.
+            // The user forgets that the cluster is running and starts it again.
             let second = try checkout.run("scripts/run-cluster.sh", within: 10)
             #expect(second.exit == .code(1))
             #expect(second.text.contains("\(checkout.port), \(checkout.port + 1): process "), "\(second.text)")
             #expect(
                 try checkout.run("./vikdb get greeting -endpoints http://localhost:\(checkout.port)").exit == .code(0))
 
-            // A killed node comes back by the command that appears then.
+            // When a node is killed, the script prints a command that restarts it.
             let stop = try #require(second.text.firstMatch(of: /from here: kill [0-9]+ ([0-9]+) [0-9]+/))
             _ = kill(try #require(pid_t(stop.1)), SIGKILL)
             let command = try poll(within: 10, for: "a command") {
@@ -80,14 +80,14 @@ extension ProcessTests {
             #expect(try !checkout.hasNodes())
         }
 
-        /// Keys kill a node and start it again; and nothing stays behind when the terminal is closed.
+        /// Key presses kill and restart a node, and closing the terminal leaves no process behind.
         @Test func atATerminal() throws {
             let checkout = try Checkout()
             let terminal = try checkout.start(
                 "mkfifo keys; exec script --quiet --flush --command 'bash scripts/run-cluster.sh' typescript <keys",
                 logs: "terminal")
             defer { terminal.kill() }
-            // Each key comes once the words before it have appeared.
+            // Wait for the expected output before pressing each key.
             let keys = try checkout.run(
                 """
                 see() { for _ in {1..600}; do grep -qs "$1" typescript && return; sleep 0.1; done; exit 1; }

@@ -3,13 +3,13 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// `vikdb lock`: one command at a time, whoever fails.
+    /// `vikdb lock` runs one command at a time, even when nodes or lock holders fail.
     @Suite struct LockCommandTests {
         private static func lock(_ endpoints: String, _ flags: [String], _ script: String) -> [String] {
             ["lock", "leader", "-ttl", "5", "-endpoints", endpoints] + flags + ["--", "/bin/sh", "-c", script]
         }
 
-        /// Three shells take turns while nodes are killed, and now and then a holder, too.
+        /// Three shells take turns while nodes, and occasionally the lock holder, are killed.
         @Test func oneCommandRunsAtATime() throws {
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }
@@ -70,14 +70,14 @@ extension ProcessTests {
             let second = try Finished(Program.vikdb, Self.lock(endpoint, ["-wait", "0"], "echo no"))
             #expect(second.exit == .code(2) && second.output.isEmpty && second.errors.isEmpty, "\(second.errors)")
             #expect(try first.wait(within: 10) == .code(7), "\(first.errors)")
-            // It is kept for longer than its command took.
+            // With -keep, the lock outlasts its command.
             #expect(try Finished(Program.vikdb, Self.lock(endpoint, ["-wait", "1"], "echo no")).exit == .code(2))
             let third = try Finished(Program.vikdb, Self.lock(endpoint, [], "echo yes $VIKDB_FENCE"))
             #expect(third.exit == .code(0) && third.output.hasPrefix("yes "), "\(third.errors)")
             #expect(try single.process.client().request("GET", "/raw/leader").status == 404)
         }
 
-        /// A key of the same name that never ends by itself is no lock. Whoever deletes a lock takes it away.
+        /// A key of the same name that never expires is not a lock. Deleting a lock's key revokes the lock.
         @Test func locksAreKeys() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
@@ -106,7 +106,7 @@ extension ProcessTests {
             #expect(try Finished(Program.vikdb, Self.lock(endpoint, ["-wait", "0"], "")).exit == .code(0))
         }
 
-        /// Whoever stops `vikdb lock` stops all of the command, and nobody has the lock before that is done.
+        /// Stopping `vikdb lock` stops the command and its children before the lock is released.
         @Test func whatTheCommandHasStartedEndsFirst() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
@@ -123,14 +123,14 @@ extension ProcessTests {
             #expect(next.exit == .code(0), "\(next.errors)")
         }
 
-        /// Before anybody else can have the lock, the command is stopped, and so is what it has started.
+        /// The command and its children are stopped before another client can acquire the lock.
         @Test func aCommandIsStoppedOnceItsLockIsLost() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let mark = directory.path + "/mark"
-            // At a terminal the command would not get a group of its own.
+            // In a terminal, the command would not get its own process group.
             let holder = try ChildProcess(
                 "/usr/bin/setsid",
                 [Program.vikdb]

@@ -3,17 +3,17 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// Invariant 9's trap: of three nodes, C is away while A and B acknowledge writes; then B loses its disk. B must
-    /// not vote as if it remembered: neither for A, nor, worst of all, for C, which never saw those writes.
+    /// The hazard behind invariant 9: C is down while A and B acknowledge writes, and then B loses its disk. B must not
+    /// vote as if it still had its state: not for A, and above all not for C, which never saw those writes.
     @Suite struct LostDiskTests {
         enum Trap: CaseIterable {
             /// C comes back after a while.
             case absentComesBack
-            /// The same, but A leads and has not noticed yet that it is alone when B starts again: it gives B its log.
+            /// The same, but A is the leader and has not noticed the outage when B restarts, so it sends B its log.
             case leaderHasNotNoticed
-            /// A dies, then C comes back, and last A. It was B that led.
+            /// B was the leader. A dies, then C returns, and finally A.
             case survivorDies
-            /// The same, but B asks A who it is, which A does not tell without a majority.
+            /// The same, but B asks A for its member id, which A withholds without a majority.
             case survivorDiesBeforeJoin
 
             var survivorDies: Bool { self == .survivorDies || self == .survivorDiesBeforeJoin }
@@ -31,7 +31,7 @@ extension ProcessTests {
             let followers = cluster.nodes.filter { $0 !== leader }
             let (survivor, wiped) = trap == .survivorDies ? (followers[0], leader) : (leader, followers[0])
             let absent = followers[1]
-            // What C never hears of: new values, new keys, and a deletion.
+            // C misses new values, new keys and a deletion.
             absent.kill()
             try filling.write(0, keys: 10)
             try filling.write(1, keys: 20)
@@ -86,8 +86,8 @@ extension ProcessTests {
             try cluster.expectEqual(filling.contents, only: "fill")
         }
 
-        /// A lone node became the first of three. Its volume is not mounted at one start: an empty store is no first
-        /// start as long as somebody knows better.
+        /// A single-node cluster grew to three, and the founder then starts without its volume mounted. An empty store
+        /// must not count as a first start while another member knows that the cluster exists.
         @Test func volumeOfTheOnlyFounderIsNotMounted() throws {
             let directory = TemporaryDirectory()
             let ports = (0..<3).map { _ in (api: Ports.take(), replication: Ports.take()) }
@@ -126,7 +126,7 @@ extension ProcessTests {
             #expect(node.log.contains(logged), "\(node.log)")
         }
 
-        /// For the time of several elections nobody takes a write or answers a read.
+        /// Checks that no node accepts a write or serves a read for several election timeouts.
         private static func expectNothingServed(by nodes: [NodeProcess], _ filling: Filling) throws {
             let key = filling.contents.keys.first!.base64Decoded!
             let clients = nodes.map { $0.client(timeout: 4) }

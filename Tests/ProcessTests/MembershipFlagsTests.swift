@@ -4,7 +4,7 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// Who a node is, by what it has stored, by its flags, and by what the cluster says.
+    /// How a node's identity follows from its store, its flags and the cluster.
     @Suite struct MembershipFlagsTests {
         private static func node(
             _ nodeName: String, api: Int, in directory: TemporaryDirectory, _ flags: [String]
@@ -46,8 +46,7 @@ extension ProcessTests {
                 try leader.client().request("PUT", "/kv/YQ", body: #"{"value":"\#(value)"}"#).status == 200)
         }
 
-        /// A node that has joined is removed and added again before it has got the cluster's log: it finds out by
-        /// itself.
+        /// A joining node is removed and re-added before it receives the log. It detects this automatically.
         @Test func memberThatWasAddedAgainStartsAnew() throws {
             let directory = TemporaryDirectory()
             let member = try PlayedMember(knowing: "node4", at: "127.0.0.1:\(Ports.take())", as: 4)
@@ -60,13 +59,13 @@ extension ProcessTests {
             member.readmit(as: 9)
             try poll(within: 20, for: "one of the new member") { member.hasMet(9) ? () : nil }
             #expect(node.log.contains("the cluster has removed this node and added it again"))
-            // In the same process, which ends as always.
+            // It is still the same process, and shuts down normally.
             try node.requireRunning()
             node.signal(SIGTERM)
             #expect(try node.waitForExit(within: 10) == .code(0))
         }
 
-        /// All start again with a `-cluster` that names none of them, and a port that is not theirs.
+        /// All nodes restart with a `-cluster` that lists none of them, and the wrong port.
         @Test func storedPeersCountAfterTheFirstStart() throws {
             let machine = Machine()
             let first = machine.cluster()
@@ -131,7 +130,7 @@ extension ProcessTests {
             }
             usleep(1_500_000)
             for node in nodes { #expect(node.status()?.isLeader == false) }
-            // Corrected, it bootstraps the cluster.
+            // With the name corrected, the cluster bootstraps.
             nodes[2].kill()
             let corrected = ClusterProcess([nodes[0], nodes[1], machine.founder(2)], in: machine.directory)
             defer { extendLifetime((cluster, corrected)) }
@@ -176,7 +175,7 @@ extension ProcessTests {
             #expect(cluster.nodes[1].log.contains("node4 asks to join"))
         }
 
-        /// A member whose disk was lost learns from the others which one it is.
+        /// A member that lost its disk learns its identity from the others.
         @Test func memberIsToldWhoItIs() throws {
             let machine = Machine()
             let cluster = machine.cluster()
@@ -202,7 +201,7 @@ extension ProcessTests {
             #expect(joiner.log.contains("the cluster knows this node"))
             #expect(joiner.log.contains("replication=127.0.0.1:\(machine.replication[lost])"))
 
-            // From then on its store knows, and nobody has to be asked.
+            // The identity is now stored, so the node does not ask again.
             joiner.signal(SIGTERM)
             #expect(try joiner.waitForExit(within: 10) == .code(0))
             try joiner.start()
@@ -211,7 +210,8 @@ extension ProcessTests {
             #expect(asked == 1)
         }
 
-        /// All members announce the same API address: each says so, and a follower tells its clients what is wrong.
+        /// All members announce the same API address. Each logs a warning, and followers explain the problem to
+        /// clients.
         @Test func sharedAPIAddress() throws {
             let cluster = ClusterProcess(flags: ["-advertise-addr", "127.0.0.1:9"])
             defer { extendLifetime(cluster) }

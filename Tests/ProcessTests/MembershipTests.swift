@@ -3,9 +3,9 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// Members that come and go, and an office that moves, as an operator asks for it over HTTP.
+    /// Membership changes and leadership transfers, requested over HTTP.
     @Suite struct MembershipTests {
-        /// Three nodes become five and three again, none of the first three among them, while clients go on.
+        /// Under load, the cluster grows from three nodes to five and back to three, replacing all the originals.
         @Test func replaceAllOriginals() throws {
             let directory = TemporaryDirectory()
             let ports = (0..<6).map { _ in (api: Ports.take(), replication: Ports.take()) }
@@ -56,7 +56,7 @@ extension ProcessTests {
                 node.signal(SIGTERM)
                 #expect(try node.waitForExit(within: 10) == .code(0))
             }
-            // One waits until it is added, another is added before it starts.
+            // One node starts before it is added, the other after.
             try join(3, startsFirst: true)
             try join(4, startsFirst: false)
             let leader = try cluster.waitForLeader(among: members)
@@ -81,7 +81,7 @@ extension ProcessTests {
             #expect(gap < 3)
             try judge(history)
 
-            // Of five or six one would be no majority with another; of three two are one.
+            // Two nodes are a majority of three, but would not be of five or six.
             let witness = try #require(staying.first { $0 !== next })
             staying.first { $0 !== next && $0 !== witness }!.kill()
             _ = try poll(within: 10, for: "a write with two of three nodes") {
@@ -91,7 +91,7 @@ extension ProcessTests {
             }
         }
 
-        /// The office goes from node to node. Nobody waits for an election: that would take two seconds at least.
+        /// Leadership moves from node to node without an election timeout, which would take at least two seconds.
         @Test func officeMovesToTheNamedNode() throws {
             let cluster = ClusterProcess(flags: ["-election-timeout", "2000-3000"])
             defer { extendLifetime(cluster) }
@@ -108,7 +108,7 @@ extension ProcessTests {
                 #expect(target.status()?.isLeader == true, "\(target.nodeName) does not lead")
                 #expect(leader.status()?.isLeader == false, "\(leader.nodeName) still leads")
             }
-            // To nobody in particular.
+            // Transfer without naming a target.
             let leader = try cluster.waitForLeader()
             #expect(try leader.administer("POST", "leader").status == 200)
             #expect(leader.status()?.isLeader == false)
@@ -121,8 +121,8 @@ extension ProcessTests {
             try judge(history)
         }
 
-        /// Each node in turn is stopped and started again, in rounds. A leader that stops hands its office over first:
-        /// an election would take two seconds at least.
+        /// Restarts each node in turn, for several rounds. A stopping leader transfers leadership first; an election
+        /// timeout would take at least two seconds.
         @Test func rollingRestart() throws {
             let rounds = Repetitions.count("VIK_ROUNDS", default: 2)
             let cluster = ClusterProcess(flags: ["-election-timeout", "2000-3000"])
@@ -156,8 +156,8 @@ extension ProcessTests {
             try judge(history)
         }
 
-        /// A member moves with its directories while a voter is away. Then the two are alone, and the voter has the
-        /// former address in its log.
+        /// A member changes address, keeping its directories, while a voter is down. Then only those two are left, and
+        /// the voter's log has the old address.
         @Test func voterThatMissedAMove() throws {
             // A voter that has just been killed must not count as silent before the move.
             let cluster = ClusterProcess(flags: ["-election-timeout", "2000-3000"])
@@ -184,8 +184,8 @@ extension ProcessTests {
             #expect(away.log.contains("dialling the one that it announces"))
         }
 
-        /// A founder is removed and added again, and so has another member id than its entry of `-cluster` stands for.
-        /// It finds that out by itself: while it runs, when it has lost its disk, and when it was down meanwhile.
+        /// A founder is removed and re-added, so its member id no longer matches its `-cluster` entry. It detects this
+        /// automatically: while running, after losing its disk, and after downtime.
         @Test func founderThatWasAddedAgain() throws {
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }
@@ -237,7 +237,7 @@ extension ProcessTests {
             try refused(409, "is already a voter", "POST", "members/\(followers[0].nodeName)/promote")
             try refused(400, "address", "POST", "members", #"{"node_id":"node4"}"#)
 
-            // The same node twice, and another node at its address. The first is fine.
+            // Add the same node twice, then another node at its address. Only the first request succeeds.
             let address = "127.0.0.1:\(Ports.take())"
             let member = #"{"node_id":"node4","address":"\#(address)","voter":false}"#
             #expect(try leader.administer("POST", "members", member).status == 200)
@@ -248,13 +248,13 @@ extension ProcessTests {
             try refused(409, "node4 is not a voter", "POST", "leader", #"{"node_id":"node4"}"#)
             try refused(503, "node4 is not responding", "POST", "members/node4/promote")
 
-            // At a follower: to the leader, with the same path.
+            // A follower redirects to the same path on the leader.
             let redirect = try followers[0].administer("DELETE", "members/node4")
             #expect(redirect.status == 307)
             #expect(
                 redirect.headers["location"] == "http://\(leader.host):\(leader.apiPort)/cluster/members/node4")
 
-            // One of three is down: without another one the last would be alone of two.
+            // One of three voters is down, so removing another would leave only one of two responding.
             let (dead, living) = (followers[0], followers[1])
             dead.kill()
             _ = try poll(within: 10, for: "silence of \(dead.nodeName)") {
@@ -267,11 +267,12 @@ extension ProcessTests {
                     409, "only 1 of the 2 resulting voters are responding, but 2 are needed", "DELETE",
                     "members/\(node.nodeName)")
             }
-            try refused(503, "\(dead.nodeName) is not responding", "POST", "leader", #"{"node_id":"\#(dead.nodeName)"}"#)
+            try refused(
+                503, "\(dead.nodeName) is not responding", "POST", "leader", #"{"node_id":"\#(dead.nodeName)"}"#)
             #expect(
                 try leader.members().map(\.nodeId).sorted() == ["node1", "node2", "node3", "node4"],
                 "what was refused changed nothing")
-            // The dead one may go, and then the living one: the only voter may not.
+            // The dead follower can be removed, then the live one, but not the last voter.
             for nodeName in [dead.nodeName, living.nodeName, "node4"] {
                 let answer = try leader.administer("DELETE", "members/\(nodeName)")
                 #expect(answer.status == 200, "\(nodeName): \(answer.text)")
@@ -280,7 +281,7 @@ extension ProcessTests {
             #expect(try leader.client().request("PUT", "/kv/YQ", body: #"{"value":"eA=="}"#).status == 200)
         }
 
-        /// With `-admin-addr` nobody changes the cluster at `-addr`, not even from the same machine.
+        /// With `-admin-addr`, cluster changes are rejected at `-addr`, even from the same machine.
         @Test func clusterIsChangedAtTheAdminAddressAlone() throws {
             let directory = TemporaryDirectory()
             let ports = (0..<3).map { _ in (api: Ports.take(), replication: Ports.take(), admin: Ports.take()) }
@@ -318,7 +319,7 @@ extension ProcessTests {
             #expect(answer.status == 200, "\(answer.text)")
             #expect(target.status()?.isLeader == true)
 
-            // Sent on from there, the request must come to where it is taken.
+            // A redirect from the admin address must point to an address that accepts the request.
             let redirect = try admin.request(
                 "POST", "/cluster/leader", body: #"{"node_id":"\#(leader.nodeName)"}"#)
             #expect(redirect.status == 307 || redirect.status == 503, "\(redirect.text)")
@@ -329,7 +330,7 @@ extension ProcessTests {
             }
         }
 
-        /// Without `-admin-addr` callers on the node's own machine change the cluster, and nobody else.
+        /// Without `-admin-addr`, only callers on the node's own machine can change the cluster.
         @Test(.enabled(if: NetworkNamespaces.isWanted, "network namespaces need root"))
         func otherMachinesDoNotChangeTheCluster() throws {
             let network = try NetworkNamespaces(1)
@@ -342,7 +343,7 @@ extension ProcessTests {
                         nodeName: "node1", host: network.address(0), apiPort: 8080,
                         directory: directory.path + "/node1",
                         prefix: prefix,
-                        // The last -addr counts.
+                        // The last -addr wins.
                         flags: ["-addr", ":8080", "-node-id", "node1", "-cluster", "\(network.address(0)):8081"])
                 ], in: directory)
             defer { extendLifetime(cluster) }
@@ -366,7 +367,7 @@ extension ProcessTests {
                     "-H", "Content-Type: application/json", "-d", member,
                 ])
             #expect(run.output.hasSuffix("200"), "\(run.output)\(run.errors)")
-            // What a node shows of its members is a tick old at most.
+            // The reported membership can lag by one tick.
             _ = try poll(within: 5, for: "node2 among the members") {
                 try node.members().contains { $0.nodeId == "node2" } ? true : nil
             }

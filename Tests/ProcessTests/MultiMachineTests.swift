@@ -3,7 +3,7 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// Three nodes with addresses of their own, as on three machines, and a network that can fail.
+    /// Three nodes with separate addresses, as on three machines, and a network that can fail.
     @Suite(.enabled(if: NetworkNamespaces.isWanted, "network namespaces need root"))
     struct MultiMachineTests {
         @Test func nodeCutOffAndHealed() throws {
@@ -17,7 +17,7 @@ extension ProcessTests {
                     NodeProcess(
                         nodeName: "node\(number + 1)", host: network.address(number), apiPort: 8080,
                         directory: "\(directory.path)/node\(number + 1)", prefix: try network.prefix(number),
-                        // The last -addr counts: all interfaces, so that the announced host is that of -cluster.
+                        // The last -addr wins. It has no host, so the node announces its host from -cluster.
                         flags: ["-addr", ":8080", "-node-id", "node\(number + 1)", "-cluster", list])
                 }, in: directory)
             defer { extendLifetime(cluster) }
@@ -40,7 +40,7 @@ extension ProcessTests {
             #expect(try second.client().request("PUT", "/kv/YQ", body: #"{"value":"eA=="}"#).status == 200)
             usleep(1_000_000)
             try network.heal(number)
-            // The healed node follows, and has what was written without it.
+            // The reconnected node becomes a follower and has the writes it missed.
             _ = try poll(within: 20, for: "\(first.nodeName) following") {
                 first.status().flatMap { $0.isLeader == false ? true : nil }
             }

@@ -4,7 +4,7 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// `vikdb` on the store of a node alone that an earlier build wrote: see `Tests/Fixtures/README.md`.
+    /// Runs `vikdb` on a standalone store written by an earlier build: see `Tests/Fixtures/README.md`.
     @Suite struct OldStoreTests {
         private struct Expected: Decodable {
             struct Value: Decodable {
@@ -20,7 +20,7 @@ extension ProcessTests {
             let folder = Fixtures.folder(fixture)
             let expected = try JSONDecoder().decode(
                 Expected.self, from: try Data(contentsOf: folder.appending(path: "expected.json")))
-            // What is no text stands there in another way.
+            // Skip non-text keys and values, which the file lists in hex.
             let texts = expected.values.filter { !$0.key.hasPrefix("hex:") && !$0.value.hasPrefix("hex:") }
             try #require(texts.count > 20)
             let node = try SingleNode(flags: ["-log-segment-size", "65536"]) { directory in

@@ -3,13 +3,13 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// Nodes on file systems that do not do what ext4 does: ZFS and btrfs copy on write, NFS locks over the network.
+    /// Nodes on file systems that differ from ext4: ZFS and btrfs copy on write, and NFS locks over the network.
     @Suite struct OtherFileSystemsTests {
         private static func put(_ node: NodeProcess, _ key: String) throws -> Int {
             try node.client().request("PUT", "/kv/\(key.pathKey)", body: #"{"value":"\#("v".base64)"}"#).status
         }
 
-        /// No room in the middle of a segment, which was reserved: a full disk as any other.
+        /// Running out of space inside a preallocated segment is handled like any other full disk.
         @Test func aFullDiskThatCopiesOnWrite() throws {
             let calls = try FailingCalls()
             let directory = TemporaryDirectory()
@@ -24,7 +24,7 @@ extension ProcessTests {
             #expect(try Self.put(node, "before") == 200)
             for round in 1...2 {
                 calls.begin("pwrite=ENOSPC", at: node)
-                // The first one waits for room, as long as a request may wait.
+                // The first write waits for space until the request timeout.
                 _ = try poll(within: 10, for: "507; its log:\n\(node.log)") {
                     try node.requireRunning()
                     return try Self.put(node, "full") == 507 ? true : nil
@@ -47,7 +47,7 @@ extension ProcessTests {
             }
         }
 
-        /// A node that cannot save its vote gives none, and gives it as soon as it can.
+        /// A node does not vote until it can persist the vote.
         @Test func aVoteWaitsForRoom() throws {
             let calls = try FailingCalls()
             let cluster = ClusterProcess(prefix: calls.prefix)
@@ -57,7 +57,7 @@ extension ProcessTests {
             let others = cluster.nodes.filter { $0 !== leader }
             for node in others { calls.begin("pwrite=ENOSPC", at: node) }
             leader.kill()
-            // A node that wants to lead must save that first.
+            // A candidate must first persist its own vote.
             _ = try poll(within: 20, for: "a node that is not ready; its log:\n\(others[0].log)") {
                 others.contains { $0.readiness()?.text.contains("failed disk") == true } ? true : nil
             }
@@ -70,8 +70,8 @@ extension ProcessTests {
             _ = try poll(within: 10, for: "a write") { try Self.put(next, "key") == 200 ? true : nil }
         }
 
-        /// A stopped node's files can be checked, a running one's are left alone, and where there are no locks at all
-        /// both say so.
+        /// `vikdb check` reads a stopped node's files but not a running node's. If the file system has no locks, both
+        /// the check and the node report that.
         @Test func locksOfANetworkFileSystem() throws {
             let (network, none) = (try FailingCalls(always: "flock=NFS"), try FailingCalls(always: "flock=ENOLCK"))
             let directory = TemporaryDirectory()

@@ -5,7 +5,7 @@ import VikTestSupport
 extension ProcessTests {
     /// The commands of docs/backup-and-recovery.md that need another store.
     @Suite struct OtherStoresTests {
-        /// What `redis-cli` prints of a string, a list, and a string that was deleted since the scan.
+        /// Mimics `redis-cli` for a string, a list, and a string deleted since the scan.
         private static let redis = #"""
             #!/bin/sh
             case "$*" in

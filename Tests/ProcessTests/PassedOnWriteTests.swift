@@ -3,9 +3,9 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// Writes under `/raw/`, which followers pass on to the leader.
+    /// Writes under `/raw/`, which followers forward to the leader.
     @Suite struct PassedOnWriteTests {
-        /// The bytes of a client that reads what it sends while it sends, and could not send it to the leader again.
+        /// A request with a streamed body, which the client could not resend after a redirect.
         private static func stream(_ target: String, _ chunks: Int, of size: Int) -> String {
             let chunk = String(size, radix: 16) + "\r\n" + String(repeating: "x", count: size) + "\r\n"
             return "PUT \(target) HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"
@@ -28,7 +28,7 @@ extension ProcessTests {
             }
         }
 
-        /// Together they are more than a follower may pass on at a time, so some wait for their turn.
+        /// Together the values exceed a follower's forwarding limit, so some are queued.
         @Test func manyLargeValues() throws {
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }
@@ -45,7 +45,8 @@ extension ProcessTests {
             #expect(statuses.value == [Int](repeating: 200, count: 40))
         }
 
-        /// Clients give up on a follower that is frozen, and write elsewhere. What it finds when it goes on is too old.
+        /// Clients give up on a frozen follower and write elsewhere. When it resumes, it must drop their stale
+        /// requests.
         @Test func whatAFrozenFollowerFinds() throws {
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }
@@ -64,7 +65,7 @@ extension ProcessTests {
             #expect(try leader.client().request("PUT", "/raw/key", body: "new").status == 200)
             usleep(1_000_000)
             follower.signal(SIGCONT)
-            // Each HTTP thread has read what was there before it answers these.
+            // Each HTTP thread reads its buffered requests before it responds to these.
             for _ in 0..<16 {
                 #expect(try follower.client().request("PUT", "/raw/other", body: "x").status == 200)
             }

@@ -1,9 +1,9 @@
 import Testing
 
-/// Tests with real nodes: `vikdb` processes, sockets, files, signals. One at a time, because each counts on the times
-/// of elections.
+/// Tests with real nodes: `vikdb` processes, sockets, files and signals. They run serially because they depend on
+/// election timing.
 ///
-/// What owns processes, directories or network devices gives them up when its last reference goes. Swift may let go
-/// right after the last use, so a test extends each such lifetime to its own end.
+/// Objects that own processes, directories or network devices release them when deinitialized. Swift may do that right
+/// after their last use, so each test extends their lifetimes to its end.
 @Suite(.serialized, .timeLimit(.minutes(Repetitions.maxMinutes)))
 enum ProcessTests {}

@@ -3,7 +3,7 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// docs/recipes.md: every block runs after those before it, in one shell, and prints what the page says.
+    /// Runs the blocks of docs/recipes.md in order, in one shell, and compares their output with the page.
     @Suite struct RecipeTests {
         private struct Block {
             var script = ""
@@ -53,7 +53,7 @@ extension ProcessTests {
             try Self.run(at: cluster.nodes[node].apiPort)
         }
 
-        /// Clients that see nothing but a proxy, which docs/operations.md configures.
+        /// Clients reach the cluster only through a proxy, configured as in docs/operations.md.
         @Test func behindAProxy() throws {
             let cluster = ClusterProcess(flags: ["-forward-writes"])
             try cluster.start()

@@ -3,9 +3,9 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// Writes that clients send until somebody answers.
+    /// Writes that clients retry until they get a response.
     @Suite struct RepeatedWriteTests {
-        /// Shells count with nothing but curl while leaders are killed, and none of them counts twice.
+        /// Shells increment a counter with curl while leaders are killed, and no increment is applied twice.
         @Test func whatCurlRepeatsHappensOnce() throws {
             let increments = Repetitions.count("VIK_CURL_INCREMENTS", default: 160)
             let cluster = ClusterProcess()

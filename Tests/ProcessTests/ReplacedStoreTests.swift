@@ -3,11 +3,11 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// Directories that come back: of a machine that was replaced, and older copies of a node's own.
+    /// Stale directories that reappear: from a replaced machine, or from an older copy of the same node.
     @Suite struct ReplacedStoreTests {
         private static let names = ["wal", "sstables"]
 
-        /// Of a node that does not run.
+        /// Moves a stopped node's directories aside.
         private static func shelve(_ node: NodeProcess, as tag: String) {
             for name in names {
                 let moved = rename("\(node.directory)/\(name)", "\(node.directory)/\(tag)-\(name)")
@@ -43,9 +43,9 @@ extension ProcessTests {
             try #require(node.status()?.term)
         }
 
-        /// Writes at the leader, one after the other, for some time.
+        /// Sends sequential writes to the leader for `seconds`.
         ///
-        /// - Returns: how many succeeded, and what the others were answered.
+        /// - Returns: the number of successful writes, and the error responses.
         private static func writes(at leader: NodeProcess, for seconds: Double) throws -> (good: Int, bad: [String]) {
             let client = leader.client()
             var (good, bad) = (0, [String]())
@@ -70,8 +70,8 @@ extension ProcessTests {
             }
         }
 
-        /// The old machine and its replacement, under the same name and address, in turns: the record stays, and so
-        /// does the leader.
+        /// The old machine and its replacement take turns under the same name and address. Neither the recorded store
+        /// nor the leader changes.
         @Test func replacedMachineInTurns() throws {
             let (cluster, filling) = try Self.filledCluster()
             defer { extendLifetime(cluster) }
@@ -104,7 +104,7 @@ extension ProcessTests {
                 good += more.good
             }
             #expect(try Self.term(of: leader) == term)
-            // Nothing but those writes: no configuration.
+            // The log gained only those writes, and no configuration entry.
             #expect(leader.status()?.lastIndex == entries + UInt64(good))
             print("\(good) writes, none failed, term \(term) throughout, refused \(refused) times")
             #expect(leader.log.contains("shows other directories than those on record for this member"))
@@ -112,7 +112,7 @@ extension ProcessTests {
             try cluster.expectEqual(filling.contents, only: "fill")
         }
 
-        /// The replacement has another address; the old machine comes back beside it, while every vote counts.
+        /// The replacement has a new address, and the old machine returns while the cluster has no vote to spare.
         @Test func replacedMachineBesideItsReplacement() throws {
             let directory = TemporaryDirectory()
             let (api, replication) = (Ports.take(4), Ports.take(4))
@@ -147,7 +147,7 @@ extension ProcessTests {
             print("\(load.good) writes beside the replaced machine, \(load.bad.count) failed")
         }
 
-        /// A copy of a follower's directories, put back later: the node stops, and both sides say why.
+        /// A follower's directories are restored from an older copy. The node stops, and both sides log why.
         @Test func olderCopyStopsTheNode() throws {
             let (cluster, filling) = try Self.filledCluster()
             defer { extendLifetime(cluster) }
@@ -159,7 +159,7 @@ extension ProcessTests {
             try node.start()
             try node.waitUntilReady()
             try filling.write(1, keys: 20)
-            // What it has not acknowledged it cannot lose.
+            // Only acknowledged entries count as lost.
             _ = try poll(within: 10, for: "its acknowledgement of all of it") {
                 let status = leader.status()
                 let match = status?.members?.first { $0.nodeId == node.nodeName }?.matchIndex
@@ -176,7 +176,7 @@ extension ProcessTests {
             #expect(
                 node.log.contains("vikdb: ") && node.log.contains("its directories are an older copy"), "\(node.log)")
             try leader.waitForLine("a member has lost entries that it had acknowledged")
-            // So it goes however often it is started.
+            // The same happens on every restart.
             try node.start()
             #expect(try node.waitForExit(within: 10) == .code(1))
             let load = try Self.writes(at: leader, for: 0.5)
@@ -189,8 +189,8 @@ extension ProcessTests {
             try cluster.expectEqual(filling.contents, only: "fill")
         }
 
-        /// Acknowledged writes are lost for good, because one of the two that had them was put back to an older copy
-        /// while the other was away. That one holds the only copy: it must neither serve nor overwrite it.
+        /// Acknowledged writes are lost because one of the two nodes that had them is restored from an older copy while
+        /// the other is down. The other node now holds the only copy, and must neither serve nor overwrite it.
         @Test func holderOfLostWritesStops() throws {
             let (cluster, _) = try Self.filledCluster()
             defer { extendLifetime(cluster) }
@@ -200,11 +200,11 @@ extension ProcessTests {
             try Self.copy(restored, to: "copy")
             try restored.start()
             try restored.waitUntilReady()
-            // In a term that the third has seen: the next leader's is a later one.
+            // Write in a term that the third node has seen, so that the next leader's term is higher.
             try cluster.moveOffice(to: restored)
             for one in cluster.nodes { try one.waitUntilReady() }
             third.kill()
-            // Only those two have it.
+            // Only `holder` and `restored` get this write.
             let answer = try restored.client().request(
                 "PUT", "/kv/\("lost".pathKey)", body: #"{"value":"bG9zdA=="}"#)
             try #require(answer.status == 200, "\(answer.text)")

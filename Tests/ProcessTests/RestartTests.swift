@@ -3,16 +3,16 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// What clients notice of nodes that are restarted in an orderly way.
+    /// How graceful restarts affect clients.
     @Suite struct RestartTests {
-        /// Clients that write all the time, each over a connection that it keeps.
+        /// Clients that write continuously, each over a keep-alive connection.
         private struct Load {
             let answers = Shared(0)
             let failures = Shared([String]())
             let end = StopFlag()
             private let clients: Workers
 
-            /// - Parameter endsWithNode: a client stops once nobody accepts its connection.
+            /// - Parameter endsWithNode: whether a client stops when its connection is refused.
             init(at port: Int, endsWithNode: Bool = false) {
                 clients = Workers(16) { [answers, failures, end] number in
                     let client = HTTPClient(port: port)
@@ -38,7 +38,7 @@ extension ProcessTests {
             func wait() throws { try clients.wait(within: 20) }
         }
 
-        /// Whoever keeps a connection learns from an answer that it ends, and loses no request with it.
+        /// A response announces that a keep-alive connection is closing, so no request is lost.
         @Test func connectionsThatAreKept() throws {
             let node = try SingleNode()
             defer { extendLifetime(node) }
@@ -55,7 +55,7 @@ extension ProcessTests {
             }
         }
 
-        /// Clients of a proxy see nothing of a rolling restart, though all of them come to the same node.
+        /// A rolling restart is invisible to a proxy's clients, even though all are routed to the same node.
         @Test func behindAProxy() throws {
             let cluster = ClusterProcess(flags: ["-forward-writes"])
             defer { extendLifetime(cluster) }

@@ -3,8 +3,8 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// Three nodes with addresses of their own, and routes between them that go: as fencing, a firewall or a routing
-    /// daemon takes them away.
+    /// Three nodes with separate addresses lose routes to each other, as they might through fencing, a firewall or a
+    /// routing daemon.
     @Suite(.enabled(if: NetworkNamespaces.isWanted, "network namespaces need root"))
     struct RouteTests {
         enum Direction: String, CaseIterable {
@@ -14,7 +14,7 @@ extension ProcessTests {
         struct Case: CustomTestStringConvertible {
             let loss: NetworkNamespaces.Loss
             let direction: Direction
-            /// Whether it befalls the leader, not a follower.
+            /// Whether the leader is affected rather than a follower.
             let hitsLeader: Bool
 
             var testDescription: String {
@@ -22,10 +22,10 @@ extension ProcessTests {
             }
         }
 
-        /// How long a route is away: longer than a connection that carries something takes to be given up, or, with the
-        /// variable, as long as it says; 20 is longer than every time-out.
+        /// How long a route is down. The default is long enough for a busy connection to time out, and 20 exceeds every
+        /// timeout.
         static let seconds = Repetitions.count("VIK_ROUTE_SECONDS", default: 7)
-        /// With the variable, all of them.
+        /// All combinations run if `VIK_ROUTE_SECONDS` is set.
         static let cases: [Case] =
             getenv("VIK_ROUTE_SECONDS") == nil
             ? [
@@ -64,7 +64,7 @@ extension ProcessTests {
             for way in ways { try network.lose(lost.loss, from: way.from, to: way.to) }
             var takeovers = Takeovers()
             let others = cluster.nodes.indices.filter { $0 != victim }.map { cluster.nodes[$0] }
-            // Where only one direction is lost, the victim may lead on, or again.
+            // If only one direction is lost, the victim may keep or regain leadership.
             try takeovers.waitForWrite(at: lost.direction == .both ? others : cluster.nodes, "meanwhile")
             while secondsSince(start) < Double(Self.seconds) {
                 for node in cluster.nodes { try node.requireRunning() }
@@ -83,8 +83,7 @@ extension ProcessTests {
             try judge(history)
         }
 
-        /// The names of a node that is away find no name server that answers: nobody waits for that but this node's
-        /// links to it.
+        /// DNS lookups for a dead member hang. That must delay only the links to that member.
         @Test func hungNameOfADeadMember() throws {
             let network = try NetworkNamespaces(2)
             defer { extendLifetime(network) }
@@ -99,7 +98,7 @@ extension ProcessTests {
                         flags: ["-bootstrap-without", "dead.vikdb.test:8081"])
                 }, in: directory)
             defer { extendLifetime(cluster) }
-            // One look-up takes ten seconds.
+            // Each lookup takes ten seconds.
             for node in cluster.nodes { try node.start() }
             _ = try cluster.waitForLeader(within: 9.5)
             for node in cluster.nodes {
@@ -112,14 +111,14 @@ extension ProcessTests {
                 #expect(secondsSince(start) < 8)
                 try node.waitUntilReady(within: 8)
             }
-            // It ends while names hang.
+            // Nodes shut down even while lookups hang.
             for node in cluster.nodes {
                 node.signal(SIGTERM)
                 #expect(try node.waitForExit(within: 8) == .code(0))
             }
         }
 
-        /// As a ban of a client's address may be.
+        /// Banning a client's address can create such a route.
         @Test func nullRouteToAClient() throws {
             let network = try NetworkNamespaces(1)
             defer { extendLifetime(network) }
@@ -131,7 +130,7 @@ extension ProcessTests {
             let asking = Workers(1) { _ in
                 let client = node.client(timeout: 20)
                 guard (try? client.request("GET", "/health")) != nil else { return }
-                // Answered while packets are lost, and before their route is gone.
+                // The node responds while packets are being dropped, but before the route is removed.
                 usleep(150_000)
                 let answer = try? client.request("GET", "/health")
                 status.change { $0 = answer?.status }
@@ -147,7 +146,7 @@ extension ProcessTests {
             #expect(node.status() != nil)
         }
 
-        /// A benchmark whose route to the cluster goes for a while waits, as its clients do.
+        /// A benchmark and its clients wait out a temporary loss of the route to the cluster.
         @Test func nullRouteOfABenchmark() throws {
             let network = try NetworkNamespaces(2)
             defer { extendLifetime(network) }

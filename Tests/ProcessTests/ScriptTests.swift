@@ -5,7 +5,7 @@ import VikTestSupport
 extension ProcessTests {
     /// The repository's scripts, with a stand-in for `swift`.
     @Suite struct ScriptTests {
-        /// A filter that matches nothing must not pass for a success.
+        /// A filter that matches no tests must not count as a success.
         @Test(arguments: [(0, Int32(1)), (1, 0), (120, 0)])
         func testScriptWantsTestsThatRan(count: Int, status: Int32) throws {
             let directory = TemporaryDirectory()

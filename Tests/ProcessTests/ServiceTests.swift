@@ -4,7 +4,7 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// What a service manager and its files need of a node.
+    /// Integration with service managers and configuration files.
     @Suite struct ServiceTests {
         private static func node(
             in directory: TemporaryDirectory, flags: [String] = [], environment: [String] = []
@@ -14,7 +14,7 @@ extension ProcessTests {
                 prefix: ["/usr/bin/env"] + environment, flags: flags)
         }
 
-        /// The command line counts before the environment, and that before the file.
+        /// The command line overrides the environment, which overrides the file.
         @Test func flagsFromThreePlaces() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
@@ -56,7 +56,7 @@ extension ProcessTests {
             #expect(run.exit == .code(64) && run.errors.contains(mention), "\(run.errors)")
         }
 
-        /// A unit with `Type=notify` is started once the node serves, and its watchdog is fed as long as its loop runs.
+        /// A `Type=notify` unit is ready once the node serves, and the node feeds the watchdog while its loop runs.
         @Test func itTellsSystemd() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
@@ -74,7 +74,7 @@ extension ProcessTests {
             #expect(try node.waitForExit(within: 10) == .code(0))
         }
 
-        /// The queue of a manager that starts a machine may be full just then.
+        /// The service manager's queue may be full during boot.
         @Test func itTellsSystemdAgain() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
@@ -84,7 +84,7 @@ extension ProcessTests {
             defer { node.kill() }
             try node.start()
             try node.waitUntilReady()
-            // The node has had the time to say so once.
+            // Give the node time for its first notification attempt.
             usleep(500_000)
             let messages = manager.messages(until: "READY=1").dropFirst(count)
             #expect(messages.last == "READY=1", "\(messages)")
@@ -118,17 +118,17 @@ extension ProcessTests {
             extendLifetime(client)
         }
 
-        /// Those that have ended count until somebody asks for their status.
+        /// Includes zombies that have not been reaped yet.
         private static func children(of parent: pid_t) -> [pid_t] {
             let processes = (try? FileManager.default.contentsOfDirectory(atPath: "/proc"))?.compactMap { pid_t($0) }
             return (processes ?? []).filter { process in
-                // Behind the name, which may have spaces: the state, and the parent.
+                // The state and the parent follow the name, which may contain spaces.
                 let fields = TextFile.read("/proc/\(process)/stat").split(separator: ")").last?.split(separator: " ")
                 return fields?.dropFirst().first == "\(parent)"
             }
         }
 
-        /// A wait by the time of day would last as much longer.
+        /// Setting the clock back would extend a wall-clock wait by the same amount.
         @Test func changedFilesAreTakenUpAlthoughTheClockWasSetBack() throws {
             let system = try OddSystem()
             defer { extendLifetime(system) }
@@ -154,7 +154,7 @@ extension ProcessTests {
             }
         }
 
-        /// A request that waits for the disk says so, with the client's trace.
+        /// A request delayed by the disk is logged with the client's trace.
         @Test func slowRequestsInAJSONLog() throws {
             let node = try SingleNode(flags: ["-slow-request", "1", "-log-format", "json"], after: nil)
             defer { extendLifetime(node) }
@@ -199,7 +199,7 @@ private final class NotifySocket {
         close(descriptor)
     }
 
-    /// Sends itself messages until there is no room for more; returns how many.
+    /// Sends itself messages until the queue is full, and returns their count.
     func fill() -> Int {
         var count = 0
         var address = sockaddr_un()
@@ -215,7 +215,7 @@ private final class NotifySocket {
         return count
     }
 
-    /// Waits for this message; returns all up to it, or up to a silence.
+    /// Returns the messages received until `last` arrives or the socket times out.
     func messages(until last: String) -> [String] {
         var messages: [String] = []
         while messages.last != last {

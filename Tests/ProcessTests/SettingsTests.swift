@@ -4,10 +4,10 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// Settings as people type them and as their editors save them mean the same as clean ones, or the message names
-    /// the line and the cause.
+    /// Settings tolerate common typing habits and editor encodings. When they cannot be parsed, the error names the
+    /// line and the cause.
     @Suite struct SettingsTests {
-        /// What `vikdb` says when the log's directory, set by `text`, is that of the tables, too.
+        /// Runs `vikdb` with a configuration `text` that makes the log directory equal to the table directory.
         private static func refusal(
             _ text: Data, tables: String = "/none/x", environment: [String] = []
         ) throws -> Finished {
@@ -57,7 +57,7 @@ extension ProcessTests {
             #expect(run.errors.contains("vikdb.conf" + line) && run.errors.contains(cause), "\(run.errors)")
         }
 
-        /// Files of variables keep quotes and the ends of lines in some programs, and lose them in others.
+        /// Some programs keep quotes and line endings when they read environment files, and others strip them.
         @Test(arguments: ["\"/none/x\"", "'/none/x'", "/none/x\r", " /none/x # a fast disk"])
         func environment(value: String) throws {
             let run = try Self.refusal(Data(), environment: ["VIKDB_FLAG_WAL_PATH=\(value)"])
@@ -66,8 +66,8 @@ extension ProcessTests {
             #expect(unclosed.errors.contains("VIKDB_FLAG_WAL_PATH: the quote"), "\(unclosed.errors)")
         }
 
-        /// A node that took the comment for a part of the name finds its data. A file that sets nothing, as one that
-        /// was emptied by accident, shows in the log.
+        /// A node that once read a comment as part of a path still finds its data. A file that sets nothing, perhaps
+        /// because it was emptied by accident, is reported in the log.
         @Test func earlierNamesStayInUse() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
@@ -86,7 +86,7 @@ extension ProcessTests {
             #expect(access(meant, F_OK) != 0)
         }
 
-        /// The same for the name by which a cluster knows its member.
+        /// The same applies to the node's name in its cluster.
         @Test func earlierNodeIDStaysInUse() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }

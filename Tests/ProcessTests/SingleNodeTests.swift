@@ -18,15 +18,15 @@ extension ProcessTests {
             let status = try client.request("GET", "/cluster/status").json()
             #expect(status.replication == false)
             #expect(status.mode == "single-node")
-            // Lines are written by a thread of their own.
+            // A separate thread writes the log lines.
             _ = try poll(within: 10, for: "its first lines") {
                 node.process.log.contains("API listening") ? true : nil
             }
             #expect(!node.process.log.contains("Cluster mode enabled"))
         }
 
-        /// SIGKILL in the middle of writes, several times: each acknowledged write is there after the next start, in
-        /// the log or in the tables that were flushed meanwhile.
+        /// Sends SIGKILL during writes, several times. Every acknowledged write survives the restart, in the log or in
+        /// flushed tables.
         @Test func killedNodeKeepsWhatItAcknowledged() throws {
             let node = try SingleNode(flags: ["-memtable-max-size", "65536", "-log-segment-size", "65536"])
             defer { extendLifetime(node) }
@@ -57,8 +57,8 @@ extension ProcessTests {
             #expect(tables ?? 0 > 0, "nothing was flushed, so only the log was tried")
         }
 
-        /// SIGTERM while requests are on their way: each gets an answer or a closed connection, the node ends with
-        /// status 0, and what it acknowledged is there afterwards.
+        /// On SIGTERM, each request in flight gets a response or a closed connection, the node exits with status 0, and
+        /// acknowledged writes survive.
         @Test func stopsWithinSeconds() throws {
             let node = try SingleNode()
             defer { extendLifetime(node) }
@@ -95,8 +95,8 @@ extension ProcessTests {
             }
         }
 
-        /// Idle clients take what the limit of file descriptors allows them, on all listeners together, and leave the
-        /// rest to the node, to probes and to operators.
+        /// Idle clients on all listeners share a budget derived from the file descriptor limit. The remaining
+        /// descriptors are reserved for the node, probes and operators.
         @Test(arguments: [(640, 128, false), (960, 448, true)])
         func idleClientsLeaveDescriptorsToTheNode(limit: Int, room: Int, hasAdmin: Bool) throws {
             let adminPort = Ports.take()
@@ -115,17 +115,17 @@ extension ProcessTests {
             #expect(try busy.request("GET", missing).status == 404)
             var idle: [TestClient] = []
             while idle.count < room + 100 {
-                // Half of them on either listener, if there are two.
+                // Split them between the listeners, if there are two.
                 idle.append(TestClient(port: hasAdmin && idle.count < room / 2 ? adminPort : node.process.apiPort))
                 #expect(idle.last!.request("GET", missing)?.status == 404)
             }
-            // The last ones have taken the places of others.
+            // The newest connections have evicted older ones.
             _ = try poll(within: 10, for: "the end of the others") {
                 (room - 28...room).contains(idle.count { !$0.isClosedByServer }) ? true : nil
             }
             #expect(try node.process.client().request("GET", "/readyz").status == 200)
             if hasAdmin { #expect(try HTTPClient(port: adminPort).request("GET", missing).status == 404) }
-            // Tables are written meanwhile.
+            // The node can still write tables.
             let filling = String(repeating: "v", count: 1_000).base64
             for number in 0..<200 {
                 let answer = try busy.request(
@@ -138,8 +138,8 @@ extension ProcessTests {
             extendLifetime(idle)
         }
 
-        /// Without a file descriptor left, the node neither stops nor spins: what needs one waits until there is one
-        /// again.
+        /// When file descriptors run out, the node neither stops nor spins. Work that needs one waits until one is
+        /// free.
         @Test func waitsForDescriptors() throws {
             let node = try SingleNode(flags: ["-memtable-max-size", "65536"])
             defer { extendLifetime(node) }
@@ -189,15 +189,15 @@ extension ProcessTests {
             #expect(lines.count == 1, "\(lines)")
         }
 
-        /// User and system time that a process has had.
+        /// The user and system CPU time that a process has used.
         private func processorSeconds(of id: pid_t) -> Double {
             let fields = TextFile.read("/proc/\(id)/stat").split(separator: ")").last?.split(separator: " ") ?? []
-            // The 14th and 15th of all; the first two stand before the name's end.
+            // Fields 14 and 15; splitting after the name dropped the first two.
             let ticks = fields.count > 12 ? (Double(fields[11]) ?? 0) + (Double(fields[12]) ?? 0) : 0
             return ticks / Double(sysconf(Int32(_SC_CLK_TCK)))
         }
 
-        /// Hundreds ask for large answers, and do not read them. The loop that makes them looks after others, too.
+        /// Hundreds of clients request large responses and never read them. The event loop still serves other clients.
         @Test func largeAnswersHoldUpNobody() throws {
             let node = try SingleNode()
             defer { extendLifetime(node) }
@@ -221,9 +221,9 @@ extension ProcessTests {
             #expect(slowest < 5)
         }
 
-        /// What waits for a majority that does not come is answered before a stopping node cuts its connections.
+        /// A stopping node responds to requests that are waiting for a majority before it closes its connections.
         @Test func stoppingAnswersWhatWaits() throws {
-            // A leader that hears from nobody keeps its office for longer than the stop takes.
+            // With this timeout, an isolated leader does not step down before the shutdown completes.
             let cluster = ClusterProcess(flags: ["-election-timeout", "4000-4500"])
             defer { extendLifetime(cluster) }
             try cluster.start()
@@ -264,7 +264,7 @@ extension ProcessTests {
             try cluster.start()
             let leader = try cluster.waitForLeader()
             for node in cluster.nodes where node !== leader { node.kill() }
-            // Writes that can no longer commit keep the first stop waiting.
+            // Writes that can no longer commit hold up the graceful shutdown.
             let workers = Workers(4) { number in
                 _ = try? leader.client().request("PUT", "/kv/\("k\(number)".pathKey)", body: #"{"value":"eA=="}"#)
             }

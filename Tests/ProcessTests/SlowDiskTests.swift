@@ -4,8 +4,8 @@ import VikTestSupport
 
 extension ProcessTests {
     @Suite struct SlowDiskTests {
-        /// Each fdatasync of the leader takes two seconds all of a sudden: it gives up the office, though it could
-        /// still send heartbeats, and follows once its disk is as before.
+        /// Each fdatasync on the leader suddenly takes two seconds. It steps down, although it could still send
+        /// heartbeats, and catches up as a follower once its disk recovers.
         @Test func slowDiskLeader() throws {
             let rounds = Repetitions.count("VIK_PAUSES", default: 2)
             let disk = try SlowDisk()
@@ -48,8 +48,8 @@ extension ProcessTests {
             try judge(history)
         }
 
-        /// A disk that hangs, of a follower and of a leader: nothing waits for it, it is told and said once, and over
-        /// when it is over.
+        /// The disk hangs on a follower, then on a leader. The cluster does not wait for it. The node reports the
+        /// problem, logs it once, and recovers when the disk does.
         @Test func hangingDisk() throws {
             let disk = try SlowDisk()
             let cluster = ClusterProcess(prefix: disk.prefix)
@@ -63,7 +63,7 @@ extension ProcessTests {
                 let warnings = Self.warnings(node)
                 disk.hang(at: node)
                 defer { disk.end(at: node) }
-                // A leader notices with the first write that its disk does not take.
+                // A leader notices when its first write stalls.
                 if role == "leader" {
                     let put = try node.client().request("PUT", "/kv/\("key".pathKey)", body: #"{"value":"eA=="}"#)
                     #expect(put.status == 503, "\(put.text)")
@@ -72,7 +72,7 @@ extension ProcessTests {
                 try takeovers.waitForWrite(at: others, role)
                 try Self.expectNotReady(node)
                 #expect(try node.metric("vikdb_is_leader") == 0)
-                // Its clients are not sent there, but it lives.
+                // The node is live, although it is not ready for clients.
                 #expect(try node.client().request("GET", "/livez").status == 200)
                 try takeovers.waitForWrite(at: others, role + " again")
                 disk.end(at: node)
@@ -81,7 +81,7 @@ extension ProcessTests {
             }
         }
 
-        /// A node alone has nobody to leave it to. It says so, and a stop ends all the same.
+        /// A standalone node cannot fail over. It reports the hung disk, and can still be stopped.
         @Test func hangingDiskOfANodeAlone() throws {
             let disk = try SlowDisk()
             let directory = TemporaryDirectory()
@@ -111,7 +111,7 @@ extension ProcessTests {
             try node.waitUntilReady()
         }
 
-        /// A start takes as long as its disk, which may be for ever; a signal does not wait for it.
+        /// Startup may wait for the disk forever, but a signal still stops the node.
         @Test(arguments: [SIGTERM, SIGINT])
         func hangingDiskAtTheStart(signal: Int32) throws {
             let disk = try SlowDisk()

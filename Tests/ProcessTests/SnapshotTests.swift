@@ -3,18 +3,16 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// Logs that forget their beginning, and nodes that are brought up from a snapshot.
+    /// Log compaction, and nodes that catch up from a snapshot.
     @Suite struct SnapshotTests {
-        /// Segments and tables so small, and a tail so short, that a few hundred writes leave the log's beginning
-        /// behind.
+        /// Segments, tables and the log tail are so small that a few hundred writes trigger compaction.
         private static let smallLogs = [
             "-log-segment-size", "65536", "-memtable-max-size", "65536", "-log-tail-entries", "100", "-watch-history",
             "0",
         ]
         private static let installed = "vikdb_snapshots_installed_total"
 
-        /// A follower comes back with an empty disk, while clients go on, when the others have no log from the
-        /// beginning.
+        /// Under load, a follower returns with an empty disk after the others have compacted their logs.
         @Test func wipedFollowerIsBroughtUpFromASnapshot() throws {
             let cluster = ClusterProcess(flags: Self.smallLogs)
             defer { extendLifetime(cluster) }
@@ -42,8 +40,8 @@ extension ProcessTests {
             try cluster.expectEqual(filling.contents, only: "fill")
         }
 
-        /// A wiped follower is sent a snapshot through a proxy that cuts its connection, at random points of the
-        /// transfer: it goes on, and no more is sent again at each cut than the window of 32 chunks.
+        /// A wiped follower receives a snapshot through a proxy that cuts the connection at random points. The transfer
+        /// resumes each time, resending at most the window of 32 chunks.
         @Test func cutTransferGoesOn() throws {
             let cuts = Repetitions.count("VIK_CUTS", default: 2)
             let stateBytes = Repetitions.count("VIK_STATE_MB", default: 16) << 20
@@ -73,7 +71,7 @@ extension ProcessTests {
                 return cluster.nodes.allSatisfy { $0 === lost || $0.status()?.firstIndex ?? 0 > 1 } ? true : nil
             }
 
-            // Text of random digits and letters is compressed to two thirds.
+            // Random digits and letters compress to two thirds of their size.
             var random = SeededRandom(seed: seed)
             let points = (0..<cuts).map { _ in Int(random.next() % UInt64(filling.writtenBytes / 2)) }.sorted()
             let port = try #require(try leader.members().first { $0.nodeId == lost.nodeName }?.port)
@@ -105,15 +103,14 @@ extension ProcessTests {
             #expect(traffic.cuts == cuts)
             #expect(traffic.transfers.count == 1, "\(traffic.transfers): it starts over")
             #expect(again.allSatisfy { (0...32).contains($0) }, "\(again)")
-            // A chunk is of 256 KiB at most, but for its last record; and there are heartbeats.
+            // A chunk is at most 256 KiB plus its last record. Also allow for heartbeats.
             let mostAgain = cuts * 32 * (257 << 10)
             #expect(sent >= compressed && sent < compressed + mostAgain + (1 << 20))
             #expect(try leader.metric("vikdb_snapshots_sent_total") == 1)
             try cluster.expectEqual(filling.contents)
         }
 
-        /// A follower with an old state is killed in the midst of a transfer, again and again; deletions and writes go
-        /// on meanwhile.
+        /// A stale follower is repeatedly killed during a transfer, while deletions and writes continue.
         @Test func receiverKilledInTheMidstOfATransfer() throws {
             let kills = Repetitions.count("VIK_RECEIVER_KILLS", default: 1)
             let seed = Seeds.list(1)[0]
@@ -125,7 +122,7 @@ extension ProcessTests {
             for batch in 0..<30 { try filling.write(batch, keys: 40) }
             let behind = try #require(cluster.nodes.first { $0.status()?.isLeader == false })
             behind.kill()
-            // What it has and the others have no more must be gone at the end.
+            // Keys that the others delete now must also disappear from this follower.
             for number in 0..<40 { try filling.delete(0, key: number) }
             var batches = try Self.outrun(behind, in: cluster, filling, from: 30)
 
@@ -157,7 +154,7 @@ extension ProcessTests {
             try cluster.expectEqual(filling.contents)
         }
 
-        /// A hundred times what segments and tail need is written, for a while without one of the nodes.
+        /// Writes a hundred times the size of the segments and tail, with one node paused for part of the time.
         @Test func logStaysBounded() throws {
             let cluster = ClusterProcess(flags: Self.smallLogs)
             defer { extendLifetime(cluster) }
@@ -172,19 +169,19 @@ extension ProcessTests {
                 try filling.write(number % 50, keys: 5)
                 usleep(1_000)
                 guard number % 100 == 99 else { continue }
-                // The absent one gets at once what it missed, so it is looked at again at the end.
+                // The paused node receives its backlog in a burst, so skip it until the end.
                 for node in cluster.nodes where node !== absent || number < 1_000 {
                     largest = max(largest, try node.logBytes())
                 }
             }
-            // What is written between two looks at the log stays, beside the tail.
+            // Besides the tail, the log holds the entries written since the last compaction check.
             #expect(largest < UInt64(filling.writtenBytes) / 2, "\(largest) of \(filling.writtenBytes) bytes")
 
-            // 100 entries of the tail, what the tables do not hold yet, and the segment in use.
+            // Room for the 100-entry tail, unflushed entries and the active segment.
             let bound: UInt64 = 1 << 20
             var number = 0
             let sizes = try poll(within: 10, everyMilliseconds: 100, for: "logs of at most \(bound) bytes") {
-                // The log gives up its beginning when it goes on in a new segment.
+                // The log is compacted when it starts a new segment.
                 try filling.write(number % 50, keys: 5)
                 number += 1
                 let sizes = try cluster.nodes.map { try $0.logBytes() }
@@ -195,7 +192,7 @@ extension ProcessTests {
             try cluster.expectEqual(filling.contents)
         }
 
-        /// Writes until nobody but `absent` has entries that it has seen.
+        /// Writes until the other nodes have compacted away every entry that `absent` has seen.
         ///
         /// - Returns: the number of the next batch.
         private static func outrun(

@@ -3,9 +3,9 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// Nobody reads what nodes log: docker, journald or `| less` have stopped.
+    /// Nodes whose log reader, such as docker, journald or `| less`, has stalled.
     @Suite struct StandardErrorTests {
-        /// The loop has much to say, and nobody reads it: reads, writes, probes and SIGTERM are as ever.
+        /// The event loop logs heavily to a full pipe. Reads, writes, probes and SIGTERM still work.
         @Test func aStalledReaderStopsNothing() throws {
             let pipe = UnreadPipe()
             defer { extendLifetime(pipe) }
@@ -18,14 +18,14 @@ extension ProcessTests {
             try node.waitUntilReady()
             let leader = try cluster.waitForLeader()
             pipe.fill()
-            // A peer that dies gives the loop something to say, again and again.
+            // A dead peer makes the loop log repeatedly.
             let other = try #require(cluster.nodes.first { $0 !== node && $0 !== leader })
             other.kill()
 
             let client = node.client()
             let start = monotonicNanoseconds()
             var rounds = 0
-            // Longer than a status may be old, and than a node may be silent.
+            // Run for longer than the timeouts for a stale status and a silent node.
             while secondsSince(start) < 7 {
                 rounds += 1
                 let writer = try cluster.waitForLeader(among: cluster.nodes.filter { $0 !== other }).client()
@@ -45,7 +45,7 @@ extension ProcessTests {
             print("SIGTERM to exit with a full pipe: \(Int(secondsSince(stop) * 1_000)) ms, \(rounds) rounds before")
         }
 
-        /// From the first line on there is no room.
+        /// The pipe is full before the first line is logged.
         @Test func aNodeStartsServesAndStops() throws {
             let pipe = UnreadPipe()
             defer { extendLifetime(pipe) }
@@ -63,11 +63,11 @@ extension ProcessTests {
             node.signal(SIGHUP)
             node.signal(SIGTERM)
             #expect(try node.waitForExit(within: 10) == .code(0))
-            // Nothing was made non-blocking that other processes share, so not a byte found its way.
+            // No descriptor shared with other processes was made non-blocking, so nothing was written.
             #expect(pipe.read().allSatisfy { $0 == "\n" })
         }
 
-        /// What does not start, and what only looks at files, ends with its status all the same.
+        /// Failed starts and file inspection commands still exit with the right status.
         @Test(
             arguments: [
                 (["-no-such-flag"], 64), (["-wal-path", "/proc/none/wal"], 1), (["check", "/none"], 2),
@@ -82,7 +82,7 @@ extension ProcessTests {
             #expect(run.exit == .code(status))
         }
 
-        /// Whoever reads again finds everything that had room, in order, and the end.
+        /// A reader that resumes gets all buffered lines in order, and the shutdown messages.
         @Test func aReaderThatGoesOnFindsTheLines() throws {
             let pipe = UnreadPipe()
             defer { extendLifetime(pipe) }
@@ -100,7 +100,7 @@ extension ProcessTests {
                 text += pipe.read()
                 return text.contains("API listening") ? true : nil
             }
-            // One line in the log, and the node goes on.
+            // SIGHUP logs one line, and the node keeps running.
             node.signal(SIGHUP)
             _ = try poll(within: 10, for: "a line about SIGHUP; \(text)") {
                 text += pipe.read()

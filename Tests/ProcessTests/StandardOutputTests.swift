@@ -4,7 +4,7 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// Commands that print, where there is no room for it.
+    /// Commands whose standard output is a full device.
     @Suite struct StandardOutputTests {
         @Test func whatCouldNotBePrintedIsNoSuccess() throws {
             let directory = TemporaryDirectory()
@@ -26,11 +26,11 @@ extension ProcessTests {
                 #expect(full.errors.contains("standard output: No space left on device"), "\(command): \(full.errors)")
                 #expect(full.errors.split(separator: "\n").count == 1, "\(command): \(full.errors)")
             }
-            // What is worse than a missing report keeps its status.
+            // A more serious error keeps its exit status.
             _ = try Finished("/bin/bash", ["-c", "head -c 100 \(backup) > \(directory.path)/half"])
             let damaged = try run("dump half", "> /dev/full")
             #expect(damaged.exit == .code(1) && damaged.errors.contains("standard output: "), "\(damaged)")
-            // Whoever has read enough is no failure.
+            // A reader that closes the pipe early is not an error.
             let piped = try run("dump \(backup)", "| head -c 10; exit ${PIPESTATUS[0]}")
             #expect([.code(0), .code(141)].contains(piped.exit) && piped.errors.isEmpty, "\(piped.exit)")
         }

@@ -3,7 +3,7 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// What does not start says why in one sentence and ends with 64 for a wrong flag, 1 for anything else.
+    /// A node that cannot start says why in one sentence, and exits with 64 for an invalid flag or 1 otherwise.
     @Suite struct StartupTests {
         @Test(arguments: [
             (["-node-id", "a"], "-cluster"),
@@ -98,7 +98,7 @@ extension ProcessTests {
             expectRefused(run, with: 1, naming: port)
         }
 
-        /// A directory that cannot be made, and the two halves of different stores.
+        /// A directory that cannot be created, and a log and tables from different stores.
         @Test func wrongDirectories() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
@@ -127,7 +127,7 @@ extension ProcessTests {
             #expect(mixed.errors.contains(other.process.directory + "/sstables"))
         }
 
-        /// Directories may be links, or lie under some: at the first start, at the next one, and for a check.
+        /// Directories may be symlinks or be under one: at the first start, on restart, and for a check.
         @Test func linkedDirectories() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
@@ -157,7 +157,7 @@ extension ProcessTests {
             #expect(dump.exit == .code(0))
         }
 
-        /// It is nobody else's lock that is in the way.
+        /// The error must not blame another process's lock.
         @Test func oneDirectoryByTwoNames() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
@@ -203,7 +203,7 @@ extension ProcessTests {
             #expect(run.errors.contains("576"))
         }
 
-        /// Systems start programs with few file descriptors, which programs may raise to a higher limit.
+        /// Systems start programs with a low soft limit on file descriptors, which they may raise to the hard limit.
         @Test func raisesTheLimitOfDescriptors() throws {
             let node = try SingleNode(after: "ulimit -S -n 300")
             defer { extendLifetime(node) }
@@ -214,7 +214,7 @@ extension ProcessTests {
             #expect(numbers.count == 2 && numbers[0] == numbers[1] && numbers[0] > 300, "\(line)")
         }
 
-        /// A member's directories under another member's flags.
+        /// Starts one member with another member's directories.
         @Test func foreignStore() throws {
             let cluster = ClusterProcess(nodes: 2)
             defer { extendLifetime(cluster) }
@@ -231,7 +231,7 @@ extension ProcessTests {
             #expect(cluster.nodes[0].log.contains("belong to the member"))
         }
 
-        /// Neither directory has files of the kind that the node looks for in it, as in a new store.
+        /// Neither directory has the kind of files that the node expects there, so they resemble a new store.
         @Test func swappedDirectories() throws {
             let node = try SingleNode()
             defer { extendLifetime(node) }

@@ -3,7 +3,7 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// `vikbench storage`: that its workloads do what their names promise, shown by what later ones find.
+    /// Checks that each `vikbench storage` workload does what its name says, using the results of later workloads.
     @Suite struct StorageBenchmarkTests {
         private struct Report: Decodable {
             struct Amplification: Decodable {
@@ -45,7 +45,7 @@ extension ProcessTests {
             let peakMemoryBytes: Int
         }
 
-        /// The figures in the JSON file, after a look at the lines for people.
+        /// Returns the figures in the JSON report, after checking the text output against them.
         private func figures(_ workloads: String, _ flags: [String], in directory: String) throws -> [Report.Figures] {
             let json = directory + "/report.json"
             let run = try Finished(Program.vikbench, ["storage", workloads, "--json", json] + flags, within: 120)
@@ -85,7 +85,7 @@ extension ProcessTests {
             #expect(try FileManager.default.contentsOfDirectory(atPath: directory.path) == ["report.json"])
         }
 
-        /// Of n keys, n puts at random miss one in e; so do n deletes of the rest.
+        /// n random puts miss 1/e of n keys, and n random deletes miss 1/e of the keys written.
         @Test func randomWorkloadsAreRandom() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
@@ -106,12 +106,12 @@ extension ProcessTests {
             _ = try figures("fillseq", flags + ["--num", "2000"], in: directory.path)
             let later = try figures("readrandom,readseq", flags + ["--num", "2000"], in: directory.path)
             #expect(later[0].found == 2_000 && later[1].operations == 2_000)
-            // What fills starts afresh.
+            // A fill workload starts with an empty store.
             let anew = try figures("fillseq,readseq", flags + ["--num", "100", "--reads", "2000"], in: directory.path)
             #expect(anew[1].operations == 100)
         }
 
-        /// The first keys get long values, so that the bytes tell which keys were read.
+        /// The first keys get long values, so that the byte count shows which keys were read.
         @Test func readreverseBeginsWithTheLastKey() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
@@ -146,13 +146,13 @@ extension ProcessTests {
                 ["--num", "4000", "--writes", "500", "--threads", "4", "--dir", directory.path], in: directory.path)
             #expect(figures[0].operations == 2_000 && figures[0].keys == 4)
             #expect(figures[1].operations == 2_000)
-            // Each of the four reads all there is: 4,000 keys less those that 2,000 puts missed.
+            // Each of the four threads reads every key: 4,000 minus those that the 2,000 puts missed.
             #expect((1_450...1_700).contains(figures[2].operations / 4))
             #expect(figures[3].operations == 16_000)
             #expect((5_800...6_800).contains(try #require(figures[3].found)))
         }
 
-        /// Memtables become tables in the background, tables are merged, and the log drops what they hold.
+        /// Memtables are flushed in the background, tables are merged, and the log drops flushed entries.
         @Test func flushesAndMergesRunAndTheLogIsCut() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
@@ -164,17 +164,17 @@ extension ProcessTests {
                 ], in: directory.path)
             let written = try #require(figures[0].writeAmplification)
             let size = try #require(figures[0].spaceAmplification)
-            // All is written to the log once, and to tables more than once but for what a memtable still had.
+            // Data is written once to the log and, unless it is still in a memtable, more than once to tables.
             #expect(written.log > 1 && written.log < 1.1)
             #expect(written.tables > 1.2 && abs(written.log + written.tables - written.total) < 0.02)
-            // 200 MB of log would be 1.6 times the data that is left.
+            // An uncompacted 200 MB log would be 1.6 times the live data.
             #expect(size.log < 1.2)
             #expect(size.tables > 0.9)
             #expect((12_300...13_000).contains(figures[1].operations))
             #expect((12_300...13_000).contains(try #require(figures[2].found)))
         }
 
-        /// Memtables fill faster than they are flushed, and flushes go before merges.
+        /// Memtables fill faster than they are flushed, and flushes take priority over merges.
         @Test func writersAreHeldBackWhileMergesAreBehind() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }

@@ -1,7 +1,7 @@
 import Testing
 
 extension ProcessTests {
-    /// Whoever misspells a command or a flag is told which one is meant, if that is clear.
+    /// A misspelled command or flag gets a suggestion if there is a clear match.
     @Suite struct SuggestionTests {
         @Test(arguments: [
             (["stauts"], "did you mean status?"), (["Get", "a"], "did you mean get?"),
@@ -16,7 +16,7 @@ extension ProcessTests {
             #expect(run.exit == .code(64) && run.errors.contains(advice), "\(run.errors)")
         }
 
-        /// Nothing is better than a wild guess.
+        /// It is better to suggest nothing than to guess wildly.
         @Test(arguments: [["frobnicate"], ["get", "a", "-xyzzy"], ["put", "a", "-5"], ["scan", "-limit", "-5"]])
         func nothingIsClose(_ arguments: [String]) throws {
             let run = try Finished(Program.vikdb, arguments)

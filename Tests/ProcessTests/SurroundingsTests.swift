@@ -2,14 +2,14 @@ import Glibc
 import Testing
 
 extension ProcessTests {
-    /// The same small cluster in every surrounding that people run VikDB in.
+    /// The same small cluster in each environment that people run VikDB in.
     @Suite(.enabled(if: NetworkNamespaces.isWanted, "network namespaces need root"))
     struct SurroundingsTests {
         @Test(arguments: Surroundings.allCases) func aSmallCluster(in surroundings: Surroundings) throws {
             let cluster = try SurroundedCluster(surroundings)
             defer { extendLifetime(cluster) }
             try cluster.start()
-            // Most of these are followers' answers, which lead clients on to the leader.
+            // Most of these writes go to followers, which redirect to the leader.
             for node in cluster.nodes {
                 let written = try cluster.ask(node, "/kv/\(node.nodeName.pathKey)", Self.put("from \(node.nodeName)"))
                 #expect(written.status == 200, "\(node.nodeName): \(written.body)")

@@ -4,7 +4,7 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// A cluster of an earlier build that gets this one, node by node and under load. It needs that build: see
+    /// A rolling upgrade from an earlier build to this one, under load. It needs the earlier build: see
     /// `scripts/upgrade-check.sh`.
     @Suite struct UpgradeTests {
         private static let earlier = ProcessInfo.processInfo.environment["VIK_OLD_VIKDB"]
@@ -38,7 +38,7 @@ extension ProcessTests {
                 guard node !== cluster.nodes.last else { continue }
                 #expect(try !isNew(repeated(at: node)))
                 guard !knowsTransactions else { continue }
-                // Not before all members know what a transaction is, whoever leads.
+                // Whichever node leads, transactions are disabled until all members support them.
                 let answer = try node.client().request("PUT", "/raw/early", body: "", headers: ["If-None-Match: *"])
                 #expect([501, 307, 503].contains(answer.status), "\(answer.text)")
             }
@@ -51,7 +51,7 @@ extension ProcessTests {
             }
             try judge(try load.finish())
             guard !knowsTransactions else { return }
-            // From now on nobody goes back: the earlier build names the entry that it does not know.
+            // Downgrading is no longer possible: the earlier build reports the unknown entry kind.
             let last = try #require(cluster.nodes.last)
             last.signal(SIGTERM)
             _ = try last.waitForExit(within: 20)

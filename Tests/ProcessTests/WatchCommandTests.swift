@@ -4,9 +4,9 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// `vikdb watch`, and what it is told while nodes come and go.
+    /// `vikdb watch`, including while nodes fail and restart.
     @Suite struct WatchCommandTests {
-        /// Watchers of every node hear of each write once, in order, however often the leader is killed.
+        /// Watchers on every node see each write once, in order, however often the leader is killed.
         @Test func nothingIsMissedWhenNodesGo() throws {
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }
@@ -34,7 +34,7 @@ extension ProcessTests {
                     let key = "n/\(round)-\(number)"
                     try poll(within: 20, for: "a write") { () -> Void? in
                         for node in cluster.nodes {
-                            // A write that is lost on its way may have been done: it must not be done twice.
+                            // A write without a response may have been applied, and must not be applied twice.
                             let answer = try? node.client(timeout: 5)
                                 .request(
                                     "PUT", "/kv/\(key.pathKey)?forward=true", body: #"{"value":""}"#,
@@ -108,7 +108,7 @@ extension ProcessTests {
             #expect(nobody.exit == .code(4), "\(nobody.errors)")
         }
 
-        /// A node dies while it sends the state, of which much is still on its way: the next stream has all of it.
+        /// A node dies partway through sending the initial state. The next stream resends all of it.
         @Test func aStateThatBreaksOffComesAgain() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
@@ -127,7 +127,7 @@ extension ProcessTests {
             node.kill()
             try node.start()
             try node.waitUntilServing()
-            // The command ends once nobody reads it any more.
+            // The command exits once its output pipe is closed.
             _ = try poll(within: 20, for: "the last change") {
                 _ = try? node.client().request("PUT", "/raw/z", body: "end")
                 usleep(100_000)

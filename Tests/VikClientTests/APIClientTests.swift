@@ -4,9 +4,9 @@ import Testing
 import VikClient
 import VikTestSupport
 
-/// The client of the commands, against a server that sends whatever bytes a test wants, piece by piece.
+/// Tests the commands' HTTP client against a server that sends arbitrary bytes in pieces.
 @Suite(.ownThreads) struct APIClientTests {
-    /// Answers the first bytes that it gets with its pieces, each some time after the one before.
+    /// Responds to the first bytes it receives by sending its pieces, with a delay between them.
     private final class PieceSender: ChannelInboundHandler {
         typealias InboundIn = ByteBuffer
         typealias OutboundOut = ByteBuffer
@@ -39,7 +39,7 @@ import VikTestSupport
         return (answer.status, String(buffer: try client.body()))
     }
 
-    /// Some reads bring no whole part of an answer. The client asks for more all the same.
+    /// The client keeps reading even when a read yields no complete part of the response.
     @Test(.timeLimit(.minutes(1))) func piecesOfAnySize() throws {
         let head = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
         let chunks = "5\r\nhello\r\n6\r\n there\r\n0\r\n\r\n"

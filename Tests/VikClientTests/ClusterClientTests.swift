@@ -3,9 +3,9 @@ import Testing
 import VikClient
 import VikTestSupport
 
-/// What the client of the commands sends to which node, and what it sends again.
+/// How the commands' client routes and retries requests.
 @Suite(.ownThreads) struct ClusterClientTests {
-    /// A write that does no harm if it is done twice in a row, and one that may do some.
+    /// A write that is safe to apply twice in a row, and one that is not.
     private static let batch = request(.post, "/kv/batch", mayRepeat: true)
     private static let put = request(.put, "/kv/YQ", mayRepeat: false)
 
@@ -24,15 +24,15 @@ import VikTestSupport
         ClusterClient(nodes.map(\.target), nil, timeout: .milliseconds(patience))
     }
 
-    /// A node that is frozen with a batch in its buffers finds it when it goes on. By then the client has written it
-    /// elsewhere, and others may have replaced it: so the node must not pass it on.
+    /// A frozen node finds a buffered batch when it resumes. By then the client has retried it elsewhere and others may
+    /// have overwritten the keys, so the node must not forward it.
     @Test func whatASilentNodeHasIsNeverPassedOn() throws {
         let (frozen, leader) = (try PlayedNode { _, _ in .silence }, try PlayedNode { _, _ in .ok })
         #expect(try client(frozen, leader).send(Self.batch).status == 200)
         #expect(frozen.targets == [Self.direct(Self.batch)] && leader.targets == [Self.direct(Self.batch)])
     }
 
-    /// A client that has found the leader asks nobody else.
+    /// Once a client has found the leader, it contacts no other node.
     @Test func redirectsAreRemembered() throws {
         let leader = try PlayedNode { _, _ in .ok }
         let target = leader.target
@@ -43,7 +43,7 @@ import VikTestSupport
         #expect(leader.targets == [Self.batch, Self.put, Self.batch].map(Self.direct))
     }
 
-    /// Announced addresses may lead nowhere from where the client is, or be those of other nodes.
+    /// An announced address may be unreachable from the client, or belong to a different node.
     @Test(arguments: [true, false], [true, false])
     func aLeaderOutOfReachGetsWritesByWayOfTheNode(announcesAddress: Bool, mayRepeat: Bool) throws {
         let nowhere = try APITarget(url: "http://127.0.0.1:\(Ports.take())")
@@ -57,26 +57,26 @@ import VikTestSupport
         #expect(follower.targets.suffix(3) == [Self.direct, Self.passedOn, Self.passedOn].map { $0(request) })
     }
 
-    /// A node elsewhere may call itself localhost. Here that is another machine, perhaps with a cluster of its own.
+    /// A remote node may announce localhost. For the client that is a different machine, perhaps with its own cluster.
     @Test func theLocalhostOfOthers() throws {
         let stranger = try PlayedNode { _, _ in .ok }
         let target = stranger.target
         let follower = try PlayedNode { path, _ in path == Self.passedOn(Self.put) ? .ok : .redirect(target) }
-        // Leads to this machine too, but does not say so.
+        // This address also reaches the local machine, but is not a loopback address.
         let endpoint = try APITarget(url: "http://0.0.0.0:\(follower.target.port)")
         let client = ClusterClient([endpoint, endpoint], nil, timeout: .seconds(5))
         #expect(try client.send(Self.put).status == 200)
         #expect(stranger.targets.isEmpty)
     }
 
-    /// A single endpoint may be a proxy. What it was sent and has not answered may still arrive somewhere.
+    /// A single endpoint may be a proxy, so a request without a response may still be delivered.
     @Test(arguments: [batch, put]) func silenceOfASingleEndpointIsFinal(request: APIRequest) throws {
         let proxy = try PlayedNode { _, _ in .hangUp }
         #expect(Self.isUnknown { try client(proxy).send(request) })
         #expect(proxy.targets == [Self.passedOn(request)])
     }
 
-    /// Another write than one that does no harm twice is not repeated anywhere, and of that one it is said as well.
+    /// Only a write that is safe to apply twice is retried. Both kinds are reported as having an unknown outcome.
     @Test func silenceOfSeveral() throws {
         let node = try PlayedNode { _, number in number == 0 ? .hangUp : .refusal("not_applied", code: "no_leader") }
         #expect(Self.isUnknown { try client(node, node, patience: 100).send(Self.batch) })
@@ -96,8 +96,8 @@ import VikTestSupport
         }
     }
 
-    /// What was not done is done again. What a leader has perhaps done is, if it does no harm; what came by way of
-    /// another node may still be on its way.
+    /// A write that was not applied is retried. After an unknown outcome, it is retried only if it is safe to apply
+    /// twice and went directly to a leader, since a forwarded write may still be in flight.
     @Test func whatIsRepeatedAfterAnAnswer() throws {
         for (outcome, endpoints, request, status) in [
             ("not_applied", 1, Self.batch, 200), ("not_applied", 1, Self.put, 200), ("not_applied", 2, Self.put, 200),
@@ -110,20 +110,20 @@ import VikTestSupport
         }
     }
 
-    /// A node that stops, and some proxies, end a connection behind their answer to the probe. The write goes over
-    /// another one, or would count as lost.
+    /// A stopping node, like some proxies, closes the connection after responding to the probe. The write must use a
+    /// new connection, or it would count as lost.
     @Test func aConnectionThatEndsBehindTheProbe() throws {
         let node = try PlayedNode(endsProbes: true) { _, _ in .ok }
         for _ in 0..<2 { #expect(try client(node).send(Self.put).status == 200) }
         #expect(node.targets == [Self.put, Self.put].map(Self.passedOn))
     }
 
-    /// The pages of a range that is deleted name what was asked for with the one before.
+    /// Each page of a range deletion carries the parameters of the previous request.
     @Test func otherParametersStay() throws {
         let node = try PlayedNode { _, _ in .ok }
         let request = Self.request(.delete, "/kv/range?prefix=YQ&forward=false&encoding=base64", mayRepeat: false)
         _ = try client(node).send(request)
-        // Members are not changed at whichever node a redirect names.
+        // Membership changes are forwarded rather than redirected.
         _ = try client(node, node).send(Self.request(.post, "/cluster/members?forward=true", mayRepeat: false))
         #expect(
             node.targets == ["/kv/range?prefix=YQ&encoding=base64&forward=true", "/cluster/members?forward=true"])

@@ -2,7 +2,7 @@ import Glibc
 import Synchronization
 import VikTestSupport
 
-/// A program that a test runs: killed and reaped at the latest when the last reference goes. Any thread.
+/// A program run by a test, killed and reaped on deinitialization at the latest. Thread-safe.
 final class ChildProcess: Sendable {
     enum Exit: Equatable {
         case code(Int32)
@@ -14,7 +14,7 @@ final class ChildProcess: Sendable {
     let errorPath: String
     private let exit = Mutex<Exit?>(nil)
 
-    /// - Parameter logs: where standard output and standard error are appended, with the ends `.out` and `.err`.
+    /// - Parameter logs: the path prefix of the `.out` and `.err` files that the output streams are appended to.
     init(_ executable: String, _ arguments: [String], logs: String) throws {
         outputPath = logs + ".out"
         errorPath = logs + ".err"
@@ -74,7 +74,7 @@ final class ChildProcess: Sendable {
     var output: String { TextFile.read(outputPath) }
 }
 
-/// A program run to its end.
+/// A program run to completion.
 struct Finished {
     let exit: ChildProcess.Exit
     let output: String
@@ -90,7 +90,7 @@ struct Finished {
     }
 }
 
-/// The programs under test, from the directory of the build that this test is part of.
+/// The programs under test, from the same build directory as the tests.
 enum Program {
     static let vikdb = products + "/vikdb"
     static let vikbench = products + "/vikbench"

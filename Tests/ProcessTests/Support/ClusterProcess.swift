@@ -2,10 +2,10 @@ import Glibc
 import Synchronization
 import VikTestSupport
 
-/// One `vikdb` that a test starts, kills and starts again with the same flags and directories. Any thread.
+/// A `vikdb` that a test starts, kills and restarts with the same flags and directories. Thread-safe.
 final class NodeProcess: Sendable {
     let nodeName: String
-    /// Where its API is reached: an IPv4 address.
+    /// The IPv4 address of its API.
     let host: String
     let apiPort: Int
     let directory: String
@@ -36,7 +36,7 @@ final class NodeProcess: Sendable {
         process.withLock { $0 = child }
     }
 
-    /// SIGKILL, as a power cut would: returns once the process is gone.
+    /// Simulates a power cut with SIGKILL, and returns once the process is gone.
     func kill() {
         process.withLock { $0?.kill() }
     }
@@ -45,7 +45,7 @@ final class NodeProcess: Sendable {
         process.withLock { $0?.signal(number) }
     }
 
-    /// Loses its disk, as a machine that is replaced. The node does not run.
+    /// Deletes the stopped node's data, as if its machine were replaced.
     func wipe() {
         for name in ["wal", "sstables"] { TemporaryDirectory.removeTree("\(directory)/\(name)") }
     }
@@ -57,20 +57,20 @@ final class NodeProcess: Sendable {
         return try process.wait(within: seconds)
     }
 
-    /// What waits for a node need not wait on once it has ended.
+    /// Throws if the node has exited, so that callers stop waiting for it.
     func requireRunning() throws {
         if let exit = process.withLock({ $0?.ended }) {
             throw TimedOut(description: "\(nodeName) ended with \(exit); its log:\n\(log)")
         }
     }
 
-    /// Of the process that was started last.
+    /// The id of the most recently started process.
     var processID: pid_t? { process.withLock { $0?.id } }
 
-    /// Everything that its runs have logged.
+    /// The log output of all its runs.
     var log: String { TextFile.read(directory + "/node.err") }
 
-    /// Another process may have ended before this one has logged why: a thread of its own writes the lines.
+    /// Waits for a log line. Logging is asynchronous, so another process may exit before this one has logged why.
     func waitForLine(_ text: String) throws {
         try poll(within: 10, for: "\(nodeName) logging “\(text)”") { log.contains(text) ? () : nil }
     }
@@ -79,7 +79,7 @@ final class NodeProcess: Sendable {
         HTTPClient(host: host, port: apiPort, timeout: timeout)
     }
 
-    /// Nil while the API does not answer.
+    /// Nil if the API does not respond.
     func status() -> AnswerBody? {
         try? client(timeout: 2).request("GET", "/cluster/status").json()
     }
@@ -98,8 +98,8 @@ final class ClusterProcess: Sendable {
     private let directory: TemporaryDirectory
 
     /// - Parameters:
-    ///   - flags: beyond those that make a cluster.
-    ///   - prefix: what the command begins with of a node that lives in a directory.
+    ///   - flags: added to the flags that form the cluster.
+    ///   - prefix: returns the command prefix for the node in a given directory.
     init(nodes count: Int = 3, flags: [String] = [], prefix: (_ directory: String) -> [String] = { _ in [] }) {
         directory = TemporaryDirectory()
         let root = directory.path
@@ -125,14 +125,14 @@ final class ClusterProcess: Sendable {
         for node in nodes { node.kill() }
     }
 
-    /// Returns once every node is ready, so that all have the members in their logs, and the leader takes changes.
+    /// Returns once every node is ready, so all logs contain the membership and the leader accepts changes.
     func start() throws {
         for node in nodes { try node.start() }
         _ = try waitForLeader()
         for node in nodes { try node.waitUntilReady() }
     }
 
-    /// Some of the nodes agree on a leader that says it is one.
+    /// Waits until one of the nodes reports that it is the leader.
     func waitForLeader(among some: [NodeProcess]? = nil, within seconds: Double = 30) throws -> NodeProcess {
         let candidates = some ?? nodes
         do {

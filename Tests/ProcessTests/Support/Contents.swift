@@ -1,13 +1,13 @@
 import Testing
 import VikTestSupport
 
-/// Writes known contents to a cluster, far more than its logs keep, and remembers them. For one thread.
+/// Writes known contents to a cluster, far more than its logs keep, and remembers them. Not thread-safe.
 final class Filling {
     private let cluster: ClusterProcess
     private let valueBytes: Int
     private var random = SeededRandom(seed: 1)
     private var leader: HTTPClient?
-    /// What the cluster must have: keys and values in Base64.
+    /// The expected keys and values, in Base64.
     private(set) var contents: [String: String] = [:]
     private(set) var writtenBytes = 0
 
@@ -38,7 +38,7 @@ final class Filling {
         return String(text.prefix(valueBytes)).base64
     }
 
-    /// Until it is acknowledged: nobody else writes these keys, so a write may well take effect twice.
+    /// Retries until acknowledged. No other client writes these keys, so applying a write twice is harmless.
     private func send(_ method: String, _ path: String, _ body: String?) throws {
         var last = "no answer"
         _ = try poll(within: 10, everyMilliseconds: 5, for: "\(method) \(path) acknowledged: \(last)") {
@@ -46,7 +46,7 @@ final class Filling {
             let answer = try? leader!.request(method, path, body: body)
             if answer?.status == 200 { return true }
             last = answer?.text ?? "no answer"
-            // Tables are written, or somebody else leads.
+            // 429 means that tables are being written; otherwise the leader may have changed.
             if answer?.status != 429 { leader = nil }
             return nil
         }
@@ -54,12 +54,12 @@ final class Filling {
 }
 
 extension ClusterProcess {
-    /// All nodes have the same keys and values at the same applied index, what was written among them. Nothing is
-    /// written meanwhile.
+    /// Checks that all nodes have the same keys and values, including `contents`, at the same applied index. There must
+    /// be no concurrent writes.
     ///
     /// - Parameters:
     ///   - contents: keys and values in Base64.
-    ///   - prefix: of the keys that `contents` has all of; others may be there too.
+    ///   - prefix: only keys with this prefix are compared with `contents`.
     func expectEqual(_ contents: [String: String], only prefix: String = "") throws {
         let clients = nodes.map { $0.client() }
         var missing = contents
@@ -77,7 +77,7 @@ extension ClusterProcess {
             guard pages[0].status == 200, let items = page.items else {
                 throw TimedOut(description: "\(nodes[0].nodeName) answered a range with \(pages[0].text)")
             }
-            // A page names the applied index that it was read at.
+            // Each page includes the applied index at which it was read.
             for (node, other) in zip(nodes, pages) where other.body != pages[0].body {
                 let found = try other.json()
                 Issue.record(

@@ -2,21 +2,21 @@ import NIOCore
 import NIOPosix
 import VikTestSupport
 
-/// Stands between a node's replication port and those that dial it, notes what goes by on connections for snapshots,
-/// and cuts these where it is told to. Has a thread of its own, which ends with the last reference; usable from any.
+/// A proxy in front of a node's replication port that records snapshot traffic and cuts snapshot connections at given
+/// points. Runs on its own thread until deinitialized. Thread-safe.
 final class CuttingProxy: Sendable {
-    /// What went by on connections for snapshots. A plain value.
+    /// The traffic seen on snapshot connections. A plain value.
     struct Traffic: Sendable {
-        /// The transfers offered, each once in a row.
+        /// The transfers offered, without consecutive duplicates.
         var transfers: [UInt64] = []
-        /// The first and the last chunk that came on each connection that had any.
+        /// The range of chunks on each connection that carried any.
         var runs: [ClosedRange<UInt64>] = []
         var cuts = 0
     }
 
     fileprivate struct State: Sendable {
         var traffic = Traffic()
-        /// After how many bytes the next connections are cut; those after them are left alone.
+        /// The byte counts after which the next connections are cut. Later connections are left alone.
         var budgets: [Int]
     }
 
@@ -45,7 +45,7 @@ final class CuttingProxy: Sendable {
     var traffic: Traffic { state.value.traffic }
 }
 
-/// One end of a connection through the proxy: writes to the other end what it reads. Bound to the proxy's loop.
+/// One end of a proxied connection, which copies its input to the other end. Bound to the proxy's loop.
 private class Relay: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
@@ -66,7 +66,7 @@ private class Relay: ChannelInboundHandler {
         partner?.write(unwrapInboundIn(data))
     }
 
-    /// Whoever reads too slowly is not read for.
+    /// Applies backpressure: stops reading from the other end while this one is not writable.
     func channelWritabilityChanged(context: ChannelHandlerContext) {
         partner?.read(context.channel.isWritable)
     }
@@ -92,12 +92,12 @@ private class Relay: ChannelInboundHandler {
     }
 }
 
-/// The end that a node has dialled: dials on, and cuts.
+/// The accepted end, which connects to the target and makes the cuts.
 private final class DialledRelay: Relay {
     private let target: Int
     private let state: Shared<CuttingProxy.State>
     private var frames = FrameWatch()
-    /// Bytes that may still pass, once the connection is known to be for a snapshot; nil: any.
+    /// The bytes left before a snapshot connection is cut; nil means no limit.
     private var budget: Int?
     private var firstChunk: UInt64?
 
@@ -156,7 +156,7 @@ private final class DialledRelay: Relay {
     }
 }
 
-/// Finds the frames of proto-spec.md in what a dialler sends. A plain value.
+/// Finds the frames of proto-spec.md in a dialler's byte stream. A plain value.
 private struct FrameWatch {
     enum Frame {
         case helloForSnapshot
@@ -165,13 +165,13 @@ private struct FrameWatch {
     }
 
     private static let headerBytes = 12
-    /// Header and what is looked at of a body; no frame of a dialler on a connection for snapshots is shorter.
+    /// The header and the inspected part of the body. A dialler sends no shorter frame on a snapshot connection.
     private static let headBytes = headerBytes + 24
     private var head = ByteBuffer()
-    /// Bytes of the present frame that are still to come.
+    /// The bytes remaining in the current frame.
     private var rest = 0
 
-    /// - Parameter found: told of each frame that has begun with `bytes`.
+    /// - Parameter found: called for each frame whose head is completed by `bytes`.
     mutating func read(_ bytes: ByteBuffer, _ found: (Frame) -> Void) {
         var bytes = bytes
         while bytes.readableBytes > 0 {

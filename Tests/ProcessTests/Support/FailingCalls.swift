@@ -1,7 +1,7 @@
 import Foundation
 import VikTestSupport
 
-/// A C file of this directory as a library for `LD_PRELOAD`. The compiler that Swift needs itself builds it.
+/// Builds a C file in this directory into an `LD_PRELOAD` library, using the compiler that Swift already requires.
 final class PreloadedLibrary: Sendable {
     private let directory = TemporaryDirectory()
     var path: String { directory.path + "/preloaded.so" }
@@ -20,11 +20,11 @@ final class PreloadedLibrary: Sendable {
 
 /// Programs whose system calls fail as they do on other file systems.
 ///
-/// Rules name the calls: `posix_fallocate=EOPNOTSUPP pwrite@.log=ENOSPC` refuses to reserve space, and finds none for
-/// files whose path has `.log`. What can fail, and how, is in failing-calls.c.
+/// Rules select the calls: `posix_fallocate=EOPNOTSUPP pwrite@.log=ENOSPC` makes preallocation unsupported, and fails
+/// writes to paths containing `.log`. See failing-calls.c for the supported calls and errors.
 final class FailingCalls: Sendable {
     private let library: PreloadedLibrary
-    /// What fails from the start to the end.
+    /// The rules that apply for the whole run.
     private let always: String
 
     init(always: String = "") throws {
@@ -32,7 +32,7 @@ final class FailingCalls: Sendable {
         self.always = always
     }
 
-    /// What the command of a node begins with that lives in `directory`, or of any other program.
+    /// The command prefix for the node in `directory`, or for any other program.
     func prefix(_ directory: String) -> [String] {
         [
             "/usr/bin/env", "LD_PRELOAD=\(library.path)", "VIK_FAILING_CALLS=\(always)",
@@ -40,7 +40,7 @@ final class FailingCalls: Sendable {
         ]
     }
 
-    /// Lets more calls fail, until ``end(at:)``.
+    /// Makes more calls fail, until ``end(at:)``.
     func begin(_ rules: String, at node: NodeProcess) {
         TextFile.write(rules, to: Self.file(node.directory))
     }

@@ -27,7 +27,7 @@ struct GuideCommands {
             }
         }
         for (offset, port) in ports.enumerated() {
-            // Through a mark, because a replacement may itself look like a port of the guide.
+            // Mark each replacement, because it may itself look like one of the guide's ports.
             commands = commands.map { $0.replacing("808\(offset)", with: "<\(port)>") }
         }
         commands = commands.map { $0.replacing("<", with: "").replacing(">", with: "") }
@@ -45,7 +45,7 @@ struct GuideCommands {
         isForTheLeader(curl) ? curl.replacing("://localhost:\(firstPort)/", with: "://localhost:\(port)/") : curl
     }
 
-    /// Lines that end in a backslash go on in the next; comments are left out.
+    /// Joins lines that end in a backslash, and skips comments.
     private static func commands(_ lines: [Substring]) -> [String] {
         var commands: [String] = []
         var command = ""

@@ -9,7 +9,7 @@ extension HTTPAnswer {
     }
 }
 
-/// All fields that the API's answers have.
+/// The fields of all API responses.
 struct AnswerBody: Decodable {
     struct Item: Decodable, Equatable {
         let key: String
@@ -65,8 +65,7 @@ enum HTTPClientError: Error {
     case noAnswer
 }
 
-/// Sends requests to one node over a connection that it keeps, and opens again when the node has closed it. Blocks; for
-/// one thread.
+/// A blocking client for one node. It reuses its connection, and reconnects if the node closes it. Not thread-safe.
 final class HTTPClient {
     private let host: String
     private let port: Int
@@ -108,6 +107,6 @@ extension String {
         base64.replacing("+", with: "-").replacing("/", with: "_").replacing("=", with: "")
     }
 
-    /// The text that standard Base64 stands for.
+    /// The text decoded from standard Base64.
     var base64Decoded: String? { Data(base64Encoded: self).map { String(decoding: $0, as: UTF8.self) } }
 }

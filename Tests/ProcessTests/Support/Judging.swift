@@ -2,7 +2,7 @@ import Glibc
 import Testing
 import VikTestSupport
 
-/// Every answer of the history must fit one order of all operations. One that does not is kept under /tmp.
+/// Checks that the history is linearizable, and saves it under /tmp if it is not.
 func judge(_ history: History) throws {
     let ok = history.operations.count { $0.outcome == .ok }
     let unknown = history.operations.count { $0.outcome == .unknown }
@@ -19,8 +19,8 @@ func judge(_ history: History) throws {
 extension History {
     private var writes: [HistoryOperation] { operations.filter { $0.kind != .get } }
 
-    /// Seconds between two acknowledged writes that follow each other, at most; also between the last of them and the
-    /// last one that was tried.
+    /// The longest gap in seconds between consecutive acknowledged writes, or between the last of them and the last
+    /// attempt.
     var longestWriteGap: Double {
         let acknowledged = writes.filter { $0.outcome == .ok }.compactMap(\.return).sorted()
         guard let first = acknowledged.first else { return .infinity }
@@ -29,7 +29,7 @@ extension History {
         return zip(times, times.dropFirst()).map { Double($1 - $0) / 1e9 }.max() ?? .infinity
     }
 
-    /// What clients were not served with, in words.
+    /// A summary of the failed operations.
     var failures: String {
         let refused = writes.count { $0.outcome == .notApplied }
         let unknown = writes.count { $0.outcome == .unknown }
@@ -37,7 +37,7 @@ extension History {
         return "\(refused) writes refused, \(unknown) of unknown outcome, \(reads) reads not answered"
     }
 
-    /// Seconds that a read took that was answered, at most.
+    /// The duration of the slowest successful read, in seconds.
     var slowestRead: Double {
         let reads = operations.filter { $0.kind == .get && $0.outcome == .ok }
         return reads.compactMap { read in read.return.map { Double($0 - read.call) / 1e9 } }.max() ?? 0
@@ -47,7 +47,7 @@ extension History {
     var failedWrites: Int { writes.count { $0.outcome != .ok } }
 }
 
-/// Milliseconds, for a line of figures.
+/// Converts seconds to whole milliseconds for printing.
 func milliseconds(_ seconds: Double) -> Int {
     Int((seconds * 1_000).rounded())
 }

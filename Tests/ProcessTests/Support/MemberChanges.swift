@@ -1,7 +1,7 @@
 import Testing
 import VikTestSupport
 
-/// What an operator does to the members of a cluster.
+/// Membership operations, as an operator performs them.
 extension ClusterProcess {
     func add(_ node: NodeProcess, at port: Int, asVoter isVoter: Bool = true) throws {
         let answer = try change(
@@ -10,7 +10,7 @@ extension ClusterProcess {
         try #require(answer.status == 200, "\(answer.text)")
     }
 
-    /// Nobody has to promote a member that was added as a voter.
+    /// A member added as a voter is promoted automatically.
     func waitForVoter(_ node: NodeProcess) throws {
         let start = monotonicNanoseconds()
         _ = try poll(within: 15, for: "\(node.nodeName) a voter; its log:\n\(node.log)") {
@@ -24,7 +24,7 @@ extension ClusterProcess {
         try change("DELETE", "members/\(node.nodeName)", at: leader)
     }
 
-    /// One change at a time, and a new leader must have committed something first: it says so with 503.
+    /// Retries on 503, which the leader returns while another change is pending or before its first commit.
     private func change(
         _ method: String, _ path: String, _ body: String? = nil, at leader: NodeProcess
     ) throws -> HTTPAnswer {
@@ -34,7 +34,7 @@ extension ClusterProcess {
         }
     }
 
-    /// Lets `node` lead. An attempt may fail, or another win.
+    /// Makes `node` the leader, retrying if a transfer fails or another node wins.
     func moveOffice(to node: NodeProcess) throws {
         var last = ""
         _ = try poll(within: 10, everyMilliseconds: 100, for: "\(node.nodeName) leading: \(last)") {

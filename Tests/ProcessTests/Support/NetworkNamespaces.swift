@@ -1,9 +1,9 @@
 import Glibc
 
-/// A machine for each node: network namespaces with an address each, joined by a bridge that this test is on too.
-/// Needs root; removed with everything in them when the last reference goes.
+/// Simulates one machine per node: network namespaces with an address each, bridged to each other and to the test.
+/// Needs root. The namespaces and their contents are removed on deinitialization.
 final class NetworkNamespaces: Sendable {
-    /// Whether tests that need this run. Under CI they always do, and fail where they cannot.
+    /// Whether to run tests that need namespaces. In CI they always run, and fail if namespaces are unavailable.
     static let isWanted = geteuid() == 0 || getenv("CI").map { String(cString: $0) } == "true"
 
     let count: Int
@@ -36,28 +36,28 @@ final class NetworkNamespaces: Sendable {
     }
 
     func address(_ number: Int) -> String { "\(subnet).\(number + 1)" }
-    /// Of the machine that the test itself is on.
+    /// The address of the test's own machine.
     var ownAddress: String { "\(subnet).254" }
 
-    /// A command that runs another on that machine.
+    /// The command prefix for running a program on machine `number`.
     func prefix(_ number: Int) throws -> [String] { [try Self.ipProgram(), "netns", "exec", name(number)] }
 
-    /// Nothing reaches that machine or comes from it any more.
+    /// Drops all traffic to and from machine `number`.
     func cutOff(_ number: Int) throws { try ip("link set \(outside(number)) down") }
     func heal(_ number: Int) throws { try ip("link set \(outside(number)) up") }
 
     /// How a machine's packets to another get lost.
     enum Loss: String, CaseIterable {
-        // Types of routes, each with an error of its own.
+        // Route types, each of which produces a different error.
         case blackhole, prohibit, unreachable
         case `throw`
-        /// They leave, and nobody takes them.
+        /// Packets are sent but silently dropped.
         case silence
     }
 
-    /// Nothing of machine `number` reaches `other` any more, an ``address(_:)``; the other way round nothing changes.
+    /// Blocks traffic from machine `number` to `other`, an ``address(_:)``. The reverse direction is unaffected.
     ///
-    /// Packets are lost on their way first, so that some are not acknowledged yet when their route goes.
+    /// Packets are first dropped in transit, so that some are unacknowledged when the route disappears.
     func lose(_ loss: Loss, from number: Int, to other: String) throws {
         try ip("-n \(name(number)) neigh replace \(other) lladdr 02:00:00:00:00:01 nud permanent dev eth0")
         guard loss != .silence else { return }
@@ -70,7 +70,7 @@ final class NetworkNamespaces: Sendable {
         try ip("-n \(name(number)) neigh delete \(other) dev eth0")
     }
 
-    /// That machine's kernel gives connections up sooner than any time-out of a node, as an operator may have it.
+    /// Makes the machine's kernel drop dead connections before any node timeout, as an operator might configure it.
     func makeImpatient(_ number: Int) throws {
         let run = try Finished(
             try Self.ipProgram(),
@@ -78,12 +78,12 @@ final class NetworkNamespaces: Sendable {
         guard run.exit == .code(0) else { throw TimedOut(description: "tcp_retries2: \(run.errors)") }
     }
 
-    /// A program that runs another on that machine, whose look-ups of names find nobody that answers them.
+    /// The command prefix for running a program on machine `number` with an unresponsive name server.
     ///
-    /// - Parameter directory: for the file that says so.
+    /// - Parameter directory: where to write `resolv.conf`.
     func prefixWithoutNames(_ number: Int, in directory: String) throws -> [String] {
         let file = "\(directory)/resolv.conf"
-        // In this subnet, where its packets get lost.
+        // The name server is an address in this subnet whose packets are dropped.
         TextFile.write("nameserver \(subnet).250\noptions timeout:5 attempts:2\n", to: file)
         try ip(
             "-n \(name(number)) neigh replace \(subnet).250 lladdr 02:00:00:00:00:01 nud permanent dev eth0")

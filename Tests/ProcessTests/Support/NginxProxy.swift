@@ -2,13 +2,13 @@ import Glibc
 import Testing
 import VikTestSupport
 
-/// nginx before the nodes of a cluster, as docs/operations.md configures it. Any thread.
+/// nginx in front of a cluster, configured as in docs/operations.md. Thread-safe.
 final class NginxProxy: Sendable {
     let port: Int
     private let directory = TemporaryDirectory()
     private let process: ChildProcess
 
-    /// Returns once a node answers through it.
+    /// Returns once a node responds through the proxy.
     init(before cluster: ClusterProcess) throws {
         var rules = try #require(Self.documentedRules)
         for (place, node) in cluster.nodes.enumerated() {
@@ -38,7 +38,7 @@ final class NginxProxy: Sendable {
     }
 
     deinit {
-        // Its workers end with it only if it is asked.
+        // nginx stops its workers only in an orderly shutdown.
         process.signal(SIGTERM)
         _ = try? process.wait(within: 10)
     }

@@ -1,9 +1,9 @@
 import Glibc
 import VikTestSupport
 
-/// What tests ask a node beyond single keys.
+/// Status and admin requests.
 extension NodeProcess {
-    /// The lines of `/readyz`; nil while the API does not answer.
+    /// The response to `/readyz`, or nil if the API does not respond.
     func readiness() -> HTTPAnswer? {
         try? client(timeout: 2).request("GET", "/readyz")
     }
@@ -17,7 +17,7 @@ extension NodeProcess {
         }
     }
 
-    /// A figure of `/metrics` without names.
+    /// The value of an unlabelled metric in `/metrics`.
     func metric(_ name: String) throws -> Int {
         let text = try client().request("GET", "/metrics").text
         let line = text.split(separator: "\n").first { $0.hasPrefix(name + " ") }

@@ -2,7 +2,7 @@ import Glibc
 import Testing
 import VikTestSupport
 
-/// A system that lacks IPv6, refuses some connections, or has its clock set: a library that is loaded into a node.
+/// A preloaded library that simulates a system that lacks IPv6, refuses some connections or has its clock set back.
 final class OddSystem: Sendable {
     private static let source = """
         #define _GNU_SOURCE
@@ -21,7 +21,7 @@ final class OddSystem: Sendable {
             return ((int (*)(int, int, int))dlsym(RTLD_NEXT, "socket"))(family, type, protocol);
         }
 
-        /* Of each two connections the first one is refused. */
+        /* Refuses every other connection, starting with the first. */
         int accept4(int descriptor, struct sockaddr *address, socklen_t *length, int flags) {
             static int accepted;
             int connection = ((int (*)(int, struct sockaddr *, socklen_t *, int))dlsym(RTLD_NEXT, "accept4"))(
@@ -33,8 +33,8 @@ final class OddSystem: Sendable {
             return -1;
         }
 
-        /* To whoever asks, the clock is an hour ahead of that by which the kernel waits: as if it were set back at the
-           beginning of each wait. */
+        /* Reports a time one hour ahead of the clock that the kernel uses for waits, as if the clock were set back
+           at the start of each wait. */
         int clock_gettime(clockid_t clock, struct timespec *now) {
             static int (*next)(clockid_t, struct timespec *);
             if (!next) next = (int (*)(clockid_t, struct timespec *))dlsym(RTLD_NEXT, "clock_gettime");
@@ -53,9 +53,9 @@ final class OddSystem: Sendable {
         try #require(run.exit == .code(0), "\(run.errors)")
     }
 
-    /// What the command of a node begins with on that system.
+    /// The command prefix for a node on this system.
     ///
-    /// - Parameter variable: what is odd, such as `VIK_WITHOUT_IPV6=1`.
+    /// - Parameter variable: selects the behaviour, such as `VIK_WITHOUT_IPV6=1`.
     func prefix(_ variable: String) -> [String] {
         ["/usr/bin/env", "LD_PRELOAD=\(directory.path)/odd.so", variable]
     }

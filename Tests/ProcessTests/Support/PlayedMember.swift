@@ -3,9 +3,8 @@ import NIOPosix
 import VikTestSupport
 import VikWire
 
-/// A member of a cluster that a test plays towards one node, which joins: it says who the node is, and that it does not
-/// know whoever else the node says it is. It closes each connection after its answer, and sends no entries. Has a
-/// thread of its own, which ends with the last reference; usable from any.
+/// A fake member for one joining node. It gives the node its member id and reports any other id as unknown. It closes
+/// each connection after responding, and sends no entries. Runs on its own thread until deinitialized. Thread-safe.
 final class PlayedMember: Sendable {
     let port = Ports.take()
     private let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
@@ -15,14 +14,14 @@ final class PlayedMember: Sendable {
         let port: Int
         let nodeName: String
         let address: String
-        /// The node's member id at present.
+        /// The node's current member id.
         var id: MemberID
         var greeted: Set<MemberID> = []
     }
 
     /// - Parameters:
-    ///   - name: of the node that joins.
-    ///   - address: where it is to listen.
+    ///   - nodeName: the name of the joining node.
+    ///   - address: the address it should listen on.
     init(knowing nodeName: String, at address: String, as id: UInt64) throws {
         state = Shared(State(port: port, nodeName: nodeName, address: address, id: MemberID(rawValue: id)))
         _ = try ServerBootstrap(group: group)
@@ -39,12 +38,12 @@ final class PlayedMember: Sendable {
         try? group.syncShutdownGracefully()
     }
 
-    /// The node was removed, and added again as this member.
+    /// Simulates removing the node and re-adding it with this member id.
     func readmit(as id: UInt64) {
         state.change { $0.id = MemberID(rawValue: id) }
     }
 
-    /// Whether the node has said Hello as this member.
+    /// Whether the node has sent a Hello with this member id.
     func hasMet(_ id: UInt64) -> Bool {
         state.value.greeted.contains(MemberID(rawValue: id))
     }

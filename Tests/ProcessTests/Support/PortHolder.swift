@@ -1,12 +1,12 @@
 import Glibc
 import VikTestSupport
 
-/// Keeps a port of 127.0.0.1 from everybody else.
+/// Occupies a port on 127.0.0.1.
 final class PortHolder {
     private let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
 
     init(_ port: Int) throws {
-        // Former connections may not be forgotten yet.
+        // Earlier connections may still be in TIME_WAIT.
         var yes: Int32 = 1
         setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &yes, socklen_t(MemoryLayout<Int32>.size))
         var address = sockaddr_in()

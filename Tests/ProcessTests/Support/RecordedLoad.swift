@@ -4,7 +4,7 @@ import VikTestSupport
 
 /// Clients that read and write a cluster through its HTTP API, each on a thread, and record what they did and saw.
 ///
-/// Each write has a value of its own, so that the checker knows which write a read saw. Any thread.
+/// Each write has a unique value, so that the checker knows which write a read saw. Thread-safe.
 final class RecordedLoad: Sendable {
     struct Mix: Sendable {
         var clients = 4
@@ -21,7 +21,7 @@ final class RecordedLoad: Sendable {
 
     private let cluster: ClusterProcess
     private let mix: Mix
-    /// The nodes that clients ask, by their places in the cluster, in order.
+    /// The indexes of the nodes that clients contact, in order.
     private let known: Shared<[Int]>
     private let stop = StopFlag()
     private let records: Mutex<[HistoryOperation]> = Mutex([])
@@ -33,7 +33,7 @@ final class RecordedLoad: Sendable {
         known = Shared(Array(cluster.nodes.indices))
     }
 
-    /// Tells the clients which nodes there are; at first they ask all of them.
+    /// Sets the nodes that clients contact. Initially they use all nodes.
     func tell(_ nodes: [NodeProcess]) {
         known.change { $0 = cluster.nodes.indices.filter { place in nodes.contains { $0 === cluster.nodes[place] } } }
     }
@@ -50,7 +50,7 @@ final class RecordedLoad: Sendable {
                     client.get(key, at: nodes[Int(random.next() % UInt64(nodes.count))])
                 } else {
                     switch choice % 6 {
-                    // A key of the client's own, written once: nothing can excuse its absence later.
+                    // A key unique to this client and written only once, so it must never go missing.
                     case 4: client.put("only-\(number)-\(client.operations.count)")
                     case 5: client.delete(key)
                     default: client.put(key)
@@ -63,14 +63,14 @@ final class RecordedLoad: Sendable {
         self.workers.withLock { $0 = workers }
     }
 
-    /// Lets the clients end, also where a test ends early: they hold on to the cluster.
+    /// Stops the clients. Call this even if a test exits early, because they retain the cluster.
     func cancel() {
         stop.raise()
     }
 
-    /// Stops the clients, then reads every key once more, at every node: what was acknowledged must still be there.
+    /// Stops the clients, then rereads every key on every node: acknowledged writes must still be there.
     ///
-    /// - Parameter some: where to read instead of at every node.
+    /// - Parameter some: the nodes to read from; all by default.
     func finish(at some: [NodeProcess]? = nil) throws -> History {
         stop.raise()
         try workers.withLock { $0 }?.wait(within: 60)
@@ -89,13 +89,13 @@ final class RecordedLoad: Sendable {
     }
 }
 
-/// One client and its records; for one thread.
+/// One client and its records. Not thread-safe.
 struct RecordingClient {
     private let number: Int
     private let cluster: ClusterProcess
     private let known: Shared<[Int]>
     private let clients: [HTTPClient]
-    /// The node that took the last write.
+    /// The node that accepted the last write.
     private var leader = 0
     private(set) var operations: [HistoryOperation] = []
 
@@ -160,7 +160,7 @@ struct RecordingClient {
                 outcome = .unknown
             }
             record(kind, key, value, call: call, outcome, node)
-            // On from where this one began: nodes that send each other clients would else keep it.
+            // Advance from the first node tried, or nodes that redirect to each other would trap the client.
             if outcome != .ok { leader = nodes.first { $0 > first } ?? nodes[0] }
             return
         }
@@ -179,7 +179,7 @@ struct RecordingClient {
                 node: cluster.nodes[node].nodeName))
     }
 
-    /// The node that a redirect names.
+    /// The node that a redirect points to.
     static func redirected(_ answer: HTTPAnswer, in cluster: ClusterProcess) -> Int? {
         guard let location = answer.headers["location"] else { return nil }
         let authority = location.dropFirst("http://".count).prefix { $0 != "/" }

@@ -1,7 +1,7 @@
 import Glibc
 
-/// How often, or with how much, a test does what it does: little with `make test`, more if an environment variable says
-/// so. docs/testing.md lists them.
+/// Iteration counts and sizes for tests. They are small for `make test`, and the environment variables listed in
+/// docs/testing.md raise them.
 enum Repetitions {
     /// How long one test may take. Long runs need more.
     static let maxMinutes = count("VIK_MINUTES", default: 4)

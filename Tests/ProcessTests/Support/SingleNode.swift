@@ -2,14 +2,14 @@ import Glibc
 import Testing
 import VikTestSupport
 
-/// A node alone, without `-node-id` and `-cluster`; killed when the last reference goes.
+/// A standalone node, without `-node-id` and `-cluster`. Killed on deinitialization.
 final class SingleNode: Sendable {
     let process: NodeProcess
     private let directory = TemporaryDirectory()
 
     /// - Parameters:
-    ///   - shell: what `sh` does before it becomes the node, such as `ulimit -n 640`.
-    ///   - prepare: puts something into the node's directory, which is not there yet.
+    ///   - shell: a command that `sh` runs before it execs the node, such as `ulimit -n 640`.
+    ///   - prepare: populates the node's directory, which does not exist yet.
     init(
         flags: [String] = [], after shell: String? = nil, prepare: (_ directory: String) throws -> Void = { _ in }
     ) throws {
@@ -25,7 +25,7 @@ final class SingleNode: Sendable {
         process.kill()
     }
 
-    /// A node alone still elects itself before it takes a write.
+    /// Even a standalone node must elect itself before it accepts writes.
     func waitUntilReady() throws {
         let client = process.client(timeout: 2)
         _ = try poll(within: 20, for: "the node's first read; its log:\n\(process.log)") {

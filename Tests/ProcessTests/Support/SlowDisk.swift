@@ -9,17 +9,17 @@ final class SlowDisk: Sendable {
         library = try PreloadedLibrary("slow-disk.c")
     }
 
-    /// What the command of a node begins with that lives in `directory`.
+    /// The command prefix for the node in `directory`.
     func prefix(_ directory: String) -> [String] {
         ["/usr/bin/env", "LD_PRELOAD=\(library.path)", "VIK_SLOW_DISK=\(Self.toggle(directory))"]
     }
 
-    /// From its next fdatasync on, each takes two seconds more.
+    /// Delays each subsequent fdatasync by two seconds.
     func begin(at node: NodeProcess) {
         TextFile.write("", to: Self.toggle(node.directory))
     }
 
-    /// Each fdatasync does not come back, until the end of this.
+    /// Blocks every fdatasync until ``end(at:)``.
     func hang(at node: NodeProcess) {
         TextFile.write("hang", to: Self.toggle(node.directory))
     }

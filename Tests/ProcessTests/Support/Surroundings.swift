@@ -2,7 +2,7 @@ import Glibc
 import Testing
 import VikTestSupport
 
-/// What people's networks, machines and files are like.
+/// Real-world variations in networks, machines and files.
 enum Surroundings: String, CaseIterable, CustomTestStringConvertible {
     case withoutIPv6 = "a network without IPv6, as Docker's"
     case withoutIPv4 = "a network without IPv4"
@@ -26,10 +26,10 @@ enum Surroundings: String, CaseIterable, CustomTestStringConvertible {
         }
     }
 
-    /// Whether the nodes are started before something that they need is there.
+    /// Whether the nodes start before their addresses or names are available.
     var isLate: Bool { self == .lateAddresses || self == .lateNames }
 
-    /// What a shell does on the machine before it becomes the node that lives in `directory`.
+    /// The shell command to run before starting the node in `directory`.
     func preparation(_ directory: String) -> String {
         switch self {
         case .withoutIPv6: "echo 1 > /proc/sys/net/ipv6/conf/all/disable_ipv6"
@@ -40,7 +40,7 @@ enum Surroundings: String, CaseIterable, CustomTestStringConvertible {
         }
     }
 
-    /// A program, with its arguments, that runs the node that lives in `directory`.
+    /// The command prefix for the node in `directory`.
     func wrapper(_ directory: String, _ calls: FailingCalls, _ clocks: PreloadedLibrary) -> [String] {
         switch self {
         case .rangeLocks: calls.prefix(directory)
@@ -54,7 +54,7 @@ enum Surroundings: String, CaseIterable, CustomTestStringConvertible {
     }
 }
 
-/// Three nodes and their clients in some ``Surroundings``, each on a machine of its own.
+/// Three nodes and their clients in the given ``Surroundings``, each on a separate machine.
 final class SurroundedCluster: Sendable {
     let nodes: [NodeProcess]
     private let surroundings: Surroundings
@@ -104,13 +104,13 @@ final class SurroundedCluster: Sendable {
 
     private static func ipv6(_ number: Int) -> String { "fd00:198:18::\(number + 1)" }
 
-    /// As `-cluster` and URLs have it.
+    /// The host as written in `-cluster` and URLs.
     private static func host(_ number: Int, of network: NetworkNamespaces, in surroundings: Surroundings) -> String {
         if surroundings.hasNames { return "node\(number + 1)" }
         return surroundings == .withoutIPv4 ? "[\(ipv6(number))]" : network.address(number)
     }
 
-    /// The file that a machine has as `/etc/hosts`.
+    /// Writes a machine's `/etc/hosts`.
     private func writeHosts(_ number: Int, areComplete: Bool) {
         var lines = ["127.0.0.1\tlocalhost", "::1\tlocalhost ip6-localhost"]
         for other in 0..<3 where areComplete {
@@ -121,7 +121,7 @@ final class SurroundedCluster: Sendable {
         TextFile.write(lines.joined(separator: "\n") + "\n", to: place + "/hosts")
     }
 
-    /// The length of the file never changes, because a running node has it in its memory.
+    /// The file's length never changes, because a running node has it memory-mapped.
     private func setClock(_ number: Int, _ seconds: Int) {
         let text = String(seconds)
         let descriptor = open("\(nodes[number].directory)/clock", O_WRONLY | O_CREAT, 0o600)
@@ -138,7 +138,7 @@ final class SurroundedCluster: Sendable {
         return run.output
     }
 
-    /// Starts all nodes, as a service manager does: whichever ends is started again.
+    /// Starts all nodes and, like a service manager, restarts any that exit.
     func start() throws {
         let mustWait = surroundings == .lateAddresses
         for number in 0..<3 where mustWait { try run(on: number, "ip addr flush dev eth0") }
@@ -173,7 +173,7 @@ final class SurroundedCluster: Sendable {
         }
     }
 
-    /// What `curl` gets on the clients' machine, at this node or where it redirects to.
+    /// Runs `curl` on the client machine against this node, following redirects.
     func ask(_ node: NodeProcess, _ path: String, _ arguments: String = "") throws -> (status: Int, body: String) {
         let number = nodes.firstIndex { $0 === node }!
         let host = Self.host(number, of: network, in: surroundings)
@@ -187,7 +187,7 @@ final class SurroundedCluster: Sendable {
         return (lines.last.flatMap { Int($0) } ?? 0, lines.dropLast().joined(separator: "\n"))
     }
 
-    /// SIGTERM, to the node itself and not to what runs it.
+    /// Sends SIGTERM to the node itself rather than its wrapper.
     func stop(_ node: NodeProcess) throws -> ChildProcess.Exit {
         guard let id = node.processID else { throw TimedOut(description: "\(node.nodeName) does not run") }
         let children = surroundings == .firstProcess ? TextFile.read("/proc/\(id)/task/\(id)/children") : ""

@@ -1,12 +1,12 @@
 import VikTestSupport
 
-/// How long nobody took writes, each time that a leader failed. For one thread.
+/// Records how long writes were unavailable after each leader failure. Not thread-safe.
 struct Takeovers {
     private(set) var seconds: [Double] = []
 
-    /// Waits for the first write that one of `nodes` accepts, from now on.
+    /// Measures the time until one of `nodes` accepts a write.
     ///
-    /// - Parameter value: what it writes to the key ``probe``.
+    /// - Parameter value: the value to write to the key ``probe``.
     mutating func waitForWrite(at nodes: [NodeProcess], _ value: String) throws {
         let start = monotonicNanoseconds()
         let clients = nodes.map { $0.client(timeout: 2) }

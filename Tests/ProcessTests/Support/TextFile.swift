@@ -32,7 +32,7 @@ enum TextFile {
         }
     }
 
-    /// Flips a bit of the first place where `text` stands, and touches nothing else.
+    /// Flips one bit in the first occurrence of `text`, leaving the rest of the file unchanged.
     static func damage(_ text: String, in path: String) throws {
         let bytes = bytes(path)
         let offset = try #require(bytes.indices.first { bytes[$0...].starts(with: text.utf8) })

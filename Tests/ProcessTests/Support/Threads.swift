@@ -1,7 +1,7 @@
 import Foundation
 import Synchronization
 
-/// A flag that one thread raises and others look at.
+/// A flag that one thread sets and others poll.
 final class StopFlag: Sendable {
     private let isRaised = Mutex(false)
 
@@ -12,7 +12,7 @@ final class StopFlag: Sendable {
     }
 }
 
-/// Threads that run while the test's own thread goes on. They block, so they are not tasks.
+/// Threads that run alongside the test's own thread. They block, so they are not tasks.
 final class Workers: Sendable {
     private let left: Mutex<Int>
 

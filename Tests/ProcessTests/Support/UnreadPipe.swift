@@ -1,7 +1,7 @@
 import Glibc
 import VikTestSupport
 
-/// A pipe with a name that takes what it has room for, and that nobody reads until the test does.
+/// A named pipe that fills up unless the test reads it.
 final class UnreadPipe: Sendable {
     private let directory = TemporaryDirectory()
     private let descriptor: Int32
@@ -10,7 +10,7 @@ final class UnreadPipe: Sendable {
     init() {
         let path = directory.path + "/pipe"
         precondition(mkfifo(path, 0o600) == 0, "cannot make a pipe")
-        // Without blocking for this descriptor alone: others open the name anew.
+        // Only this descriptor is non-blocking, because other processes open the path themselves.
         descriptor = open(path, O_RDWR | O_NONBLOCK | O_CLOEXEC)
         precondition(descriptor >= 0, "cannot open a pipe")
     }
@@ -19,16 +19,16 @@ final class UnreadPipe: Sendable {
         close(descriptor)
     }
 
-    /// What a command begins with whose standard error goes there.
+    /// The command prefix that redirects standard error to the pipe.
     var prefix: [String] { ["/bin/sh", "-c", "exec 2>\"$0\" && exec \"$@\"", path] }
 
-    /// Leaves no room.
+    /// Fills the pipe to capacity.
     func fill() {
         var byte = UInt8(ascii: "\n")
         while write(descriptor, &byte, 1) == 1 {}
     }
 
-    /// What is in it now.
+    /// Drains the pipe and returns its contents.
     func read() -> String {
         var bytes: [UInt8] = []
         var chunk = [UInt8](repeating: 0, count: 64 << 10)

@@ -15,7 +15,7 @@ struct TimedOut: Error, CustomStringConvertible {
     let description: String
 }
 
-/// Tries `attempt` until it gives something.
+/// Retries `attempt` until it returns a value.
 func poll<Result>(
     within seconds: Double, everyMilliseconds pause: UInt32 = 10, for what: @autoclosure () -> String,
     _ attempt: () throws -> Result?

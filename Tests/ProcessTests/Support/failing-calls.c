@@ -1,10 +1,10 @@
-/* Loaded into a program with LD_PRELOAD: system calls fail as they do on other file systems.
+/* An LD_PRELOAD library that makes system calls fail as they do on other file systems.
 
-   VIK_FAILING_CALLS        which calls fail, and how: "posix_fallocate=EOPNOTSUPP pwrite=ENOSPC". With a text behind an
-                            @ only for files whose path has it: "pwrite@.log=ENOSPC".
-   VIK_FAILING_CALLS_FILE   a file with more of these, which fail while it exists.
+   VIK_FAILING_CALLS        which calls fail, and how: "posix_fallocate=EOPNOTSUPP pwrite=ENOSPC". Text after an @
+                            limits a rule to paths that contain it: "pwrite@.log=ENOSPC".
+   VIK_FAILING_CALLS_FILE   a file with more rules, which apply while it exists.
 
-   "flock=NFS" is no error: a range of bytes is locked instead, which takes a file that may be written. */
+   "flock=NFS" is not an error: it takes a byte-range lock instead, which requires a writable file. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
@@ -42,7 +42,7 @@ static int has_path(int descriptor, const char *text, size_t length) {
     return strstr(path, wanted) != NULL;
 }
 
-/* The error with which `rules` let a call fail; 0 if they do not. */
+/* The error that `rules` specify for a call, or 0 if none. */
 static int search(const char *rules, const char *call, int descriptor) {
     while (*(rules += strspn(rules, " \n")) != 0) {
         size_t length = strcspn(rules, " \n"), name = strcspn(rules, "@= \n"), file = strcspn(rules, "= \n");
@@ -96,7 +96,7 @@ int posix_fallocate(int descriptor, off_t offset, off_t length) {
     return code != 0 ? code : next(descriptor, offset, length);
 }
 
-/* Only what locks a range of a file. */
+/* Only the byte-range locking commands can fail. */
 int fcntl(int descriptor, int command, ...) {
     static int (*next)(int, int, ...);
     if (next == NULL) next = (int (*)(int, int, ...))dlsym(RTLD_NEXT, "fcntl");
@@ -125,7 +125,7 @@ int flock(int descriptor, int operation) {
     return -1;
 }
 
-/* The same calls under the names that a program with large files may use. */
+/* Aliases for programs built with large file support. */
 ssize_t pwrite64(int, const void *, size_t, off64_t) __attribute__((alias("pwrite")));
 int posix_fallocate64(int, off64_t, off64_t) __attribute__((alias("posix_fallocate")));
 int fcntl64(int, int, ...) __attribute__((alias("fcntl")));

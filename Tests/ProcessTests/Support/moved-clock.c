@@ -1,5 +1,5 @@
-/* Loaded into a program with LD_PRELOAD: its wall clock is off by as many seconds as the file named by VIK_MOVED_CLOCK
-   says. The file can be written at any time, as an operator or a time service may set a clock. */
+/* An LD_PRELOAD library that offsets the wall clock by the number of seconds in the file named by VIK_MOVED_CLOCK.
+   The file can change at any time, just as an operator or a time service may set the clock. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
@@ -47,14 +47,14 @@ time_t time(time_t *result) {
     return now.tv_sec;
 }
 
-/* The kernel's clock is not moved, so a wait until a time of this one looks every 100 ms how far that is. */
+/* The kernel's clock is unchanged, so timed waits check their deadline against the offset clock every 100 ms. */
 int pthread_cond_timedwait(
     pthread_cond_t *restrict condition, pthread_mutex_t *restrict mutex, const struct timespec *restrict until) {
     static int (*next)(pthread_cond_t *, pthread_mutex_t *, const struct timespec *);
     /* x86 has an older function of this name too, which dlsym would find. */
     if (next == NULL) next = dlvsym(RTLD_NEXT, "pthread_cond_timedwait", "GLIBC_2.3.2");
     if (next == NULL) next = dlsym(RTLD_NEXT, "pthread_cond_timedwait");
-    /* A condition may also wait by the time since the start of the machine. */
+    /* A condition variable may use the monotonic clock instead. */
     if (until->tv_sec < 1000000000) return next(condition, mutex, until);
     for (;;) {
         struct timespec now, rest = *until;

@@ -1,5 +1,5 @@
-/* Loaded into a node with LD_PRELOAD: while the file named by VIK_SLOW_DISK exists, fdatasync takes two seconds more; if
-   anything is written in it, fdatasync does not return before the file is gone. */
+/* An LD_PRELOAD library that delays fdatasync by two seconds while the file named by VIK_SLOW_DISK exists. If the file
+   is not empty, fdatasync blocks until it is removed. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <stdlib.h>

@@ -1,8 +1,7 @@
 import Testing
 import VikLint
 
-/// The rules of `make lint` for layers, files and documents: they hold in this repository, and each finds what breaks
-/// it.
+/// The `make lint` rules for layers, files and documents: this repository passes them, and each detects a violation.
 struct LayeringTests {
     @Test func theRepositoryKeepsItsRules() throws {
         for finding in try SourceTree().findings() { Issue.record("\(finding)") }
@@ -16,7 +15,7 @@ struct LayeringTests {
         Layer("Gateway", imports: [], uses: ["Node"], usesEventLoops: true),
     ])
 
-    /// Sources that use all that the layers may.
+    /// Sources that use every permitted dependency.
     private let sources = [
         source("Engine/Engine.swift", "import Glibc\nstruct Engine {}"),
         source("Engine/Tables/Manifest.swift", "struct Manifest {}"),
@@ -80,7 +79,7 @@ struct LayeringTests {
 
     // MARK: Files
 
-    /// Table needs Block needs Cursor needs Table, by way of an extension in a file of its own.
+    /// Table needs Block needs Cursor needs Table, through an extension in a separate file.
     private let circle = [
         source("Engine/Table.swift", "struct Table {}"), source("Engine/Table+Reading.swift", "let block: Block"),
         source("Engine/Blocks/Block.swift", "struct Block { let cursor: Cursor }"),

@@ -1,11 +1,11 @@
 import Testing
 import VikDB
 
-/// Which requests of web pages and proxies are refused, as a table.
+/// A table of which requests from web pages and proxies are rejected.
 @Suite struct BrowserRuleTests {
     struct Row: CustomTestStringConvertible {
         let testDescription: String
-        /// Several that are treated alike.
+        /// Several values that are treated the same way.
         let hosts: [String]
         let source: RequestSource
         /// For each ``BrowserRules/Purpose``, in order.

@@ -28,7 +28,7 @@ import VikWire
         }
     }
 
-    /// JSON may escape any character, and clients of other languages escape all that is not ASCII.
+    /// JSON may escape any character, and clients in other languages escape all non-ASCII characters.
     @Test func escapedLabels() async throws {
         var random = Seeds.announced()
         try await GatewayHarness.run { gateway in
@@ -64,7 +64,7 @@ import VikWire
         }
     }
 
-    /// What another member says comes as it is, and this node's own answers need no other.
+    /// Another member's response is relayed unchanged, and this node responds about itself without asking another.
     @Test func membersSayHowTheyAre() async throws {
         try await GatewayHarness.run { gateway in
             let client = gateway.client()
@@ -77,7 +77,7 @@ import VikWire
                     == client.request("GET", "/cluster/status")?.text)
             #expect(client.request("GET", "/cluster/members/node1/metrics")?.text.contains("vikdb_is_leader 1") == true)
             #expect(client.request("DELETE", "/cluster/members/node2/status")?.status == 405)
-            // Passed on to the leader, such a name would end the connection between the nodes.
+            // If forwarded to the leader, such a name would close the connection between the nodes.
             #expect(client.request("DELETE", "/cluster/members/a%0Ab?forward=true")?.status == 400)
         }
     }
@@ -152,7 +152,7 @@ import VikWire
         }
     }
 
-    /// Who is sent to the leader's machine is told if there is none.
+    /// An error that refers the caller to the leader's machine also says if there is no leader.
     @Test func forbiddenWithoutALeader() async throws {
         var options = GatewayOptions()
         options.adminAccess = .nobody
@@ -229,7 +229,7 @@ import VikWire
         }
     }
 
-    /// Nothing has come from it, so there is no time of a last contact; but an alert must see its silence.
+    /// It has sent nothing, so there is no last contact time, but alerts must still see its silence.
     @Test func aMemberThatWasNeverHeard() async throws {
         try await GatewayHarness.run { gateway in
             var status = ScriptedService.leader
@@ -304,7 +304,7 @@ import VikWire
                 let text = try #require(client.request("GET", "/metrics")).text
                 return text.split(separator: "\n").filter { $0.wholeMatch(of: names) != nil }
             }
-            // Nothing by nothing is no figure.
+            // Zero divided by zero is undefined.
             let first = try lines()
             #expect(first.count == 12 && first.allSatisfy { $0.hasSuffix(" 0") })
             gateway.service.metrics = metrics

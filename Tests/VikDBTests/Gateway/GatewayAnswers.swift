@@ -2,7 +2,7 @@ import Foundation
 import VikTestSupport
 
 extension HTTPAnswer {
-    /// The body as a JSON object; empty if it is none.
+    /// The body as a JSON object; empty if it is not one.
     var json: [String: Any] {
         (try? JSONSerialization.jsonObject(with: Data(body))) as? [String: Any] ?? [:]
     }

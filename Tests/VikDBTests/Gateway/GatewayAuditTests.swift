@@ -6,7 +6,7 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// What the audit log says of requests.
+/// What the audit log records about requests.
 @Suite(.serialized, .ownThreads) struct GatewayAuditTests {
     /// An audit log in a directory of its own.
     private final class AuditFile {
@@ -41,7 +41,7 @@ import VikWire
             _ = client.request("POST", "/cluster/leader")
             gateway.service.dictated = .notAdministered(.noSuchMember("node5"))
             _ = client.request("DELETE", "/cluster/members/node5")
-            // Not for this log.
+            // These are not audited.
             gateway.service.dictated = nil
             _ = client.request("GET", "/cluster/members")
             _ = client.request("DELETE", "/no/such/path")
@@ -130,7 +130,7 @@ import VikWire
         #expect(lines == [#""method":"DELETE","route":"/cluster/members/:id","member":"\#(escaped)","status":200"#])
     }
 
-    /// The node does what it was asked, whoever is left to hear of it.
+    /// The node carries out the request even if the client has disconnected.
     @Test func aClientThatDoesNotWaitForItsAnswer() async throws {
         let file = try AuditFile()
         try await GatewayHarness.run(auditLog: file.log) { gateway in
@@ -203,7 +203,7 @@ import VikWire
             try expect(2, at: ".1")
             var status = stat()
             #expect(stat(file.path, &status) == 0 && status.st_mode & 0o777 == 0o600)
-            // It goes on where it was if there is no other way.
+            // It keeps writing to the old file if it has no alternative.
             #expect(rename(file.path, file.path + ".2") == 0 && mkdir(file.path, 0o700) == 0)
             file.log.reopen()
             change()

@@ -4,7 +4,7 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// `GET /cluster/backup`: an answer of any length, whose parts the node makes as the client takes them.
+/// `GET /cluster/backup`: a response of any length, whose parts the node produces as the client reads them.
 @Suite(.serialized, .ownThreads) struct GatewayBackupTests {
     private static let parts = (0..<5).map { ByteBuffer(repeating: UInt8($0), count: 300_000) }
     private static let whole = parts.flatMap { Array($0.readableBytesView) }
@@ -25,7 +25,7 @@ import VikWire
         }
     }
 
-    /// Without chunks only the end of the connection ends the body.
+    /// Without chunked encoding, only closing the connection ends the body.
     @Test func oldClients() async throws {
         try await GatewayHarness.run { gateway in
             gateway.service.offerBackup(Self.parts)
@@ -54,7 +54,7 @@ import VikWire
             gateway.service.offerBackup([Self.parts[0], Self.parts[1], nil, Self.parts[3]])
             let client = gateway.client()
             #expect(client.request("GET", "/cluster/backup") == nil && client.isClosed)
-            // Before anything was sent there is an answer.
+            // If nothing has been sent yet, the client gets an error response.
             gateway.service.dictated = .notAnswered(.backupUnderWay)
             let refusal = try #require(gateway.client().request("GET", "/cluster/backup"))
             #expect(refusal.status == 503 && refusal.json["code"] as? String == "busy")
@@ -62,7 +62,7 @@ import VikWire
         }
     }
 
-    /// The node releases its state soon after a client has gone, wherever that was.
+    /// The node releases its state soon after a client disconnects, at any point in the backup.
     @Test func clientsThatLeave() async throws {
         try await GatewayHarness.run { gateway in
             gateway.service.offerBackup(Self.parts)

@@ -7,7 +7,7 @@ import VikTestSupport
     static let member = #"{"node_id":"node4","address":"10.0.0.4:8081"}"#
     static let foreign = "Origin: http://evil.example"
 
-    /// A page can send all of these without asking first.
+    /// A page can send all of these without a preflight request.
     @Test func pagesDoNotAdministerTheCluster() async throws {
         try await GatewayHarness.run { gateway in
             for port in [gateway.port, gateway.admin.port] {
@@ -59,7 +59,7 @@ import VikTestSupport
         }
     }
 
-    /// A page whose host name leads to this node since it was loaded.
+    /// A page whose host name was rebound to this node after it loaded.
     @Test func reboundNames() async throws {
         try await GatewayHarness.run(announcedAs: "node1.example:8080") { gateway in
             for port in [gateway.port, gateway.admin.port] {
@@ -80,7 +80,7 @@ import VikTestSupport
         }
     }
 
-    /// Whoever comes through a proxy on the node's machine is not on it.
+    /// A client behind a proxy on the node's machine does not count as local.
     @Test func proxies() async throws {
         try await GatewayHarness.run { gateway in
             let client = gateway.client()
@@ -112,7 +112,7 @@ import VikTestSupport
                 #expect(answer.outcome == (target == "/kv/range" ? nil : "not_applied"))
             }
             #expect(gateway.service.writes == 0)
-            // The browser does not show them the answer.
+            // The browser does not show them the response.
             let read = try #require(client.request("GET", "/kv/range", headers: [Self.foreign]))
             #expect(read.status == 200 && read.headers["access-control-allow-origin"] == nil)
             let asked = client.request(
@@ -135,7 +135,7 @@ import VikTestSupport
             #expect(
                 asked.headers["access-control-allow-headers"]
                     == "Content-Type, If-Match, If-None-Match, Idempotency-Key, Idempotency-Since")
-            // The page can read failures too.
+            // The page can read errors too.
             for (method, target, body, status) in [
                 ("PUT", "/kv/a2V5", #"{"value":"YWJj"}"#, 200), ("GET", "/kv/a2V5", nil, 200),
                 ("HEAD", "/kv/a2V5", nil, 200), ("GET", "/kv/bm9uZQ", nil, 404), ("GET", "/nothing", nil, 404),
@@ -155,7 +155,7 @@ import VikTestSupport
         }
     }
 
-    /// Monitoring asks by address.
+    /// Monitoring connects by IP address.
     @Test func allowedHosts() async throws {
         var options = GatewayOptions()
         options.browserRules = BrowserRules(allowedHosts: ["kv.example"])

@@ -71,7 +71,7 @@ import VikTestSupport
         }
     }
 
-    /// Transactions show a missing key with version 0, which is no version to match.
+    /// Transactions report a missing key as version 0, but that is not a version that can match.
     @Test func noVersionIsZero() async throws {
         try await Self.run { client in
             #expect(client.request("PUT", "/kv/YQ==", #"{"value":""}"#, headers: [#"If-Match: "0""#])?.status == 412)
@@ -79,7 +79,7 @@ import VikTestSupport
         }
     }
 
-    /// A 304 or a 412 says what the newest version is, so it must be the newest.
+    /// A 304 or 412 reports the latest version, so it must not be stale.
     @Test func conditionalReadsAreLinearizable() async throws {
         try await GatewayHarness.run { gateway in
             let client = gateway.client()
@@ -91,7 +91,7 @@ import VikTestSupport
         }
     }
 
-    /// A proxy that compresses answers makes their tags weak.
+    /// A proxy that compresses responses makes their tags weak.
     @Test func aWeakTagIsGoodForReadsAlone() async throws {
         try await Self.run { client in
             #expect(client.request("PUT", "/kv/YQ==", #"{"value":""}"#)?.headers["etag"] == #""2""#)
@@ -101,7 +101,8 @@ import VikTestSupport
         }
     }
 
-    /// What Apache, Caddy and others make of the tag "2" when they compress an answer. Its cause and cure are named.
+    /// How Apache, Caddy and others rewrite the tag "2" when they compress a response. The error gives the cause and
+    /// the fix.
     @Test(arguments: [#"W/"2""#, #""2-gzip""#, #""2;gzip""#, #"W/"2-br""#, #""1", "2--gzip""#])
     func tagsThatAProxyHasChanged(tags: String) async throws {
         try await Self.run { client in
@@ -118,7 +119,7 @@ import VikTestSupport
         }
     }
 
-    /// "greeting" is Base64 by chance, so there are two keys of that name.
+    /// "greeting" happens to be valid Base64, so it names two different keys.
     @Test func aNameThatIsBase64() async throws {
         try await Self.run { client in
             #expect(client.request("PUT", "/raw/greeting", "hello")?.status == 200)
@@ -132,7 +133,7 @@ import VikTestSupport
             #expect(client.request("PUT", "/kv/a2V5", "hello")?.json["hint"] == nil)
             #expect(client.request("DELETE", "/raw/greeting")?.status == 200)
             #expect(client.request("GET", "/raw/greeting")?.json["hint"] as? String == hint)
-            // Text in Base64, bytes in Base64, and names that are none.
+            // Text in Base64, bytes in Base64, and names that are not Base64.
             for target in ["/kv/a2V5", "/kv/_-8BAgM", "/kv/gre3ting", "/raw/hello", "/raw/greeting.txt", "/raw/a2V5"] {
                 #expect(client.request("GET", target)?.json["hint"] == nil, "\(target)")
             }
@@ -140,7 +141,7 @@ import VikTestSupport
         }
     }
 
-    /// Resumed uploads of curl send one.
+    /// curl sends one when it resumes an upload.
     @Test func aPartIsNotTheWhole() async throws {
         try await Self.run { client in
             let answer = client.request("PUT", "/raw/a", "tail", headers: ["Content-Range: bytes 4-7/8"])

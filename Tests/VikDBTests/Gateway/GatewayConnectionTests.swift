@@ -7,7 +7,7 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// How many connections there are, who makes way for others, and for whom the last ones are kept.
+/// Connection limits, eviction and reserved connections.
 @Suite(.serialized, .ownThreads) struct GatewayConnectionTests {
     private static func options(_ maxConnections: Int) -> GatewayOptions {
         var options = GatewayOptions()
@@ -16,7 +16,7 @@ import VikWire
         return options
     }
 
-    /// One address may be all clients: a newcomer gets in, and a connection that is idle ends.
+    /// All clients may share one address: a new connection is accepted, and an idle one is closed.
     @Test func aNewcomer() async throws {
         try await GatewayHarness.run(Self.options(3)) { gateway in
             let clients = (0..<3).map { _ in gateway.client() }
@@ -32,7 +32,7 @@ import VikWire
         }
     }
 
-    /// A crowd that takes all connections, and goes on, costs nobody else theirs.
+    /// A flood that takes all connections and keeps coming does not evict other clients.
     @Test func aCrowd() async throws {
         try await GatewayHarness.run(Self.options(5)) { gateway in
             var crowd = (0..<20).map { _ in gateway.client(source: "127.0.0.9") }
@@ -63,14 +63,13 @@ import VikWire
         }
     }
 
-    /// The node hangs, and with it all connections: what watches the node, and its operators, get through, one request
-    /// each.
+    /// The node hangs, and so do all connections. Probes and operators still get through, with one request each.
     @Test(arguments: [1, 3]) func theReserve(threads: Int) async throws {
         var options = Self.options(5)
         options.lingerTimeout = .seconds(20)
         try await GatewayHarness.run(options, threads: threads) { gateway in
             gateway.service.hold()
-            // On both listeners together: those that have a place, and those that had one.
+            // Counted across both listeners: connections that hold a slot, and evicted ones.
             var busy: [TestClient] = []
             while busy.count < 5 + 64 / 4 {
                 busy.append(TestClient(port: busy.count % 3 == 0 ? gateway.admin.port : gateway.port))
@@ -88,7 +87,7 @@ import VikWire
                 #expect(answer.status == (target == "/nothing" ? 404 : 503), "\(target)")
                 #expect(target == "/nothing" || answer.error.contains("(5, -max-connections)"), "\(answer.text)")
             }
-            // One that says nothing is told so too, and soon.
+            // A silent connection is also rejected promptly.
             let silent = gateway.client()
             #expect(silent.response()?.status == 503)
             #expect(silent.seesEnd())
@@ -100,7 +99,7 @@ import VikWire
         }
     }
 
-    /// The budget belongs to all threads together: where connections happen to land does not matter.
+    /// All threads share the budget, so it does not matter which one a connection lands on.
     @Test func oneBudgetForAllThreads() async throws {
         try await GatewayHarness.run(Self.options(40), threads: 4) { gateway in
             var random = Seeds.announced()
@@ -109,7 +108,7 @@ import VikWire
                 for _ in 0..<100 {
                     let port = Bool.random(using: &random) ? gateway.port : gateway.admin.port
                     let client = TestClient(port: port)
-                    // On a busy machine, those that make way may take a while.
+                    // On a busy machine, evicted connections may take a while to close.
                     #expect([404, 503].contains(client.request("GET", "/kv/a2V5")?.status))
                     clients.append(client)
                 }
@@ -135,7 +134,7 @@ import VikWire
             if place != nil { seats.append(seat) }
             return place
         }
-        // None of them leaves when told to.
+        // None of them disconnects when told to.
         for _ in 0..<2 + 16 { #expect(try take(1) == .general) }
         for _ in 0..<16 { #expect(try take(1) == .reserved) }
         #expect(try take(1) == nil)
@@ -152,7 +151,7 @@ import VikWire
         #expect(try take(1) == .general && displaced.withLock { $0 } == 33)
     }
 
-    /// A client that has sent fifty requests at once has them answered one by one, while others get their turns.
+    /// Fifty pipelined requests are served one at a time, and other clients get their turns in between.
     @Test func pipelinedRequestsTakeTurns() async throws {
         try await GatewayHarness.run { gateway in
             let (many, one) = (gateway.client(), gateway.client())

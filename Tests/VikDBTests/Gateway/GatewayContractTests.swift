@@ -4,7 +4,7 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// What each request of the API is answered, request by request.
+/// The response to each API request.
 @Suite(.serialized, .ownThreads) struct GatewayContractTests {
     @Test func guideExamples() async throws {
         try await GatewayHarness.run { gateway in
@@ -39,7 +39,7 @@ import VikWire
         }
     }
 
-    /// `make api-check` compares its answers in full.
+    /// `make api-check` compares its responses in full.
     @Test func itsOwnDescription() async throws {
         try await GatewayHarness.run { gateway in
             let answer = try #require(gateway.client().request("GET", "/openapi.yaml"))
@@ -65,7 +65,7 @@ import VikWire
         }
     }
 
-    /// A client must know of every write whether to send it again.
+    /// For every write, the client must know whether to retry.
     @Test(arguments: ["Expect: foo", "X: " + String(repeating: "0", count: 17_000)])
     func refusedHeadersLeaveNoDoubt(header: String) async throws {
         try await GatewayHarness.run { gateway in
@@ -234,7 +234,7 @@ import VikWire
         Case("POST", "/kv/batch", #"{"keys":"YQ==","values":[""]}"#, 400, "\"[\""),
     ]
 
-    /// A bad request is told what is wrong, changes nothing, and keeps its connection.
+    /// A bad request gets an explanation, changes nothing, and leaves the connection open.
     @Test func refusals() async throws {
         try await GatewayHarness.run { gateway in
             let client = gateway.client()
@@ -250,7 +250,7 @@ import VikWire
         }
     }
 
-    /// Each answer says when it was made, and that it must not be kept.
+    /// Each response has a date and forbids caching.
     @Test func dateAndCaching() async throws {
         try await GatewayHarness.run { gateway in
             let client = gateway.client()
@@ -266,7 +266,7 @@ import VikWire
                 let text = try #require(answer.headers["date"], "\(target)")
                 let date = try #require(parser.date(from: text), "\(text)")
                 #expect(text.utf8.count == 29 && parser.string(from: date) == text)
-                // On a busy machine the answer may be some seconds old.
+                // On a busy machine the response may be a few seconds old.
                 #expect((-10...2).contains(date.timeIntervalSinceNow), "\(text)")
             }
             let before = client.request("GET", "/health")?.headers["date"]
@@ -331,7 +331,7 @@ import VikWire
             }
             let coded = client.request("PUT", "/kv/a2V5", bodies[0], headers: ["Content-Encoding: gzip"])
             #expect(coded?.status == 415)
-            // The last of a repeated key wins, and a batch is one command.
+            // The last value of a duplicate key wins, and a batch is one command.
             let batch = client.request("POST", "/kv/batch", #"{"values":["YQ==","Yg=="],"keys":["azE=","azE="]}"#)
             #expect(batch?.json["count"] as? Int == 2)
             #expect(gateway.service.contents[Array("k1".utf8)]?.bytes == Array("b".utf8))

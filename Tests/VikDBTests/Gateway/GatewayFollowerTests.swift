@@ -3,7 +3,7 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// What the leader tells of the others, so that nobody takes a guess for knowledge.
+/// What the leader reports about its followers. A guess must not look like a fact.
 @Suite(.serialized, .ownThreads) struct GatewayFollowerTests {
     private static func follower(_ number: UInt64, _ role: MemberRole, silence: UInt64) -> MemberStatus {
         MemberStatus(
@@ -12,7 +12,7 @@ import VikWire
             isLeader: false, match: 0, lag: 9, silentMilliseconds: silence)
     }
 
-    /// Nothing has come from it since the leader was elected: for how long, tells a dead node from a new leader.
+    /// It has sent nothing since the election. The length of the silence distinguishes a dead node from a new leader.
     @Test func silence() async throws {
         try await GatewayHarness.run { gateway in
             var status = ScriptedService.leader
@@ -26,7 +26,7 @@ import VikWire
         }
     }
 
-    /// An alert about fault tolerance must not count learners, nor those that are yet to become voters.
+    /// An alert about fault tolerance must not count learners, including those awaiting promotion.
     @Test func voters() async throws {
         try await GatewayHarness.run { gateway in
             var status = ScriptedService.leader

@@ -7,7 +7,7 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// Writes that a follower passes on instead of redirecting their clients.
+/// Writes that a follower forwards instead of redirecting the client.
 @Suite(.serialized, .ownThreads) struct GatewayForwardingTests {
     private static func atFollower(_ test: (GatewayHarness) async throws -> Void) async throws {
         try await GatewayHarness.run { gateway in
@@ -21,7 +21,7 @@ import VikWire
         return "PUT \(target) HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n" + body
     }
 
-    /// Many clients send a stream once: what a redirect makes them send is empty.
+    /// Many clients can send a stream only once, so their body is empty after a redirect.
     @Test func rawWritesArePassedOn() async throws {
         try await Self.atFollower { gateway in
             let client = gateway.client()
@@ -34,7 +34,7 @@ import VikWire
             #expect(client.response()?.status == 200)
             #expect(client.request("DELETE", "/raw/a", headers: ["If-Match: *"])?.status == 200)
             #expect(gateway.service.contents.keys.map { String(decoding: $0, as: UTF8.self) } == ["b"])
-            // Whoever asks for a redirect gets it, and so does everybody else under /kv.
+            // A client that asks for a redirect gets one, and under /kv it is the default.
             for (method, target) in [
                 ("PUT", "/raw/a?forward=false"), ("DELETE", "/raw/a?forward=false"), ("PUT", "/kv/YQ"),
                 ("DELETE", "/kv/YQ"),
@@ -45,7 +45,7 @@ import VikWire
         }
     }
 
-    /// The leader changed meanwhile, or cannot take it: no redirect behind a value that has been sent.
+    /// The leader has changed or cannot accept the write. There is no redirect once the value has been sent.
     @Test func aValueIsNotSentTwice() async throws {
         try await Self.atFollower { gateway in
             let client = gateway.client()
@@ -58,7 +58,7 @@ import VikWire
         }
     }
 
-    /// The leader that has refused it gave up its place: the next one gets it.
+    /// The leader that rejected the write has stepped down, so the next leader gets it.
     @Test(arguments: ["PUT /raw/a", "PUT /kv/YQ?forward=true", "POST /kv/txn?forward=true"])
     func theLeaderHasChanged(request: String) async throws {
         let body = request.hasPrefix("POST") ? #"{"then":[{"op":"delete","key":"YQ=="}]}"# : #"{"value":"eA=="}"#
@@ -82,13 +82,13 @@ import VikWire
             client.send(Self.stream("/kv/YQ", []))
             let answer = try #require(client.response())
             #expect(answer.status == 400 && answer.error.contains("forward=true"), "\(answer.text)")
-            // An empty file is one all the same.
+            // An empty file is still a file.
             client.send(Self.stream("/raw/a", []))
             #expect(client.response()?.status == 200)
         }
     }
 
-    /// A node that was frozen finds requests whose clients have long sent them elsewhere.
+    /// A node that was frozen finds requests that their clients retried elsewhere long ago.
     @Test(arguments: ["PUT /raw/a", "PUT /kv/YQ?forward=true", "POST /cluster/leader?forward=true"])
     func whatItsClientHasGivenUp(request: String) async throws {
         let head = " HTTP/1.1\r\nHost: localhost\r\nContent-Length: "
@@ -96,7 +96,7 @@ import VikWire
         let text = request + head + "\(body.utf8.count)\r\n\r\n" + body
         try await Self.atFollower { gateway in
             func asked() -> Int { gateway.service.writes + gateway.service.wishes.count }
-            // Closes its side at once, and waits.
+            // Half-closes immediately, and waits.
             let prompt = gateway.client()
             prompt.send(text)
             prompt.closeOutput()

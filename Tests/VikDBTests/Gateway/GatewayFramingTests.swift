@@ -34,7 +34,7 @@ import VikTestSupport
         }
     }
 
-    /// As a program sends them that writes line by line.
+    /// As sent by a program that writes line by line.
     @Test func shortChunks() async throws {
         try await GatewayHarness.run { gateway in
             let client = gateway.client()
@@ -72,7 +72,7 @@ import VikTestSupport
         }
     }
 
-    /// One request at a time is with the node, however many have arrived.
+    /// The node gets one request at a time, however many have arrived.
     @Test func oneRequestInProgress() async throws {
         try await GatewayHarness.run { gateway in
             gateway.service.hold()
@@ -115,7 +115,8 @@ import VikTestSupport
             #expect(client.response()?.status == 417)
             #expect(client.seesEnd())
 
-            // What the request will get anyway is said at once, and the connection closes: the body may come or not.
+            // If the response is already certain, it is sent immediately. The connection closes, since the body may or
+            // may not follow.
             gateway.service.status = ScriptedService.follower(of: "h:1")
             let redirected = gateway.client()
             redirected.send(head)
@@ -139,7 +140,7 @@ import VikTestSupport
         }
     }
 
-    /// An early answer does not lose its place: the body that follows is thrown away.
+    /// An early response keeps the framing intact: the body that follows is discarded.
     @Test func bodyAfterAnEarlyAnswer() async throws {
         try await GatewayHarness.run { gateway in
             gateway.service.status = ScriptedService.follower(of: "h:1")
@@ -224,7 +225,7 @@ import VikTestSupport
         ),
     ]
 
-    /// What breaks the framing is answered, changes nothing, and ends the connection; what came before it counts.
+    /// A framing error gets a response, changes nothing, and closes the connection. Earlier requests still take effect.
     @Test func brokenFraming() async throws {
         try await GatewayHarness.run { gateway in
             for (name, text, status) in Self.broken {
@@ -257,8 +258,7 @@ import VikTestSupport
     static let upgrade =
         "Connection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABkAARAAAAAAAIAAAAA\r\n"
 
-    /// An upgrade is not granted, and costs nothing: neither the connection nor a request behind it, however the bytes
-    /// arrive.
+    /// An upgrade is ignored without losing the connection or a later request, however the bytes arrive.
     @Test func upgradesAreIgnored() async throws {
         var random = Seeds.announced()
         let upgrades = [
@@ -309,14 +309,14 @@ import VikTestSupport
                 client.closeOutput()
                 #expect(client.seesEnd(), "\(text)")
             }
-            // What another protocol would send is no request here.
+            // Data in another protocol is not treated as a request.
             let client = gateway.client()
             client.send("GET /health HTTP/1.1\r\nHost: x\r\n\(Self.upgrade)\r\nPRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
             #expect(client.response()?.status == 200)
             let second = try #require(client.response())
             #expect(second.status == 400 && second.headers["connection"] == "close")
             #expect(client.seesEnd())
-            // Nor is what follows a tunnel that was not opened.
+            // Neither is data that follows a rejected tunnel request.
             let tunnel = gateway.client()
             tunnel.send("CONNECT x:80 HTTP/1.1\r\nHost: x\r\n\r\n" + Self.put)
             #expect(tunnel.response()?.headers["connection"] == "close")
@@ -331,11 +331,11 @@ import VikTestSupport
                 ("GET /health HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n", "close", true),
                 ("GET /health HTTP/1.0\r\n\r\n", "close", true),
                 ("GET /health HTTP/1.0\r\nConnection: keep-alive\r\n\r\n", "keep-alive", false),
-                // As Java's HttpClient begins.
+                // This is how Java's HttpClient starts a connection.
                 ("GET /health HTTP/1.1\r\nHost: x\r\n\(Self.upgrade)\r\n", nil, false),
                 ("GET /health HTTP/1.0\r\nConnection: Upgrade, keep-alive\r\nUpgrade: x\r\n\r\n", "keep-alive", false),
                 ("GET /health HTTP/1.1\r\nHost: x\r\nConnection: upgrade,close\r\nUpgrade: x\r\n\r\n", "close", true),
-                // Whether the parser stops behind it cannot be told.
+                // There is no way to tell whether the parser stops after it.
                 ("GET /health HTTP/1.1\r\nHost: x\r\nConnection: xupgrade\r\nUpgrade: x\r\n\r\n", "close", true),
                 ("GET /health HTTP/1.1\r\nHost: x\r\nConnection: a,\tupgrade\t,b\r\nUpgrade: x\r\n\r\n", "close", true),
                 ("CONNECT x:80 HTTP/1.1\r\nHost: x\r\n\r\n", "close", true),
@@ -354,7 +354,7 @@ import VikTestSupport
         }
     }
 
-    /// A client that closes its side early still gets its answer; an unfinished request gets none of the node's time.
+    /// A client that half-closes early still gets its response; an incomplete request never reaches the node.
     @Test func halfClosed() async throws {
         try await GatewayHarness.run { gateway in
             gateway.service.hold()

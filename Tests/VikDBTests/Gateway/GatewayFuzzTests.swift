@@ -5,8 +5,8 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// Header fields, targets and bodies, changed at random: what is accepted keeps the limits, and means to others what it
-/// means here.
+/// Randomly mutated header fields, targets and bodies. Accepted input respects the limits and means the same to other
+/// parsers.
 @Suite struct GatewayFuzzTests {
     private static let limits = {
         var limits = GatewayLimits()
@@ -69,7 +69,7 @@ import VikWire
 
     // MARK: Targets
 
-    /// A key has one text, but for its alphabet, padding and percent-encoding.
+    /// A key has only one encoding, apart from alphabet, padding and percent-encoding.
     @Test func keys() {
         fuzz(["/kv/YWJjZGVm", "/kv/%2B_-%2f?consistency=linearizable", "/kv/-_8=", "/kv/%59Q"]) { input, _ in
             let target = try RequestTarget.originForm(String(decoding: input, as: UTF8.self)).target
@@ -83,8 +83,8 @@ import VikWire
         }
     }
 
-    /// A range that is accepted means the same to every client: to those that write a space as `+` and to those that
-    /// separate by `;` as well.
+    /// An accepted range means the same to every client, including those that write a space as `+` or use `;` as a
+    /// separator.
     @Test func ranges() {
         fuzz([
             "/kv/range?start=a%20b&end=c+d&limit=5&encoding=base64&consistency=stale", "/kv/range?start=a+b",
@@ -106,7 +106,7 @@ import VikWire
         }
     }
 
-    /// As application/x-www-form-urlencoded has it; what is accepted has no stray `%`.
+    /// Follows application/x-www-form-urlencoded; accepted input has no stray `%`.
     private func formDecoded(_ text: Substring) -> [UInt8] {
         var bytes: [UInt8] = []
         var rest = Array(text.utf8)[...]
@@ -124,7 +124,7 @@ import VikWire
 
     // MARK: Header fields
 
-    /// Whoever forwards the request reads the same length.
+    /// A proxy that forwards the request reads the same length.
     @Test func headerFields() {
         fuzz([
             "Host: x\nContent-Length: 16\nExpect: 100-continue\nContent-Type: application/json; charset=utf-8",

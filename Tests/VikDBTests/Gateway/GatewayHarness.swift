@@ -6,18 +6,18 @@ import Testing
 import VikDB
 import VikTestSupport
 
-/// A gateway on a free port of the loopback, before a ``ScriptedService``.
+/// A gateway on a free loopback port, in front of a ``ScriptedService``.
 struct GatewayHarness {
     let service: ScriptedService
     let server: GatewayServer
-    /// The listener of `-admin-addr`.
+    /// The `-admin-addr` listener.
     let admin: GatewayServer
     let group: MultiThreadedEventLoopGroup
     let logger: Logger
 
     var port: Int { server.port }
 
-    /// - Parameter source: an address of this machine, which the connection comes from.
+    /// - Parameter source: the local address to connect from.
     func client(receiveBuffer: Int32? = nil, source: String? = nil) -> TestClient {
         TestClient(port: port, receiveBuffer: receiveBuffer, source: source)
     }

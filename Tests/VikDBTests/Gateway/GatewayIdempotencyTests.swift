@@ -65,7 +65,7 @@ import VikTestSupport
         }
     }
 
-    /// Nobody knows what became of the first proposal. With a key the node finds out itself.
+    /// The outcome of the first proposal is unknown. With an idempotency key, the node resolves it itself.
     @Test func theNodeRepeatsIt() async throws {
         try await Self.run { gateway, client in
             for (key, status) in [(nil, 503), ("Idempotency-Key: a", 200)] as [(String?, Int)] {
@@ -79,7 +79,7 @@ import VikTestSupport
                 gateway.service.release()
                 #expect(client.response()?.status == status)
             }
-            // What is refused later may have taken effect before.
+            // A write whose retry is rejected may already have taken effect.
             gateway.service.dictated = .unknown(.leadershipLost)
             gateway.service.hold()
             client.send("PUT /raw/a HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\nIdempotency-Key: b\r\n\r\nx")

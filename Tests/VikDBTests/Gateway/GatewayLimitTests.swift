@@ -5,7 +5,7 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// Sizes: what just fits, and what is one too large.
+/// Size limits: exactly at the limit, and one over it.
 @Suite(.serialized, .ownThreads) struct GatewayLimitTests {
     /// Each legal key gets through in every legal spelling, the longest one with each character percent-encoded.
     @Test func largestKey() async throws {
@@ -69,8 +69,8 @@ import VikWire
         }
     }
 
-    /// The limits of one node bind what is written there: what was written before they were lowered, or at a node with
-    /// others, is read, deleted and redirected all the same.
+    /// A node's limits apply only to its own writes. Data written before they were lowered, or at a node with different
+    /// limits, can still be read, deleted and redirected.
     @Test func limitsBindWritesAlone() async throws {
         var options = GatewayOptions()
         options.limits.maxKeyBytes = 10
@@ -88,7 +88,7 @@ import VikWire
                 #expect(client.request("GET", "/kv/\(spelt(key))")?.json["value"] as? String == base64(value))
                 #expect(client.request("HEAD", "/kv/\(spelt(key))")?.status == 200)
             }
-            // Page by page, each as the one before said.
+            // Page by page, following each page's link to the next.
             for start in ["/kv/range", "/kv/range?start=%FF&end=" + String(repeating: "%FF", count: 4_096)] {
                 var found = 0
                 var path: String? = start
@@ -108,7 +108,7 @@ import VikWire
             #expect(put.status == 413 && put.error.contains("10 (-max-key-bytes)"), "\(put.text)")
             #expect(put.outcome == "not_applied")
             #expect(gateway.service.writes == 0)
-            // What another node takes is for that node to judge.
+            // The other node decides what it accepts.
             gateway.service.status = ScriptedService.follower(of: "10.0.0.1:8080")
             #expect(client.request("PUT", "/kv/\(spelt(keys[0]))", #"{"value":""}"#)?.status == 307)
             gateway.service.status = ScriptedService.leader
@@ -119,18 +119,18 @@ import VikWire
         }
     }
 
-    /// Clients that ask for much and read nothing: the node keeps a bounded amount for them, goes on with small
-    /// answers, and with large ones once they are gone.
+    /// Clients that request a lot and read nothing. The node buffers a bounded amount for them, keeps serving small
+    /// responses, and resumes large ones once they disconnect.
     @Test func answersThatNobodyTakes() async throws {
         var options = GatewayOptions()
-        // Two pages, and not a value more.
+        // Room for exactly two pages.
         options.maxUnsentBytes = 9 << 20
         try await GatewayHarness.run(options) { gateway in
             let value = [UInt8](repeating: 7, count: 1 << 20)
             var contents = ["a", "b", "c"].reduce(into: [:]) { $0[Array($1.utf8)] = value }
             contents[Array("small".utf8)] = [7]
             gateway.service.fill(contents)
-            // Each takes no more than what the kernel holds for it, less than a page.
+            // Each receives only what the kernel buffers for it, which is less than a page.
             var idle = (0..<16).map { _ in gateway.client(receiveBuffer: 4_096) }
             for client in idle { client.send("GET /kv/range HTTP/1.1\r\nHost: test\r\n\r\n") }
             let isFull = await GatewayHarness.eventually {
@@ -149,7 +149,7 @@ import VikWire
         }
     }
 
-    /// The same, beside a client at another address: it gets its answers, and one of them makes way.
+    /// The same, with a client at another address: it gets its responses, and one of the stalled clients is evicted.
     @Test func answersThatOthersDoNotTake() async throws {
         var options = GatewayOptions()
         options.maxUnsentBytes = 9 << 20
@@ -167,7 +167,7 @@ import VikWire
         }
     }
 
-    /// Large bodies that do not end: small ones pass all the same, and those of other addresses too.
+    /// Large bodies that never finish block neither small ones nor those from other addresses.
     @Test func bodiesThatDoNotEnd() async throws {
         var options = GatewayOptions()
         options.maxCollectedBytes = 4 << 20
@@ -183,7 +183,7 @@ import VikWire
             #expect(neighbour.request("PUT", "/kv/a2V5", #"{"value":"YWJj"}"#)?.status == 200)
             let client = gateway.client()
             #expect(client.request("PUT", "/kv/a2V5", large)?.status == 200)
-            // The older half made way. Its client learns that, and may go on.
+            // The older half was evicted. Its client is told so, and may continue.
             let refusal = try #require(halves[0].response())
             #expect(refusal.status == 429 && refusal.outcome == "not_applied")
             halves[0].send(" ")
@@ -193,7 +193,7 @@ import VikWire
         }
     }
 
-    /// The node reads only so many pages at a time; single keys need not wait for them.
+    /// The node reads a limited number of pages at a time; single keys need not wait for them.
     @Test func manyPagesAtOnce() async throws {
         var options = GatewayOptions()
         options.maxUnsentBytes = 3 * 2 * options.limits.maxRangeBytes
@@ -205,7 +205,7 @@ import VikWire
             let single = gateway.client()
             single.send("GET /kv/a2V5 HTTP/1.1\r\nHost: x\r\n\r\n")
             #expect(await GatewayHarness.eventually { gateway.service.heldCount == 4 })
-            // One is no longer wanted before its turn comes.
+            // One is cancelled before its turn.
             clients[10].resetsOnClose = true
             clients.remove(at: 10)
             try await Task.sleep(for: .milliseconds(50))
@@ -241,7 +241,7 @@ import VikWire
             let value = [UInt8](repeating: 0xFF, count: 1 << 20)
             let text = base64(value)
             let escaped = text.replacingOccurrences(of: "/", with: "\\/")
-            // Not before that is done: a connection without a request lives for 10 s.
+            // Connect only now: a connection without a request times out after 10 s.
             let client = gateway.client()
             #expect(client.request("PUT", "/kv/a2V5", #"{"value":"\#(text)"}"#)?.status == 200)
             #expect(gateway.service.contents[Array("key".utf8)]?.bytes.count == 1 << 20)
@@ -286,7 +286,7 @@ import VikWire
         }
     }
 
-    /// A body that no one asked for is thrown away, and past a limit refused: before it comes, or when it gets there.
+    /// An unexpected body is discarded. Over a limit it is rejected, either up front or when it reaches the limit.
     @Test func aBodyWithoutUse() async throws {
         try await GatewayHarness.run { gateway in
             let limit = 32 << 20
@@ -318,7 +318,7 @@ import VikWire
                 #expect(chunked.seesEnd())
             }
             #expect(gateway.service.writes == 0)
-            // What is just small enough harms nobody.
+            // A body just within the limit is harmless.
             let client = gateway.client()
             client.send("DELETE /kv/a2V5 HTTP/1.1\r\nHost: x\r\nContent-Length: \(limit)\r\n\r\n")
             client.send([UInt8](repeating: UInt8(ascii: "A"), count: limit))

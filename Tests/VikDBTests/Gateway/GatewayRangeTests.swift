@@ -4,7 +4,7 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// Ranges: pages that follow each other, and bounds that are bytes.
+/// Ranges: pagination and binary bounds.
 @Suite(.serialized, .ownThreads) struct GatewayRangeTests {
     /// Following `next_path` gives each key exactly once, in order.
     @Test func pages() async throws {
@@ -91,7 +91,7 @@ import VikWire
         }
     }
 
-    /// A text that clients spell in two ways has no meaning here: forms write a space as "+", and some separate by ";".
+    /// Ambiguous text is rejected: forms write a space as "+", and some clients use ";" as a separator.
     @Test func ambiguousBounds() async throws {
         try await GatewayHarness.run { gateway in
             let client = gateway.client()
@@ -106,14 +106,14 @@ import VikWire
             }
             let key = try #require(client.request("GET", "/kv/a2V5?consistency=stale;x=y"))
             #expect(key.status == 400 && key.error.contains("%3B"), "\(key.text)")
-            // Spelt out they are bytes like any other, and in Base64 a plus is a digit.
+            // When percent-encoded they are ordinary bytes, and in Base64 a plus is a digit.
             for query in ["?start=a%2Bb", "?start=a%20b&end=%3B", "?encoding=base64&start=+%2f+%2F&end=+/+/"] {
                 #expect(client.request("GET", "/kv/range" + query)?.status == 200, "\(query)")
             }
         }
     }
 
-    /// Keys that a URL must escape: the server's own paths do.
+    /// Keys that must be escaped in a URL are escaped in the paths that the server returns.
     @Test func nextPathEscapes() async throws {
         try await GatewayHarness.run { gateway in
             let keys = ["a+b", "a;b", "a b", "a&b=c", "a%2Bb", "+", ";", "/?#", "ÿ", "~>?"].map { Array($0.utf8) }

@@ -5,9 +5,9 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// Bodies and answers that take long because somebody is slow: they get there, and who trickles is cut off.
+/// Slow request bodies and responses complete, but a client that only trickles is disconnected.
 @Suite struct GatewayRateTests {
-    /// Times that are over long before a slow transfer is.
+    /// Timeouts that are much shorter than a slow transfer.
     private static var options: GatewayOptions {
         var options = GatewayTimeoutTests.impatient
         options.maxTransferPause = .seconds(1)
@@ -16,7 +16,7 @@ import VikWire
 
     private static let piece = 64 << 10
 
-    /// Sends `bytes` in pieces over some two seconds.
+    /// Sends `bytes` in pieces over about two seconds.
     private static func sendSlowly(_ client: TestClient, _ bytes: [UInt8]) async -> Bool {
         var rest = bytes[...]
         let pause = Duration.milliseconds(2_000) / max(1, bytes.count / piece)
@@ -44,7 +44,7 @@ import VikWire
         }
     }
 
-    /// A body that was answered early, and whose connection goes on.
+    /// A body that got an early response, on a connection that stays open.
     @Test func aSlowBodyBehindItsAnswer() async throws {
         try await GatewayHarness.run(Self.options) { gateway in
             gateway.service.status = ScriptedService.follower(of: "h:1")
@@ -58,7 +58,7 @@ import VikWire
         }
     }
 
-    /// The 413 is there when a slow client has sent all of its body.
+    /// The 413 is still readable after a slow client has sent its whole body.
     @Test func aSlowBodyThatIsTooLarge() async throws {
         try await GatewayHarness.run(Self.options) { gateway in
             let client = gateway.client()
@@ -78,14 +78,14 @@ import VikWire
                 let client = gateway.client()
                 client.send("\(head) HTTP/1.1\r\nHost: x\r\nContent-Length: 100000\r\n\r\n")
                 #expect(await client.isCutOff(within: 500, piecesOf: 2), "\(head)")
-                // The answer may be lost to the reset: a trickle is not waited for.
+                // The reset may discard the response: the server does not wait for a trickle.
                 if let answer = client.response() { #expect(answer.status == status, "\(head)") }
             }
             #expect(gateway.service.writes == 0)
         }
     }
 
-    /// However fast it comes, a body has an end.
+    /// A body is limited, however fast it arrives.
     @Test func aBodyWithoutEnd() async throws {
         var options = Self.options
         options.maxTransferTime = .seconds(1)
@@ -96,7 +96,7 @@ import VikWire
         }
     }
 
-    /// Pages of megabytes, read in two seconds and more.
+    /// Multi-megabyte pages that take at least two seconds to read.
     @Test func aSlowReader() async throws {
         try await GatewayHarness.run(Self.options) { gateway in
             let value = [UInt8](repeating: 9, count: 1 << 20)
@@ -107,14 +107,14 @@ import VikWire
                 let answer = await client.slowResponse(pause: .milliseconds(15))
                 #expect((answer?.json["items"] as? [Any])?.count == 3)
             }
-            // The last one, behind which the connection closes.
+            // The last one, after which the connection closes.
             client.send("GET /kv/range HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
             let last = await client.slowResponse(pause: .milliseconds(30))
             #expect((last?.json["items"] as? [Any])?.count == 3)
             #expect(client.seesEnd())
         }
     }
-    /// Its kernel takes megabytes at once and then, seen from here, nothing for seconds.
+    /// The client's kernel accepts megabytes at once, and then appears to read nothing for seconds.
     @Test func aSteadyReaderWithALargeBuffer() async throws {
         var options = Self.options
         options.maxTransferPause = .seconds(5)
@@ -133,7 +133,7 @@ import VikWire
         }
     }
 
-    /// They took a part of their answers, and then nothing more. One line tells the operator.
+    /// Clients that read part of their responses and then stall. One log line tells the operator.
     @Test func readersThatStop() async throws {
         let log = LogRecorder()
         try await GatewayHarness.run(Self.options, logger: log.logger) { gateway in
@@ -153,7 +153,7 @@ import VikWire
         }
     }
 
-    /// TLS writes a large answer in pieces. It takes longer than every time-out.
+    /// TLS writes a large response in pieces. The transfer outlasts every timeout.
     @Test func aSlowReaderByHTTPS() async throws {
         var options = GatewayOptions()
         options.writeTimeout = .milliseconds(200)

@@ -4,7 +4,7 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// Where a node that does not lead sends its clients, and when it must not.
+/// Where a non-leader redirects its clients, and when it must not.
 @Suite(.serialized, .ownThreads) struct GatewayRedirectTests {
     @Test func redirects() async throws {
         try await GatewayHarness.run(announcedAs: "127.0.0.1:7000") { gateway in
@@ -24,10 +24,10 @@ import VikWire
                 #expect(answer.error == "not the leader, redirecting to leader")
                 #expect(answer.outcome == "not_applied")
             }
-            // Reads are answered here.
+            // Reads are served locally.
             #expect(client.request("GET", "/kv/bXkta2V5")?.status == 404)
             #expect(client.request("POST", "/kv/range", "{}")?.status == 200)
-            // An address that is this node's own, or none, or not an address, is not a leader's.
+            // A leader address is unusable if it is this node's own, missing or invalid.
             let useless = [
                 "127.0.0.1:7000", "", "host", "host:", "host:0", "host:65536", "host:80x", ":80", "ho st:80",
                 "host\r\nX: y:80", "a@b:80", "host/path:80", "[::1:80", "::1:80", "[]:80", "[x::]:80", "höst:80",
@@ -38,7 +38,7 @@ import VikWire
                 let answer = try #require(client.request("DELETE", "/kv/bXkta2V5"))
                 #expect(answer.status == 503, "\(address)")
                 #expect(answer.headers["location"] == nil)
-                // It helps to start a node with another flag, not to try again.
+                // Retrying does not help; a node must be restarted with a different flag.
                 #expect(answer.headers["retry-after"] == nil)
                 #expect(answer.error.contains("node1") && answer.error.contains("\"\(address)\""), "\(answer.error)")
                 #expect(answer.error.contains("-advertise-addr"))
@@ -53,21 +53,21 @@ import VikWire
             #expect(
                 client.request("DELETE", "/kv/bXkta2V5")?.headers["location"] == "https://10.0.0.1:8443/kv/bXkta2V5")
             #expect(gateway.service.writes == 0)
-            // Without a known leader the node decides, which lets a write wait a moment for one.
+            // With no known leader, the write goes to the node, which waits briefly for one.
             gateway.service.status = ScriptedService.follower(of: nil)
             gateway.service.dictated = .notApplied(.noQuorum)
             let leaderless = try #require(client.request("DELETE", "/kv/bXkta2V5"))
             #expect(leaderless.status == 503 && leaderless.headers["retry-after"] == "1")
             #expect(leaderless.outcome == "not_applied")
             gateway.service.dictated = nil
-            // A node alone takes its writes, whatever its role is called.
+            // A standalone node accepts writes, whatever its role is called.
             gateway.service.status = NodeStatus(isReplicated: false, nodeID: "")
             #expect(client.request("DELETE", "/kv/bXkta2V5")?.status == 200)
         }
     }
 
-    /// Members that announce each other's address, or one that leads elsewhere: a client that follows is told so
-    /// instead of being sent round in a circle.
+    /// Members that advertise each other's address, or one that points elsewhere. A client that follows the redirect
+    /// gets an error instead of a redirect loop.
     @Test func circles() async throws {
         try await GatewayHarness.run(announcedAs: "10.0.0.9:8080") { gateway in
             let port = gateway.port
@@ -78,7 +78,7 @@ import VikWire
                 ("node1:8080", "node2:8080", false), ("node2:8080", "", false),
             ] {
                 gateway.service.status = ScriptedService.follower(of: leader)
-                // As the status tells it, and as the node does after a write has waited for a leader.
+                // Both when the status names the leader, and when the node does after a write has waited for one.
                 for isLate in [false, true] {
                     if isLate {
                         gateway.service.status = ScriptedService.follower(of: nil)
@@ -101,7 +101,7 @@ import VikWire
         }
     }
 
-    /// Each client is told, the log only once for each address.
+    /// Every client gets the error, but it is logged only once per address.
     @Test func circlesAreLoggedOnce() async throws {
         let log = LogRecorder()
         try await GatewayHarness.run(announcedAs: "10.0.0.9:8080", logger: log.logger) { gateway in

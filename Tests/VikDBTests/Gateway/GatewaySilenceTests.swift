@@ -4,7 +4,7 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// A node that hangs: what it published last is as old as it is, and it replies to nothing.
+/// A hung node: its last published status grows stale, and it replies to nothing.
 @Suite struct GatewaySilenceTests {
     private static func aged(_ status: NodeStatus, milliseconds: UInt64) -> NodeStatus {
         var status = status
@@ -60,7 +60,7 @@ import VikWire
         }
     }
 
-    /// Neither sent to a leader of long ago, nor handed to a node that hangs.
+    /// Neither redirected to a stale leader nor handed to the hung node.
     @Test(arguments: [ScriptedService.leader, ScriptedService.follower(of: "10.0.0.7:8080")])
     func noWriteIsTakenOrRedirected(status: NodeStatus) async throws {
         try await GatewayHarness.run { gateway in
@@ -76,7 +76,7 @@ import VikWire
         }
     }
 
-    /// A request has a limit of its own, and a reply after it reaches nobody.
+    /// Each request has its own timeout, and a late reply is dropped.
     @Test func aRequestWithoutAReplyIsAnswered() async throws {
         var options = GatewayOptions()
         options.answerTimeout = .milliseconds(300)
@@ -90,19 +90,19 @@ import VikWire
             let change = try #require(client.request("POST", "/cluster/leader"))
             #expect(change.status == 503 && change.outcome == "unknown", "\(change.text)")
 
-            // The next request of the same connection gets its own answer, not a late one.
+            // The next request on the same connection gets its own response, not the late one.
             gateway.service.dictated = .notAnswered(.overloaded)
             client.send("GET /kv/a2V5 HTTP/1.1\r\nHost: x\r\n\r\n")
             #expect(await GatewayHarness.eventually { gateway.service.heldCount == 4 })
             gateway.service.release()
-            // The limit again, where the machine is too busy; but never a value.
+            // It may time out again on a busy machine, but never returns a value.
             #expect([429, 503].contains(client.response()?.status))
             gateway.service.dictated = nil
             #expect(client.request("GET", "/kv/a2V5")?.status == 200, "the write took effect all the same")
         }
     }
 
-    /// What reads everything may take longer.
+    /// A request that reads everything may take longer.
     @Test func hashingTheStateHasMoreTime() async throws {
         var options = GatewayOptions()
         options.answerTimeout = .milliseconds(100)
@@ -111,7 +111,7 @@ import VikWire
             let client = gateway.client()
             client.send("GET /cluster/state-hash HTTP/1.1\r\nHost: localhost\r\n\r\n")
             #expect(await GatewayHarness.eventually { gateway.service.heldCount == 1 })
-            // A get that comes later is given up earlier.
+            // A get that arrives later times out earlier.
             #expect(gateway.client().request("GET", "/kv/a2V5")?.status == 503)
             gateway.service.release()
             #expect(client.response()?.status == 200)

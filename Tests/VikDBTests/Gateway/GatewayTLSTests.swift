@@ -3,11 +3,11 @@ import Testing
 import VikDB
 import VikTestSupport
 
-/// The HTTP API with TLS. `ClientTLSTests` asks it with curl.
+/// The HTTP API over TLS. `ClientTLSTests` tests it with curl.
 @Suite(.serialized, .ownThreads) struct GatewayTLSTests {
     private static let request = "GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n"
 
-    /// The client gets its answer, and both sides end in order.
+    /// The client gets its response, and both sides shut down cleanly.
     @Test func clientsMayCloseTheirSideFirst() async throws {
         try await GatewayHarness.run(credentials: Rotating(.test())) { gateway in
             let client = try await SecureConnection(port: gateway.port, group: gateway.group)
@@ -30,7 +30,7 @@ import VikTestSupport
         }
     }
 
-    /// A client that has not even begun to encrypt is no reason to wait.
+    /// The server does not wait for a client that has not even started the TLS handshake.
     @Test func whoNeverEncryptsIsClosed() async throws {
         var options = GatewayTimeoutTests.impatient
         options.writeTimeout = .seconds(600)
@@ -41,7 +41,7 @@ import VikTestSupport
         }
     }
 
-    /// As Go's servers do. TLS itself would close the connection without a word.
+    /// As Go's servers do. TLS itself would close the connection silently.
     @Test func plainHTTPIsToldToUseHTTPS() async throws {
         try await GatewayHarness.run(credentials: Rotating(.test())) { gateway in
             for method in ["GET", "DELETE"] {

@@ -19,7 +19,7 @@ import VikWire
         return options
     }
 
-    /// It goes on sending, which starts every other time anew, but no answer reaches it.
+    /// It keeps sending, which resets every other timeout, but no response reaches it.
     @Test func clientThatAcknowledgesNothing() async throws {
         var options = GatewayOptions()
         options.maxRepetitions = 2
@@ -34,7 +34,7 @@ import VikWire
                 try? await client.send(request)
                 try await Task.sleep(for: .milliseconds(100))
             }
-            // Now it can hear that the connection is gone.
+            // Now it can detect that the connection is gone.
             try await client.setDeaf(false)
             try? await client.send(request)
             try await eventually("the end") { client.isClosed }
@@ -74,7 +74,7 @@ import VikWire
         try await GatewayHarness.run(options) { gateway in
             let client = gateway.client()
             let start = ContinuousClock.now
-            // Each request starts the time anew.
+            // Each request resets the timeout.
             while ContinuousClock.now - start < .milliseconds(1_500) {
                 #expect(client.request("GET", "/health")?.status == 200)
             }
@@ -83,7 +83,7 @@ import VikWire
         }
     }
 
-    /// The node's time is not the client's: a request that waits is not idle.
+    /// Time spent in the node does not count against the client: a pending request is not idle.
     @Test func waitingIsNotIdle() async throws {
         try await GatewayHarness.run(Self.impatient) { gateway in
             gateway.service.hold()
@@ -120,7 +120,7 @@ import VikWire
                 client.resetsOnClose = true
             }
             try await Task.sleep(for: .milliseconds(50))
-            // The slots are taken again; the old replies must not be taken for answers to these.
+            // The slots are reused; the old replies must not be mistaken for responses to these requests.
             let clients = (0..<20).map { _ in gateway.client() }
             gateway.service.dictated = .notAnswered(.overloaded)
             for client in clients { client.send("GET /kv/a2V5 HTTP/1.1\r\nHost: x\r\n\r\n") }
@@ -130,7 +130,7 @@ import VikWire
         }
     }
 
-    /// A stop answers what the node has, drops what it has not, and accepts nothing more.
+    /// Shutdown completes the requests that have reached the node, drops the rest, and accepts no more.
     @Test func gracefulStop() async throws {
         try await GatewayHarness.run { gateway in
             gateway.service.hold()
@@ -153,7 +153,7 @@ import VikWire
         }
     }
 
-    /// A client that is busy learns from its next answer that the node stops, and loses no request.
+    /// A busy client learns from its next response that the node is stopping, and loses no request.
     @Test func farewell() async throws {
         var options = GatewayOptions()
         options.farewellTimeout = .seconds(20)

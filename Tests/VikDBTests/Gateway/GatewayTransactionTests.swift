@@ -88,11 +88,11 @@ import VikWire
             #expect(first.text == #"{"success":true,"succeeded":true,"version":2,"results":[{"op":"put"}]}"#)
             let second = try #require(client.request("POST", "/kv/txn", create))
             #expect(second.text == #"{"success":true,"succeeded":false,"version":3,"results":[]}"#)
-            // Without writes any node answers, at an index.
+            // Any node serves a read-only transaction, and reports the index.
             gateway.service.status = ScriptedService.follower(of: "10.0.0.9:8080")
             let read = #"{"if":[{"key":"YQ==","target":"version","value":2}],"then":[{"op":"get","key":"YQ=="}]}"#
             #expect(client.request("POST", "/kv/txn", read)?.status == 200)
-            // And conditions alone are a question.
+            // A transaction with only conditions is a read too.
             for (version, holds) in [(2, true), (1, false)] {
                 let question = #"{"if":[{"key":"YQ==","target":"version","value":\#(version)}]}"#
                 #expect(
@@ -124,7 +124,7 @@ import VikWire
         }
     }
 
-    /// What has taken effect is never answered with "try again", however little memory there is for answers.
+    /// A transaction that has taken effect never gets "try again", however little response memory is left.
     @Test func anAppliedTransactionIsNotRefused() async throws {
         var options = GatewayOptions()
         options.maxUnsentBytes = 9 << 20
@@ -140,7 +140,7 @@ import VikWire
         }
     }
 
-    /// Every node would have to step over what is deleted there already.
+    /// Every node would have to skip over the keys already deleted in that range.
     @Test func rangesFullOfDeletedKeysAreRefused() async throws {
         try await GatewayHarness.run { gateway in
             let client = gateway.client()
@@ -151,7 +151,7 @@ import VikWire
             let refused = try #require(client.request("POST", "/kv/txn", body))
             #expect(refused.status == 429 && refused.json["outcome"] as? String == "not_applied", "\(refused.text)")
             #expect(gateway.service.writes == 1)
-            // With more keys than it may delete the transaction goes on, because the other side may take effect.
+            // With too many keys to delete, the transaction still proceeds, because the other branch may be taken.
             page.count = WireLimits.maxOperationsPerCommand + 1
             gateway.service.dictated = .answered(.page(page), index: 5)
             gateway.service.hold()

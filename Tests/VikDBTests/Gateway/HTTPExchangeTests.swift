@@ -1,8 +1,8 @@
 import Testing
 import VikDB
 
-/// The state machine of a client's connection: every event in every state, then the rules that span several of them.
-/// Times are ticks of a clock that the tests move.
+/// The state machine of a client connection: every event in every state, then the rules that span several states. Times
+/// are ticks of a clock that the tests advance.
 @Suite struct HTTPExchangeTests {
     private typealias Event = HTTPExchange.Event
     private typealias Action = HTTPExchange.Action
@@ -15,10 +15,10 @@ import VikDB
     private static let put = HTTPExchange.Terms(maxBody: 1_000, keepsBody: true)
     private static let get = HTTPExchange.Terms(maxBody: 1_000, keepsBody: false)
 
-    /// A state, without what it remembers.
+    /// A state without its associated data.
     private enum Name: CaseIterable {
         case idle, receiving, waiting, sending, discarding
-        /// Before and after the kernel has taken the last answer.
+        /// Before and after the kernel has accepted the last response.
         case lingering, flushed
 
         init(_ state: HTTPExchange.State) {
@@ -32,7 +32,7 @@ import VikDB
             }
         }
 
-        /// How a new connection gets there.
+        /// The events that bring a new connection to this state.
         var path: [Event] {
             let head = Event.head(HTTPExchangeTests.keep, awaitsContinue: false)
             return switch self {
@@ -47,7 +47,7 @@ import VikDB
         }
     }
 
-    /// An exchange with its clock and the bytes that the kernel has taken of its answers.
+    /// An exchange with its clock and the number of response bytes that the kernel has accepted.
     private struct Script {
         var exchange: HTTPExchange
         var now: UInt64 = 0
@@ -85,7 +85,7 @@ import VikDB
 
     @Test func everyEventInEveryState() {
         let (keep, last) = (Action.respond(Self.keep), Action.respond(Self.last))
-        // While idle, receiving, waiting, sending, discarding, lingering, and lingering with all answers flushed.
+        // While idle, receiving, waiting, sending, discarding, lingering, and lingering with all responses flushed.
         check(
             .head(Self.keep, awaitsContinue: false),
             [
@@ -146,13 +146,13 @@ import VikDB
                 (.close, .idle), (.close, .receiving), (.none, .waiting), (.close, .sending), (.close, .discarding),
                 (.close, .lingering), (.close, .flushed),
             ])
-        // What takes effect later.
+        // Events that take effect later.
         for event in [Event.writable(false), .writable(true), .malformed, .inputClosed, .stop, .drained, .tick] {
             check(event, Name.allCases.map { (.none, $0) })
         }
     }
 
-    /// What the parser refused, the end of the client's input, and a stop take their turn after the parts before them.
+    /// A parse error, the end of the client's input and a stop are handled only after the parts that precede them.
     @Test func theEndOfTheInput() {
         check(
             .drained, after: [.malformed],
@@ -194,7 +194,7 @@ import VikDB
         var reserved = Script(isReserved: true)
         #expect(reserved.expire() == .refuse(.noRequest) && reserved.now == 2)
         #expect(reserved.report(.answer(closes: true)) == .respond(Self.last))
-        // Once it has asked something, it is a connection like any other.
+        // Once it has sent a request, it is an ordinary connection.
         var admitted = Script(Name.waiting.path + [.answer(closes: false)], isReserved: true)
         #expect(admitted.expire() == .close && admitted.now == 60)
         var long = Script([
@@ -204,7 +204,7 @@ import VikDB
         #expect(long.expire() == .refuse(.noReply) && long.now == 500)
     }
 
-    /// Requests on one connection, each of which starts the idle time anew.
+    /// Each request on a connection resets the idle timeout.
     @Test func keepAlive() {
         var script = Script()
         for _ in 0..<3 {
@@ -239,7 +239,7 @@ import VikDB
         #expect(script.report(.body(400)) == .keepBody)
         #expect(script.report(.body(1)) == .refuse(.bodyTooLarge))
         #expect(script.report(.answer(closes: true)) == .respond(Self.last))
-        // What follows an answer is thrown away, up to 32 MiB.
+        // Input that follows a response is discarded, up to 32 MiB.
         for start in [Name.discarding, .lingering, .flushed] {
             var script = Script(start.path)
             #expect(script.report(.body(32 << 20)) == .none)
@@ -247,7 +247,7 @@ import VikDB
         }
     }
 
-    /// A body that keeps the rate gets there, however long it takes; one that stalls is cut off.
+    /// A body that maintains the minimum rate completes, however long it takes; one that stalls is cut off.
     @Test func slowBodies() {
         var script = Script(Name.receiving.path)
         _ = script.report(.body(100))
@@ -257,7 +257,7 @@ import VikDB
         #expect(script.expire() == .none && script.now == 30)
         _ = script.report(.body(9))
         #expect(script.expire() == .refuse(.bodyTooSlow) && script.now == 40)
-        // Nobody waits for the rest of it.
+        // The server does not wait for the rest of it.
         #expect(script.report(.answer(closes: true)) == .respond(Self.last))
         #expect(script.report(.flushed) == .closeOutput)
         #expect(script.exchange.deadline.tick == 40 + 3)
@@ -271,7 +271,7 @@ import VikDB
         #expect(endless.now == 1_000 && looks > 80)
     }
 
-    /// A client that takes its answers at the least rate gets all of them, and sends no next request meanwhile.
+    /// A client that reads at the minimum rate gets all its responses, and sends no further request in the meantime.
     @Test(arguments: [false, true]) func slowReaders(closes: Bool) {
         var script = Script(Name.waiting.path)
         script.now = 40
@@ -289,7 +289,8 @@ import VikDB
         #expect(script.exchange.takesInput)
     }
 
-    /// The rest of a body that was answered early is waited for, at its rate; then the client has a moment to close.
+    /// After an early response, the server waits for the rest of the body at the minimum rate. The client then has a
+    /// moment to close.
     @Test func aBodyBehindTheLastAnswer() {
         var script = Script(Name.flushed.path)
         _ = script.report(.body(100))
@@ -298,18 +299,18 @@ import VikDB
         #expect(script.exchange.deadline.tick == 15)
         #expect(script.expire() == .close)
 
-        // It came before the client took its answer.
+        // It arrived before the client read its response.
         var early = Script(Name.lingering.path + [.end])
         #expect(early.exchange.deadline.tick == 30)
         _ = early.report(.flushed)
         #expect(early.exchange.deadline.tick == 3)
 
-        // Nothing comes after what the parser refused.
+        // Nothing follows a parse error.
         var malformed = Script(Name.receiving.path + [.malformed, .drained, .answer(closes: true), .flushed])
         #expect(malformed.expire() == .close && malformed.now == 3)
     }
 
-    /// A long answer comes in parts, each of which the client has to take in time, and the node to deliver.
+    /// A long response is sent in parts. The node must deliver each one in time, and the client must read it in time.
     @Test func answersInParts() {
         var script = Script(Name.sending.path)
         script.taken = 250
@@ -319,12 +320,12 @@ import VikDB
         #expect(script.report(.part) == .none)
         #expect(script.report(.partTaken) == .askForPart)
         #expect(script.report(.answer(closes: true)) == .respond(Self.last))
-        // A node that stops has no time for the rest.
+        // A stopping node does not wait for the rest.
         var stopped = Script(Name.sending.path + [.stop, .partTaken])
         #expect(stopped.report(.part) == .close)
     }
 
-    /// Whose place is needed may have the answer that the node is about to give.
+    /// An evicted connection still gets the response that the node is about to give.
     @Test func displaced() {
         var prompt = Script(Name.waiting.path + [.displaced])
         #expect(prompt.report(.answer(closes: false)) == .respond(Self.last))
@@ -332,7 +333,7 @@ import VikDB
         #expect(slow.expire() == .refuse(.noReply) && slow.now == 3)
     }
 
-    /// A stop is told with the next answer; who asks nothing has a moment for it.
+    /// The next response announces a stop; an idle client has a moment to send a request.
     @Test func farewell() {
         var idle = Script([.stop, .drained])
         idle.now = 4
@@ -342,13 +343,13 @@ import VikDB
         var busy = Script([.stop, .drained] + Name.waiting.path)
         #expect(busy.report(.answer(closes: false)) == .respond(Self.last))
 
-        // Its answer had said nothing yet.
+        // Its response had not announced the stop.
         var discarding = Script(Name.discarding.path + [.stop, .end])
         #expect(discarding.name == .idle)
         #expect(discarding.expire() == .linger && discarding.now == 5)
     }
 
-    /// A stop lets the request in progress finish, whose answer closes, and waits for nobody beyond that.
+    /// A stop lets the current request finish, closes the connection with its response, and waits for nothing else.
     @Test func stopping() {
         var waiting = Script(Name.waiting.path + [.stop, .drained])
         #expect(waiting.report(.answer(closes: false)) == .respond(Self.last))
@@ -375,11 +376,11 @@ import VikDB
         #expect(fixed.extend(at: 7, moved: 1_000, Self.rate) == false)
     }
 
-    /// Ten bytes buy a tick beyond the grace period, whenever they came.
+    /// Every ten bytes add a tick to the grace period, regardless of when they arrived.
     @Test func theAverageCounts() {
         var transfer = TransferDeadline(grace: 20, end: 100, moved: 3)
         #expect(transfer.extend(at: 20, moved: 12, Self.rate) == false)
-        // With TLS, encrypted bytes that wait are taken from plain ones that were written.
+        // With TLS, pending encrypted bytes are subtracted from the plaintext bytes written.
         #expect(transfer.extend(at: 20, moved: -50, Self.rate) == false)
         #expect(transfer == TransferDeadline(grace: 20, end: 100, moved: 3))
         #expect(transfer.extend(at: 20, moved: 33, Self.rate) == true)

@@ -2,7 +2,7 @@ import NIOCore
 import Testing
 import VikDB
 
-/// The lines that `vikdb import` takes, as people and programs save them.
+/// Input lines for `vikdb import`, in the forms that people and programs save them.
 @Suite struct PairLinesTests {
     private static let pair = #"{"key":"YQ==","value":"MQ=="}"#
 
@@ -23,7 +23,7 @@ import VikDB
         #expect(batch == #"/kv/batch {"keys":["YQ=="],"values":["MQ=="]}"#)
     }
 
-    /// What is left of a time to live goes along. A key that ended with a lease would never end.
+    /// The remaining TTL is carried over. A key that was attached to a lease would never expire.
     @Test func keysThatEnd() {
         let lines = [
             #"{"key":"Yg==","value":"MQ==","expires_in":60}"#, Self.pair, #"{"key":"YQ==","value":"","lease":812}"#,
@@ -35,7 +35,7 @@ import VikDB
                 + #"/kv/txn {"then":[{"op":"put","key":"Yg==","value":"MQ==","ttl":60}]}"#)
     }
 
-    /// As always, the last line of a key counts.
+    /// As always, the last line for a key wins.
     @Test func aKeyTwice() {
         let ending = #"{"key":"YQ==","value":"Mg==","expires_in":60}"#
         let put = #"/kv/txn {"then":[{"op":"put","key":"YQ==","value":"Mg==","ttl":60}]}"#
@@ -44,7 +44,7 @@ import VikDB
         #expect(read([ending, ending].map { Array($0.utf8) }).batch == put)
     }
 
-    /// What is no such line is named, and so is what makes lines of it.
+    /// The error identifies invalid input and says how to convert it to lines.
     @Test(arguments: [
         ("[", "jq -c '.[]'"), ("[" + pair + "]", "jq -c '.[]'"), ("{", "jq -c ."), (pair + ",", "nothing after"),
         ("users/1\tAda", #"{"key":"<base64>","value":"<base64>"}"#),
@@ -66,7 +66,7 @@ import VikDB
         }
     }
 
-    /// What `vikdb export` prints is read back.
+    /// The output of `vikdb export` can be read back.
     @Test func whatIsWrittenIsRead() {
         var buffer = ByteBuffer()
         let bytes = [UInt8](0...255)

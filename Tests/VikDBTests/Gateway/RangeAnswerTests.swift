@@ -2,7 +2,7 @@ import NIOCore
 import Testing
 import VikDB
 
-/// What `vikdb scan` takes from a node, which may be of a later build.
+/// The responses that `vikdb scan` accepts from a node, which may run a newer build.
 @Suite struct RangeAnswerTests {
     private static let page = """
         {"success":true,"new":{"a":["}",{"b":-1.5e3}],"c":null},"items":[{"key":"YQ==","value":"","more":[],"version":7},
@@ -19,7 +19,7 @@ import VikDB
             RangeAnswer(ByteBuffer(string: #"{"success":true,"count":5000000000,"index":1}"#))?.count == 5_000_000_000)
     }
 
-    /// Nothing that a node or a proxy sends ends the program.
+    /// Nothing that a node or proxy sends crashes the program.
     @Test func whatIsNoAnswerIsRefused() {
         let texts = [
             "", "{}", "[]", "<html>", #"{"error":"no"}"#, #"{"items":[{"key":"a"}]}"#, #"{"items":{}}"#,

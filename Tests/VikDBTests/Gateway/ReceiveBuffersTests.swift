@@ -2,7 +2,7 @@ import NIOCore
 import Testing
 import VikDB
 
-/// The buffers of a connection's reads, used as its channel does.
+/// A connection's receive buffers, used the way its channel uses them.
 @Suite struct ReceiveBuffersTests {
     private var pool = NIOPooledRecvBufferAllocator(capacity: 1, recvAllocator: ReceiveBuffers())
 
@@ -28,7 +28,7 @@ import VikDB
             #expect(isKept == (capacity == 2_048))
         }
         #expect(sizes.max() == 65_536)
-        // The client sends little again.
+        // The client goes back to sending small amounts.
         for _ in 0..<20 { _ = read(100) }
         let last = read(100)
         #expect(last == (2_048, true))

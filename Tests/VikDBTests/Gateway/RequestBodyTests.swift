@@ -5,7 +5,7 @@ import VikWire
 
 /// Bodies as commands of the replicated log.
 @Suite struct RequestBodyTests {
-    /// The value is decoded in its place in the command, which is the same as one that it was copied into.
+    /// Decoding the value in place produces the same command as copying it in.
     @Test(arguments: [0, 1, 2, 3, 255, 1 << 20]) func putInPlace(valueBytes: Int) throws {
         let value = (0..<valueBytes).map { UInt8(truncatingIfNeeded: $0 &* 7) }
         for key in [[0], [UInt8](repeating: 0xFF, count: 4_096)] as [[UInt8]] {
@@ -17,7 +17,7 @@ import VikWire
         }
     }
 
-    /// What is wrong at its end is found after most of the value was decoded.
+    /// An error at the end is found after most of the value has been decoded.
     @Test func aBrokenValue() {
         for text in ["YWJjZGVmZ2g", "YWJjZGVmZ2hpa*==", "YWJjZGVmZ2hp=", "YWJjZGVmZ2hpa9=="] {
             #expect(throws: HTTPFailure.self) {

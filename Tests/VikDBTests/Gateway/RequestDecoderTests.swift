@@ -4,9 +4,9 @@ import NIOHTTP1
 import Testing
 import VikDB
 
-/// What a client costs by what it has sent and not yet got answered: its own bytes, and one request in each turn.
+/// A client's pending requests cost only the bytes that it sent, and one request per turn.
 @Suite struct RequestDecoderTests {
-    /// Counts what the parser makes of a client's bytes, and can have it wait after each request's head.
+    /// Counts the parts that the parser produces, and can pause it after each request head.
     private final class Recorder: ChannelInboundHandler {
         typealias InboundIn = HTTPServerRequestPart
         typealias InboundOut = HTTPServerRequestPart
@@ -35,7 +35,7 @@ import VikDB
         }
     }
 
-    /// Whoever keeps a slice of a read keeps the whole of it.
+    /// Retaining a slice of a read buffer retains the whole buffer.
     @Test func anUnfinishedHeadKeepsNoRead() throws {
         let channel = EmbeddedChannel(handler: RequestDecoder())
         var read = channel.allocator.buffer(capacity: 64 << 10)
@@ -52,7 +52,7 @@ import VikDB
         _ = try channel.finish()
     }
 
-    /// Nothing is lost or overtaken, wherever the pieces end.
+    /// Nothing is lost or reordered, wherever the input is split.
     @Test func whatWaitsComesInOrder() throws {
         let decoder = RequestDecoder()
         let recorder = Recorder(pausing: decoder)
@@ -61,7 +61,7 @@ import VikDB
         let requests = targets.map { "GET \($0) HTTP/1.1\r\nHost: x\r\n\r\n" }.joined()
         try channel.writeInbound(ByteBuffer(string: requests))
         channel.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
-        // Of small requests, at most those of one piece are parsed ahead.
+        // At most one piece's worth of small requests is parsed ahead.
         #expect(recorder.targets.count < 150 && !recorder.hasEnded)
         for _ in targets where !recorder.hasEnded { decoder.resume() }
         #expect(recorder.targets == targets && recorder.hasEnded)
@@ -70,7 +70,7 @@ import VikDB
 
     // MARK: In a connection
 
-    /// Runs `body` with a client's connection; time passes only when it says so.
+    /// Runs `body` with a client connection; time passes only when `body` advances it.
     private static func connected(
         to service: ScriptedService = ScriptedService(),
         _ body: (EmbeddedChannel, EmbeddedEventLoop, Recorder) throws -> Void
@@ -95,8 +95,7 @@ import VikDB
         return count
     }
 
-    /// A client that has sent 2,000 requests at once has one of them answered in each round of the loop, and they are
-    /// parsed as that goes on.
+    /// When a client pipelines 2,000 requests, one is served per loop iteration, and they are parsed incrementally.
     @Test func oneRequestInEachRound() throws {
         let request = "GET /health HTTP/1.1\r\nHost:x\r\n\r\n"
         try Self.connected { channel, eventLoop, recorder in
@@ -121,7 +120,7 @@ import VikDB
         }
     }
 
-    /// Else a large value would take many more steps than reads.
+    /// Otherwise a large value would take many more steps than reads.
     @Test func aLargeBodyIsNotCutUp() throws {
         let body = #"{"value":""# + String(repeating: "A", count: 40_000) + #""}"#
         try Self.connected { channel, eventLoop, recorder in
@@ -133,7 +132,8 @@ import VikDB
         }
     }
 
-    /// Nobody knows how the parser reads what follows such a request. It is dropped, and not kept until the answer.
+    /// It is unknown how the parser would treat input after such a request, so the input is dropped rather than
+    /// buffered until the response.
     @Test func whatFollowsAnUnclearUpgradeIsNotKept() throws {
         let service = ScriptedService()
         service.hold()

@@ -4,8 +4,8 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// A node for the gateway's tests: a dictionary, whose next outcome can be dictated and whose replies can be held back.
-/// Any thread.
+/// A fake node for the gateway tests: a dictionary whose next outcome can be forced and whose replies can be held back.
+/// Thread-safe.
 final class ScriptedService: KeyValueService {
     private struct State {
         var values: [[UInt8]: StoredValue] = [:]
@@ -17,10 +17,10 @@ final class ScriptedService: KeyValueService {
         var held: [(outcome: Reply.Outcome, caller: Caller)] = []
         var writes = 0
         var readAlong: [ReadAlong]?
-        /// Knows the idempotency keys, too.
+        /// Also tracks idempotency keys.
         var model = ClusterModel()
 
-        /// What a transaction reads along: the state after it, whatever the place.
+        /// A transaction's reads see the state after it, regardless of their position.
         func read(_ along: TransactionReads?, _ decision: Decision) -> [ReadAlong] {
             let reads = decision.outcome == .then ? along?.then : along?.otherwise
             if decision.firstRun != 0 { return (reads ?? []).map { _ in .omitted } }
@@ -28,7 +28,7 @@ final class ScriptedService: KeyValueService {
         }
         var consistencies: [ReadConsistency] = []
         var backupSteps: [StreamStep] = []
-        /// The parts of every backup; one that is nil is lost.
+        /// The parts of every backup; nil is a lost part.
         var backup: [ByteBuffer?] = []
 
         mutating func backUp(_ step: StreamStep) -> Reply.Outcome {
@@ -74,7 +74,7 @@ final class ScriptedService: KeyValueService {
         set { state.withLock { $0.metrics = newValue } }
     }
 
-    /// Every request is answered so, until nil.
+    /// The outcome of every request, until reset to nil.
     var dictated: Reply.Outcome? {
         get { state.withLock { $0.dictated } }
         set { state.withLock { $0.dictated = newValue } }
@@ -86,7 +86,7 @@ final class ScriptedService: KeyValueService {
         set { state.withLock { $0.readAlong = newValue } }
     }
 
-    /// What the gateway has asked for since.
+    /// The steps that the gateway has requested since the backup was offered.
     var backupSteps: [StreamStep] { state.withLock(\.backupSteps) }
 
     func offerBackup(_ parts: [ByteBuffer?]) {
@@ -105,7 +105,7 @@ final class ScriptedService: KeyValueService {
         state.withLock { $0.isHolding = true }
     }
 
-    /// Delivers what was held back, in one batch for each sink.
+    /// Delivers the held replies, in one batch per sink.
     func release() {
         let held = state.withLock { state in
             defer { state.held = [] }
@@ -198,7 +198,7 @@ final class ScriptedService: KeyValueService {
         }
     }
 
-    /// Each member says its name.
+    /// Each member responds with its name.
     func ask(_ subject: MemberQuestion.Subject, of nodeName: String, for caller: Caller) {
         reply(caller) { _ in .told(ByteBuffer(string: nodeName)) }
     }
@@ -206,7 +206,7 @@ final class ScriptedService: KeyValueService {
     func observeAnswers(_ count: Int, nanoseconds: UInt64) {}
 
     var counters: NodeCounters { NodeCounters() }
-    /// What operators asked.
+    /// The operator requests received.
     var wishes: [AdminRequest] { state.withLock { $0.wishes } }
 
     private func reply(_ caller: Caller, _ work: (inout State) -> Reply.Outcome) {

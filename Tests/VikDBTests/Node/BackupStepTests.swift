@@ -4,7 +4,7 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// A backup at the node that makes it, part by part.
+/// How a node produces a backup, part by part.
 @Suite struct BackupStepTests {
     private static func part(_ outcome: Reply.Outcome?) throws -> StreamPart {
         guard case .answered(.part(let part), _)? = outcome else {
@@ -23,7 +23,7 @@ import VikWire
         return node.outcome(of: token)
     }
 
-    /// It is of the moment at which it began, whatever is written meanwhile.
+    /// A backup reflects the moment it began, regardless of later writes.
     @Test func oneMoment() throws {
         let node = try ShellHarness()
         let value = [UInt8](repeating: 9, count: 700_000)
@@ -31,7 +31,7 @@ import VikWire
         node.run(.log, .apply)
         var part = try Self.part(ask(node, .begin(.backup(isStale: false))))
         var bytes = Array(part.bytes.readableBytesView)
-        // The next client has to wait, and nobody gets at this one by guessing.
+        // The next client has to wait, and cannot access this backup by guessing.
         guard case .notAnswered(.backupUnderWay)? = ask(node, .begin(.backup(isStale: false))) else {
             Issue.record("two backups at once")
             return
@@ -59,7 +59,7 @@ import VikWire
         _ = try Self.part(ask(node, .begin(.backup(isStale: true))))
     }
 
-    /// A client that has gone without a word does not keep the state for ever.
+    /// A client that disappears silently does not pin the state forever.
     @Test func forgotten() throws {
         var options = ShellHarness.impatient
         options.backupTicks = 300

@@ -50,8 +50,8 @@ import VikWire
                 == Configuration(clusterID: Self.clusterID, members: (0..<3).map { Self.member($0) }, level: .newest))
     }
 
-    /// A node that was recovered alone, and others with empty disks and the flags that they always had: they must not
-    /// found a cluster beside it, not even if they are told to leave it out.
+    /// One node was recovered on its own, and the others have empty disks and their original flags. They must not
+    /// bootstrap a second cluster, even if told to leave that node out.
     @Test func strangersAreNoFounders() {
         var bootstrap = Self.bootstrap(optional: [2])
         bootstrap.record(Self.hello(1))
@@ -60,7 +60,7 @@ import VikWire
         bootstrap.endListening()
         #expect(bootstrap.missing.isEmpty && Self.configuration(bootstrap) == nil)
         #expect(bootstrap.obstacle(hasSeenTerm: false)?.contains("add it there as node0 at a:1") == true)
-        // It has lost its cluster since.
+        // It has since lost its cluster.
         bootstrap.record(Self.hello(2))
         #expect(Self.configuration(bootstrap) != nil)
     }
@@ -77,7 +77,7 @@ import VikWire
         }
     }
 
-    /// One that was not waited for has neither name nor store yet. It counts as soon as it has shown them.
+    /// A founder that was not waited for has no name or store yet. It counts as soon as it presents them.
     @Test func absentFounderIsLeftOutUntilItComes() throws {
         var bootstrap = Self.bootstrap(optional: [1, 2])
         bootstrap.endListening()
@@ -90,7 +90,7 @@ import VikWire
         #expect(Self.configuration(bootstrap)?.member(Self.member(2).id) == Self.member(2))
     }
 
-    /// An election among others begins after this store was seen to be new, and takes nothing back.
+    /// An election that the others start after this store was seen to be new does not undo that.
     @Test func voteAfterTheAnswerIsNoObstacle() {
         var bootstrap = Self.bootstrap()
         for other in 1...2 { bootstrap.record(Self.hello(other)) }
@@ -98,8 +98,8 @@ import VikWire
         #expect(Self.configuration(bootstrap) != nil && bootstrap.obstacle(hasSeenTerm: false) == nil)
     }
 
-    /// `-bootstrap-without` was left in the flags, and the member that it names has data: it is reached, or refuses the
-    /// new store, or only calls.
+    /// `-bootstrap-without` was left in the flags, and the member that it names has data. That member is reachable,
+    /// rejects the new store, or only dials in.
     @Test func memberWithDataIsNotLeftOut() throws {
         var refusal = Self.hello(2, .entries)
         refusal.isStoreRefused = true
@@ -119,7 +119,7 @@ import VikWire
         }
     }
 
-    /// A cluster that began with one node has grown, and that one starts with an empty disk: whoever joined calls it.
+    /// A single-node cluster has grown, and its first node starts with an empty disk. The nodes that joined dial it.
     @Test func onlyFounderListensFirst() throws {
         func bootstrap() -> Bootstrap {
             Bootstrap(founders: [Bootstrap.Founder(id: Self.member(0).id, address: "a:1")], own: Self.member(0))
@@ -137,7 +137,7 @@ import VikWire
         #expect(obstacle.contains("node1 (b:1)") && obstacle.contains("mount it"), "\(obstacle)")
     }
 
-    /// A node alone has neither peers nor a port where they could call.
+    /// A standalone node has no peers and no port for them to dial.
     @Test func nodeAloneStartsAtOnce() {
         let own = Member(
             id: .founder(address: Member.loneAddress), store: StoreID(high: 1, low: 1), address: Member.loneAddress,
@@ -146,7 +146,7 @@ import VikWire
         #expect(Self.configuration(bootstrap) != nil)
     }
 
-    /// A founder that was left out comes before anybody is elected: its vote counts.
+    /// A founder that was left out arrives before a leader is elected, so its vote counts.
     @Test func founderThatComesLateVotes() throws {
         let node = try ShellHarness(members: 2, meetsOthers: false, bootstrapWithout: [2])
         node.tick(400)
@@ -180,7 +180,8 @@ import VikWire
         #expect(node.status.trouble?.contains("waiting to be recorded") == true)
     }
 
-    /// What may go on for ever is said at once, then ever more seldom, and at once when it changes.
+    /// A condition that may last forever is logged immediately, then at growing intervals, and immediately when it
+    /// changes.
     @Test func aFirstStartThatWaitsSaysSoSeldom() throws {
         var options = ShellHarness.impatient
         options.reminderTicks = 1_000
@@ -209,7 +210,7 @@ import VikWire
         #expect(saysWithin(6_900) == [wiped, wiped])
     }
 
-    /// While nothing is bootstrapped somebody is told why: there always is a reason.
+    /// Until the cluster is bootstrapped, the node always reports a reason.
     @Test func whatIsWaitedFor() throws {
         var bootstrap = Self.bootstrap()
         func obstacle(hasSeenTerm: Bool = false) -> String? { bootstrap.obstacle(hasSeenTerm: hasSeenTerm) }
@@ -217,7 +218,7 @@ import VikWire
         #expect(try #require(obstacle()).contains("waiting for c:1"))
         bootstrap.record(Self.hello(2))
         #expect(obstacle() == nil)
-        // It was stopped in the midst of a bootstrapping of which this store knows nothing.
+        // It was stopped in the middle of a bootstrap that this store knows nothing about.
         bootstrap = Self.bootstrap()
         bootstrap.record(Self.hello(1))
         bootstrap.record(Self.hello(2, .voted))
@@ -225,7 +226,7 @@ import VikWire
         let reason = try #require(obstacle())
         #expect(
             reason.contains("node2 (c:1)") && !reason.contains("node1") && reason.contains("-sstable-dir"), "\(reason)")
-        // Those that took part go on with each other.
+        // The nodes that took part continue together.
         #expect(obstacle(hasSeenTerm: true) == nil)
         bootstrap.record(Self.hello(1, .entries))
         #expect(
@@ -237,7 +238,7 @@ import VikWire
         #expect(obstacle() == nil && Self.configuration(bootstrap) != nil)
     }
 
-    /// Whatever the members say of themselves.
+    /// Regardless of what the members report about themselves.
     @Test func aReasonWheneverNothingIsFounded() {
         let states: [(StoreState?, StoreID)] =
             StoreState.allCases.flatMap { [($0, StoreID.zero), ($0, Self.member(0).store)] } + [(nil, .zero)]

@@ -3,9 +3,9 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// A node is not ready before it has what was committed when it began to follow its leader.
+/// A node is not ready until it has everything that was committed when it began following its leader.
 @Suite struct CatchingUpTests {
-    /// Answers for the leader, if it was asked.
+    /// Replies as the leader, if the node has sent a request.
     private static func confirm(_ index: LogIndex, term: Term = 1, from leader: Int, to node: ShellHarness) {
         for case .readIndexRequest(let request) in node.peers.take(to: leader) {
             node.step(.readIndexReply(ReadIndexReply(term: term, context: request.context, index: index)), from: leader)
@@ -36,7 +36,7 @@ import VikWire
         #expect(!node.status.isCatchingUp)
     }
 
-    /// It lacks something only later, and its leader sends it nothing.
+    /// It falls behind only later, and its leader sends it nothing.
     @Test func aFollowerThatFallsBehind() throws {
         let node = try Self.followerWithEverything()
         for tick in 0..<400 where node.status.applyStall == nil {

@@ -1,7 +1,7 @@
 import Testing
 import VikDB
 
-/// Which chunks of a snapshot are tried, by whether the trials pay.
+/// Which snapshot chunks get a compression trial, depending on whether trials pay off.
 @Suite struct CompressionTrialsTests {
     @Test func whileTheyPayAllAreTried() {
         var trials = CompressionTrials()

@@ -3,12 +3,11 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// Few requests can be much work. Neither what it takes to apply them nor the memory that they keep may grow without
-/// end.
+/// A few requests can cause a lot of work. Both the cost of applying them and the memory they hold must be bounded.
 @Suite struct DearWorkTests {
     private static let transaction = Proposal(Transaction(then: [.put(key: [1], value: [1])]))
 
-    /// The apply lane has something to do until the test lets it go on.
+    /// The apply lane stays busy until the test releases it.
     private static func busyNode() throws -> ShellHarness {
         let node = try ShellHarness(members: 3, options: NodeOptions())
         node.elect()
@@ -29,7 +28,7 @@ import VikWire
         }
     }
 
-    /// Transactions, which may have caused it, are refused long before others' writes.
+    /// Transactions, which may be the cause, are rejected long before other writes.
     @Test func admittedOnlyWhatIsAppliedInTime() throws {
         let node = try Self.busyNode()
         Self.wait(40, node)
@@ -50,7 +49,7 @@ import VikWire
         #expect(next.allSatisfy { node.isWritten($0) })
     }
 
-    /// The memtables of pinned states count like the engine's own.
+    /// The memtables of pinned states count the same as the engine's own.
     @Test func pinnedStatesFitIntoTheMemoryOfTheEngine() throws {
         var engineOptions = EngineOptions()
         engineOptions.memtableMaxBytes = 1 << 20
@@ -76,11 +75,11 @@ import VikWire
             node.tick(2)
         }
         #expect(node.metrics.pinnedStates < 4 && node.metrics.pinnedStates > 0)
-        // The newest is still there, and shows what it showed.
+        // The newest is still there, with the same contents.
         let newest = pages[3]
         #expect(page(.kept(try #require(newest.pin)), from: try #require(newest.next))?.items.count == 1)
         #expect(page(.kept(try #require(pages[0].pin)), from: try #require(pages[0].next)) == nil)
-        // The disk of the tables hangs, and nothing piles up behind it.
+        // The table disk hangs, and no work piles up behind it.
         node.tick(10, running: [.log, .apply])
         #expect(node.waitingJobs(.read) < 5)
     }

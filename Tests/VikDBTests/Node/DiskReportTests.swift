@@ -13,7 +13,7 @@ import VikWire
         var options = ShellHarness.impatient
         options.minFreeBytes = enough
         options.spaceTicks = 1_000
-        // The test alone says how much is free.
+        // Only the test determines the free space.
         options.housekeepingTicks = 1_000_000
         let node = try ShellHarness(members: 3, options: options, meetsOthers: false)
         for number in 2...3 { node.connect(number, features: features) }
@@ -28,7 +28,7 @@ import VikWire
         return node
     }
 
-    /// Whom the leader asks to take over while so many ticks pass. Nobody does.
+    /// The members that the leader asks to take over during this many ticks. None of them does.
     private static func successors(of node: ShellHarness, ticks: Int, full: Set<Int>) -> [Int] {
         var successors: [Int] = []
         for _ in 0..<ticks {
@@ -51,7 +51,7 @@ import VikWire
         node.handle(.freeSpace(bytes: 0))
         #expect(Self.successors(of: node, ticks: 3 * Self.patience, full: [2, 3]).isEmpty)
         #expect(Self.successors(of: node, ticks: 3, full: [2]) == [3])
-        // It has not taken over, and is not asked all the time.
+        // It has not taken over, and is not asked constantly.
         #expect(Self.successors(of: node, ticks: 900, full: [2]).isEmpty)
         #expect(Self.successors(of: node, ticks: 200, full: [2]) == [3])
         #expect(node.core.isLeader)
@@ -69,14 +69,14 @@ import VikWire
         #expect(Self.successors(of: node, ticks: Self.patience + 3, full: []).count == 1)
     }
 
-    /// A member of an earlier build reports nothing: whether it has room is not known.
+    /// A member on an older build reports nothing, so its free space is unknown.
     @Test func whoCannotReportIsNotAsked() throws {
         let node = try Self.leader(othersUnderstand: [])
         node.handle(.freeSpace(bytes: 0))
         #expect(Self.successors(of: node, ticks: 3 * Self.patience, full: []).isEmpty)
     }
 
-    /// What a follower reports: room only once there is more than just enough, or leadership would go back and forth.
+    /// A follower reports room only once it has a margin; otherwise leadership would flap.
     @Test(arguments: [HelloFeatures.own, []]) func whatAFollowerReports(leaderUnderstands features: HelloFeatures)
         throws
     {

@@ -4,11 +4,11 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// What a node does whose disk is full or fails.
+/// How a node behaves when its disk is full or fails.
 @Suite struct DiskTroubleTests {
     private static let segmentBytes = 4_096
 
-    /// A node alone that looks at its disk every 20 ticks.
+    /// A standalone node that checks its disk every 20 ticks.
     private static func watchfulNode(
         _ fileSystem: MemoryFileSystem, logOptions: LogOptions = LogOptions(), _ change: (inout NodeOptions) -> Void
     ) throws -> ShellHarness {
@@ -18,9 +18,9 @@ import VikWire
         return try ShellHarness(options: options, logOptions: logOptions, fileSystem: fileSystem)
     }
 
-    // MARK: A disk that fails
+    // MARK: A failing disk
 
-    /// An acknowledged write is on disk; one that the disk has refused to sync is not, and no second sync makes it so.
+    /// An acknowledged write is on disk. A write whose sync failed is not, and retrying the sync does not change that.
     @Test func aFailedSyncStopsTheNode() throws {
         let fileSystem = MemoryFileSystem()
         let node = try ShellHarness(fileSystem: fileSystem)
@@ -37,7 +37,7 @@ import VikWire
             return
         }
         #expect(node.status.failure?.contains("sync") == true)
-        // Nothing is written, synced or read again, whatever comes.
+        // Nothing is written, synced or read again, whatever happens.
         let calls = fileSystem.callCount
         let (later, read) = (node.put([2]), node.get())
         node.tick(300, running: Lane.allCases)
@@ -80,7 +80,7 @@ import VikWire
 
     // MARK: A full log
 
-    /// A node alone, whose disk has no room for the next segment.
+    /// A standalone node whose disk has no room for the next segment.
     private static func fullNode(_ fileSystem: MemoryFileSystem) throws -> (node: ShellHarness, waiting: UInt64) {
         var options = ShellHarness.impatient
         options.minFreeBytes = UInt64(2 * segmentBytes)
@@ -109,7 +109,7 @@ import VikWire
             return
         }
         #expect(node.status.isDiskFull && node.core.isLeader)
-        // Nobody's disk has more, so that there is nobody to hand over to; nothing is acknowledged meanwhile.
+        // No member has more space, so leadership cannot be transferred. Nothing is acknowledged in the meantime.
         node.tick(200)
         #expect(node.outcome(of: waiting) == nil && node.core.isLogFull)
     }
@@ -117,7 +117,7 @@ import VikWire
     @Test func theNodeGoesOnByItselfOnceThereIsRoom() throws {
         let fileSystem = MemoryFileSystem()
         let (node, waiting) = try Self.fullNode(fileSystem)
-        // Less than it takes for a node to be sure of its next segment.
+        // Less than a node needs to guarantee its next segment.
         fileSystem.capacity = fileSystem.usedBytes + 2 * Self.segmentBytes - 1
         node.tick(100)
         #expect(node.core.isLogFull && node.outcome(of: waiting) == nil)
@@ -141,8 +141,8 @@ import VikWire
 
     // MARK: A disk that is almost full
 
-    /// What was accepted must still find room, so that writes are refused before the end; deletes, which make room, are
-    /// taken down to a quarter of the reserve.
+    /// Accepted writes must still fit, so writes are rejected before the disk is completely full. Deletes, which free
+    /// space, are accepted down to a quarter of the reserve.
     @Test func theReserveIsForDeletes() throws {
         var options = ShellHarness.impatient
         options.minFreeBytes = 4_000
@@ -166,14 +166,14 @@ import VikWire
         }
     }
 
-    // MARK: A disk that takes no further file
+    // MARK: A disk that cannot create more files
 
-    /// Without inodes or quota a disk has room for bytes, and a flush fails all the same: that is a full disk, and the
-    /// file is named. It ends by itself.
+    /// A disk that is out of inodes or quota has free bytes, but a flush still fails. The node reports a full disk,
+    /// names the file, and recovers automatically.
     @Test(arguments: [true, false]) func aTableThatCannotBeMadeIsAFullDisk(isSeenComing: Bool) throws {
         let fileSystem = MemoryFileSystem()
         let node = try Self.watchfulNode(fileSystem) {
-            // Of a quota no figure tells.
+            // A quota does not show in any statistic.
             if !isSeenComing { $0.minFreeFiles = 0 }
         }
         let first = node.put([1])
@@ -193,7 +193,7 @@ import VikWire
             Issue.record("a read ended as \(String(describing: node.outcome(of: read)))")
             return
         }
-        // It stays so, however often it is tried again; no file is left of the tries.
+        // The state persists across retries, which leave no files behind.
         let files = fileSystem.fileCount
         node.tick(200, running: Lane.allCases)
         #expect(node.status.isDiskFull && node.status.refusedFile != nil && fileSystem.fileCount <= files)
@@ -210,7 +210,7 @@ import VikWire
         #expect(node.status.isDiskFull)
     }
 
-    /// What found no room is not due any more: the state ends all the same.
+    /// The state also clears if the work that ran out of room is no longer due.
     @Test func aRefusalEndsWithoutAnotherFlush() throws {
         let fileSystem = MemoryFileSystem()
         let node = try Self.watchfulNode(fileSystem) { $0.minFreeFiles = 0 }
@@ -227,7 +227,7 @@ import VikWire
         #expect(tables.count == node.engine.statistics.tableCount, "\(tables)")
     }
 
-    /// Where the file system tells how many files it may still create, nothing has to fail first.
+    /// If the file system reports how many more files it can create, nothing has to fail first.
     @Test func fewFreeFilesAreAFullDisk() throws {
         let fileSystem = MemoryFileSystem()
         let node = try Self.watchfulNode(fileSystem) { $0.minFreeFiles = 16 }
@@ -238,7 +238,7 @@ import VikWire
         }
     }
 
-    /// The next segment of the log cannot be made although there is space: nothing comes and goes meanwhile.
+    /// The next log segment cannot be created although there is space. The state does not flap in the meantime.
     @Test func aSegmentThatCannotBeMadeIsAFullDisk() throws {
         let fileSystem = MemoryFileSystem()
         let node = try Self.watchfulNode(fileSystem, logOptions: LogOptions(segmentBytes: Self.segmentBytes)) {
@@ -275,7 +275,7 @@ import VikWire
         return node
     }
 
-    /// Whether the file system is full, or the quota of the node's user.
+    /// Either the file system is full, or the node's user is over quota.
     @Test(arguments: [ENOSPC, EDQUOT]) func fullnessDoesNotStopTheNode(code: Int32) throws {
         let node = try Self.nodeWhoseFlushFails(code)
         node.tick()
@@ -283,7 +283,7 @@ import VikWire
         #expect(node.status.isDiskFull && node.status.refusedFile?.hasPrefix("/tables/") == true)
     }
 
-    /// What is not fullness stops the node, as ever.
+    /// Any other error stops the node, as usual.
     @Test(arguments: [ENOENT, EACCES, EROFS]) func otherFailuresStopTheNode(code: Int32) throws {
         let node = try Self.nodeWhoseFlushFails(code)
         guard case .io(_, _, code)? = node.failure else {
@@ -292,7 +292,7 @@ import VikWire
         }
     }
 
-    /// An operator asks one node, whoever leads, and is answered before the work is done.
+    /// An operator can ask any node, leader or not, and gets a response before the work is done.
     @Test(arguments: [1, 3]) func tablesAreMergedOnRequest(members: Int) throws {
         let node = try ShellHarness(members: members)
         let token = node.administer(.mergeTables)
@@ -306,13 +306,13 @@ import VikWire
         #expect(!node.metrics.isSweeping && node.engine.statistics.sealedMemtables == 0)
     }
 
-    /// The whole of it: a small disk filled until writes are refused, everything deleted, and writes are taken again.
+    /// End to end: a small disk fills until writes are rejected, everything is deleted, and writes are accepted again.
     @Test func deletingEverythingEndsAFullDisk() throws {
         let fileSystem = MemoryFileSystem()
         var options = ShellHarness.impatient
         options.housekeepingTicks = 10
         options.logTailEntries = 10
-        // What is kept for clients that watch must go too.
+        // The history kept for watchers must be discarded too.
         options.historyTicks = NodeOptions().historyTicks
         options.minFreeBytes = 120_000
         options.reclaimTicks = 50
@@ -348,7 +348,7 @@ import VikWire
         #expect(node.isWritten(put))
     }
 
-    /// The node looks by itself, in time.
+    /// The node checks on its own, in time.
     @Test func freeSpaceIsMeasured() throws {
         let fileSystem = MemoryFileSystem()
         let node = try Self.watchfulNode(fileSystem) { $0.minFreeBytes = 4_000 }
@@ -361,7 +361,7 @@ import VikWire
 }
 
 extension ShellHarness {
-    /// A leader's first: the cluster's configuration.
+    /// A leader's first entry: the cluster configuration.
     var firstAppend: Message {
         .append(
             AppendRequest(

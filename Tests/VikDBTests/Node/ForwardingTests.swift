@@ -4,7 +4,7 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// Writes that a follower passes on to its leader.
+/// Writes that a follower forwards to its leader.
 @Suite struct ForwardingTests {
     private static func follower(_ options: NodeOptions = ShellHarness.impatient) throws -> ShellHarness {
         let node = try ShellHarness(members: 3, options: options)
@@ -14,7 +14,7 @@ import VikWire
         return node
     }
 
-    /// Only a cluster at level 2 knows forwarded writes.
+    /// Forwarded writes require cluster level 2.
     private static func firstAppend(to node: ShellHarness) -> Message {
         let configuration = node.configuration.raising(to: .transactions)
         return .append(
@@ -43,7 +43,7 @@ import VikWire
         node.run()
         let write = try #require(Self.sent(by: node).first)
         #expect(write.kind == .command && write.payload == Self.put().payload)
-        // Nobody else can answer it.
+        // No other member can respond to it.
         node.step(.forwardedReply(ForwardedReply(id: write.id, outcome: .applied(7))), from: 3)
         #expect(node.outcome(of: token) == nil)
         node.step(.forwardedReply(ForwardedReply(id: write.id, outcome: .applied(9))), from: 2)
@@ -53,7 +53,7 @@ import VikWire
         }
     }
 
-    /// It waits until there is a leader, like any write, and is then passed on instead of being redirected.
+    /// Like any write, it waits for a leader. It is then forwarded instead of redirected.
     @Test func aWriteWaitsForItsLeader() throws {
         let node = try ShellHarness(members: 3)
         let token = node.propose(Self.put())
@@ -123,7 +123,7 @@ import VikWire
         #expect(node.failure == nil)
     }
 
-    /// The node that a write was passed on to has lost its office, and this one has won it meanwhile.
+    /// The node that a write was forwarded to has lost leadership, and this node has since been elected.
     @Test func thisNodeLeadsByTheTimeOfTheReply() throws {
         let node = try Self.follower(NodeOptions())
         let token = node.propose(Self.put())
@@ -150,7 +150,7 @@ import VikWire
         #expect(replies.allSatisfy { if case .applied = $0.outcome { true } else { false } })
     }
 
-    /// Nobody passes a write on twice.
+    /// A write is never forwarded twice.
     @Test func aFollowerRefusesWhatIsPassedOnToIt() throws {
         let node = try Self.follower()
         node.step(.forwardedWrite(ForwardedWrite(id: 5, kind: .command, payload: Self.put().payload)), from: 3)
@@ -181,7 +181,7 @@ import VikWire
         #expect(Self.sent(by: node).first?.reads?.maxBytes == WireLimits.maxReadAlongBytes)
     }
 
-    /// What the client wants to read is read where the transaction is decided.
+    /// The client's reads run on the node that decides the transaction.
     @Test func transactionsReadAtTheLeader() throws {
         var proposal = Self.forwarded(Proposal(Transaction(then: [.put(key: [1], value: [2])])))
         proposal.reads = TransactionReads(

@@ -4,7 +4,7 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// A proven member that sends what no member sends: its connection ends, the node goes on.
+/// An authenticated member sends invalid messages: its connection is closed, and the node keeps running.
 @Suite struct HostileMemberTests {
     private static func follower() throws -> ShellHarness {
         let node = try ShellHarness(members: 3)
@@ -18,7 +18,7 @@ import VikWire
         for _ in 0..<3 { node.step(.heartbeat(1), from: 3) }
         #expect(node.peers.refused.map(\.member) == Array(repeating: ShellHarness.member(3), count: 3))
         #expect(node.core.leader == ShellHarness.member(2) && node.failure == nil)
-        // Each connection ends, one line says so.
+        // Each connection is closed, and one line is logged.
         #expect(node.detailedLines.count { $0.contains("broke Raft's rules") } == 1, "\(node.detailedLines)")
         #expect(node.counters.peerViolations == 3)
     }
@@ -34,7 +34,7 @@ import VikWire
         #expect(line.contains("node3") && line.contains("node1"), "\(line)")
     }
 
-    /// A read index that no log has holds up the reads that got it, and no others.
+    /// A read index beyond every log blocks only the reads that received it.
     @Test func aReadIndexBeyondAnyLog() throws {
         let node = try Self.follower()
         func ask() throws -> (token: UInt64, context: UInt64) {
@@ -70,7 +70,8 @@ import VikWire
         #expect(node.failure == nil)
     }
 
-    /// What members may say to a shell, forged, twice, late, and to every role; with jobs in between.
+    /// Messages that members can send to a shell: forged, duplicated, delayed, to every role, and interleaved with
+    /// jobs.
     @Test(arguments: Seeds.list(60))
     func nothingThatAMemberSaysIsTheEnd(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
@@ -104,12 +105,13 @@ import VikWire
             default:
                 let honest = Self.honest(node, forwarded: forwarded, asked: asked, using: &random)
                 messages.append(ForgedMessages.random(honest, using: &random) ?? honest)
-                // The newest as a rule, or a late one.
+                // Usually the newest, sometimes a late one.
                 let message =
                     Int.random(in: 0..<4, using: &random) > 0 ? messages.last! : messages.randomElement(using: &random)!
                 for _ in 0..<Int.random(in: 1...2, using: &random) {
                     let sender = Int.random(in: 2...3, using: &random)
-                    // A leader without what is committed here is proof of a loss, and the one thing that stops a node.
+                    // A leader that lacks an entry committed here proves data loss, and is the only thing that stops a
+                    // node.
                     if !Self.contradictsCommitted(message, from: sender, node) { node.step(message, from: sender) }
                 }
             }
@@ -137,7 +139,7 @@ import VikWire
     }
 
     /// - Parameters:
-    ///   - forwarded: the last write that the node has passed on.
+    ///   - forwarded: the last write that the node has forwarded.
     ///   - asked: the last question that it has asked.
     private static func honest(
         _ node: ShellHarness, forwarded: UInt64, asked: UInt64, using random: inout SplitMix64
@@ -146,7 +148,7 @@ import VikWire
         let term = max(1, core.term + (Int.random(in: 0..<8, using: &random) > 0 ? 0 : 1))
         let place = LogIndex.random(in: core.baseIndex...core.lastIndex, using: &random)
         let placeTerm = core.termOfEntry(at: place) ?? 0
-        // Few transfers, so that parts meet.
+        // Use few transfers, so that parts collide.
         let transfer = UInt64.random(in: 1...2, using: &random)
         let sent = SentSnapshot(transfer, term: term, index: core.lastIndex + 3, value: [1], node.configuration)
         switch Int.random(in: 0..<20, using: &random) {

@@ -3,7 +3,7 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// A node that asks who it is gets no answer from the past.
+/// A node that asks for its member id never gets a stale reply.
 @Suite struct JoinReplyTests {
     private static func rounds(_ node: ShellHarness, to number: Int) -> [UInt64] {
         node.peers.take(to: number).compactMap {
@@ -67,7 +67,7 @@ import VikWire
         #expect(answer.replies.isEmpty)
         node.tick(1)
         #expect(answer.replies == [nil])
-        // Neither does one that stops.
+        // A stopping node gives no member id either.
         let last = node.ask("node3")
         node.handle(.stop)
         node.tick(30)

@@ -8,10 +8,10 @@ import VikWire
     private static let createsKey = Proposal(
         Transaction(conditions: [.init(key: [1], .number(.version, .equal, [0]))], then: [.put(key: [1], value: [2])]))
 
-    /// Ticks between two attempts to raise the level: so many that a silent member is known to be silent by then.
+    /// Ticks between attempts to raise the level: enough to detect a silent member.
     private static let interval = 1_000
 
-    /// The leader of three; versions 1 and 2 of the protocol are those of the others.
+    /// The leader of three nodes; the others use protocol versions 1 and 2.
     private static func leader(others versions: UInt16..., holding level: Level = .newest) throws -> ShellHarness {
         var options = ShellHarness.impatient
         options.housekeepingTicks = interval
@@ -75,7 +75,7 @@ import VikWire
         #expect(node.core.configuration?.level == .first)
     }
 
-    /// A node that holds a level back, and comes to a cluster that is further, must not be kept out.
+    /// A node that holds back the level must not be locked out of a cluster that is already past it.
     @Test func whatHasRisenCannotBeHeld() throws {
         let node = try Self.leader(others: 1, 1, holding: .first)
         var hello = node.hello(of: 2, version: 2)
@@ -84,7 +84,7 @@ import VikWire
         #expect(node.localHello(to: 2).highestLevel == .transactions)
     }
 
-    /// One that is away may come back with its earlier build.
+    /// A member that is down may come back with its older build.
     @Test func itDoesNotRiseWhileAMemberIsAway() throws {
         let node = try Self.leader(others: 1, 2)
         node.connect(2, version: 2)
@@ -94,7 +94,7 @@ import VikWire
         #expect(node.core.configuration?.level == .transactions)
     }
 
-    /// Its own connection says so first.
+    /// The member's inbound connection is the first to reveal its version.
     @Test func itDoesNotRiseIfAMemberIsBackWithAnEarlierBuild() throws {
         let node = try Self.leader(others: 1, 2)
         node.connect(2, version: 2)
@@ -103,7 +103,7 @@ import VikWire
         #expect(node.core.configuration?.level == .first)
     }
 
-    /// A new leader assumes that everybody is there, but nobody has told it so.
+    /// A new leader assumes that all members are up, but has not heard from them.
     @Test func itDoesNotRiseBeforeAMemberWasHeard() throws {
         var options = ShellHarness.impatient
         options.housekeepingTicks = 1
@@ -119,7 +119,7 @@ import VikWire
         #expect(node.core.configuration?.level == .transactions)
     }
 
-    /// Nobody knows with which build it comes back.
+    /// There is no telling which build it will come back with.
     @Test func itDoesNotRiseWhileAConnectionIsBroken() throws {
         let node = try Self.leader(others: 1, 2)
         node.handle(.peerAccepted(node.hello(of: 2, version: 2)))

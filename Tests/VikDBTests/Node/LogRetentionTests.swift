@@ -3,7 +3,7 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// What of the log is kept beyond what the tables hold.
+/// How much of the log is kept after its entries are flushed to tables.
 @Suite struct LogRetentionTests {
     // MARK: The rule
 
@@ -28,12 +28,12 @@ import VikWire
 
     @Test(arguments: [(0, 100), (1, 99), (99, 1), (100, 0), (101, 0), (.max, 0)] as [(UInt64, LogIndex)])
     func theNewestEntriesAreKept(tailEntries: UInt64, discardable: LogIndex) {
-        // With room for all of them in bytes.
+        // The byte limit has room for all of them.
         #expect(Self.retention(tailEntries: tailEntries, tailStart: 1) == discardable)
         #expect(Self.retention(tailEntries: tailEntries, tailStart: 0) == discardable)
     }
 
-    /// The tail has two limits; the narrower one counts.
+    /// The tail has two limits; the stricter one applies.
     @Test func theTailIsNoLargerThanItsBytes() {
         #expect(Self.retention(tailEntries: 50, tailStart: 51) == 50)
         #expect(Self.retention(tailEntries: 50, tailStart: 52) == 51)
@@ -54,7 +54,7 @@ import VikWire
         #expect(Self.retention(neededByPeers: 30, logBytes: 999) == 30)
         #expect(Self.retention(neededByPeers: 30, logBytes: 1_000) == 100)
         #expect(Self.retention(neededByPeers: 30, maxLogBytes: 0) == 100)
-        // The tail stays all the same.
+        // The tail is still kept.
         #expect(Self.retention(tailEntries: 50, tailStart: 1, neededByPeers: 30, logBytes: 1_000) == 50)
     }
 
@@ -72,7 +72,7 @@ import VikWire
             node = try ShellHarness.leaderWithSmallFiles(options)
         }
 
-        /// So long does member 2 not answer that it does not count.
+        /// Member 2 is silent for so long that it no longer counts.
         func silence() { node.tick(60, answeredBy: [3]) }
 
         /// Writes entries that member 3 acknowledges, and member 2 up to `index`, and lets time pass.
@@ -95,7 +95,7 @@ import VikWire
     @Test func theLogGoesOnWithTheSlowerFollower() throws {
         let leader = try Leader()
         leader.write(200, matchOfOther: 50)
-        // Whole segments go, so not all of what may.
+        // Only whole segments are discarded, so some eligible entries remain.
         #expect(leader.first > 30 && leader.first <= 51, "\(leader.first)")
         leader.node.acknowledge(from: 2)
         leader.write(100, matchOfOther: 150)
@@ -133,13 +133,13 @@ import VikWire
         #expect(small.first > 220 && small.first <= small.node.core.lastIndex - 15, "\(small.first)")
     }
 
-    /// What follows a snapshot that is under way stays: its receiver would need the next one at once.
+    /// Entries after a snapshot in progress are kept; otherwise its receiver would immediately need another.
     @Test func aReceiverFindsTheEntryAfterItsSnapshot() throws {
         let leader = try Leader()
         leader.silence()
         leader.write(200, matchOfOther: nil, answeredBy: [3])
         try #require(leader.first > 100)
-        // Member 2 is back, and is sent a snapshot of what is there now.
+        // Member 2 is back, and is sent a snapshot of the current state.
         let member = ShellHarness.member(2)
         leader.node.handle(.peerDisconnected(member))
         try #require(leader.node.core.isInstalling(member))

@@ -2,7 +2,7 @@ import Testing
 import VikDB
 import VikWire
 
-/// What becomes of the places in the log that a leader had given to its clients before it lost its office.
+/// What happens to the log indexes that a leader assigned to its clients before it lost leadership.
 @Suite struct LostLeadershipTests {
     private static func put(_ value: UInt8, reading key: [UInt8]? = nil) -> Proposal {
         var proposal = Proposal(Transaction(then: [.put(key: [1], value: [value])]))
@@ -10,7 +10,7 @@ import VikWire
         return proposal
     }
 
-    /// Another leader has cut the log of `node` after `end`, and put an entry of its own there.
+    /// Another leader has truncated the log of `node` after `end`, and appended its own entry.
     private static func depose(_ node: ShellHarness, after end: LogIndex) {
         let term = node.core.term
         let entry = Entry(index: end + 1, term: term + 1, kind: .noOp)
@@ -21,8 +21,8 @@ import VikWire
         node.run(.log, .apply)
     }
 
-    /// A client that wants nothing must not get what the one before it in this place wanted to read. Passed on to a
-    /// follower, such an answer would even look like a violation of the protocol.
+    /// A client that requested no reads must not get those of the previous client at this index. If sent to a follower,
+    /// such a response would even look like a protocol violation.
     @Test func nobodyInheritsTheReadsOfAnotherClient() throws {
         let node = try ShellHarness(members: 3, options: NodeOptions())
         node.elect()

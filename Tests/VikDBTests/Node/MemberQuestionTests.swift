@@ -4,7 +4,7 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// What a node asks other members for its clients.
+/// Questions that a node asks other members on behalf of its clients.
 @Suite struct MemberQuestionTests {
     private static func follower() throws -> ShellHarness {
         let node = try ShellHarness(members: 3, options: ShellHarness.impatient)
@@ -30,7 +30,7 @@ import VikWire
         let question = try #require(Self.asked(by: node).first)
         #expect(question.subject == .status)
         let text = ByteBuffer(string: "{}")
-        // Nobody else can answer it.
+        // No other member can respond to it.
         node.step(.memberAnswer(MemberAnswer(id: question.id, .text(text))), from: 3)
         #expect(node.outcome(of: token) == nil)
         node.step(.memberAnswer(MemberAnswer(id: question.id, .text(text))), from: 2)
@@ -67,7 +67,7 @@ import VikWire
         }
     }
 
-    /// A change goes to the leader and back, and is passed on only if the client agrees.
+    /// A change goes to the leader and back, and is forwarded only if the client agrees.
     @Test func changesReachTheLeader() throws {
         let follower = try Self.follower()
         let change = AdminRequest.setMember(nodeName: "node4", address: "host4:7000", becomesVoter: true)
@@ -97,7 +97,7 @@ import VikWire
         }
     }
 
-    /// Whoever is asked asks nobody else.
+    /// A member never forwards a question that it receives.
     @Test func aFollowerRefusesWhatIsPassedOnToIt() throws {
         let node = try Self.follower()
         node.step(.memberQuestion(MemberQuestion(id: 5, .change(.remove(nodeName: "node3")))), from: 3)
@@ -112,7 +112,7 @@ import VikWire
         }
     }
 
-    /// A configuration that no node can read would end the cluster for good.
+    /// A configuration that no node can read would break the cluster permanently.
     @Test func nobodyIsAddedWhomTheLogCannotName() throws {
         let leader = try ShellHarness(members: 3)
         leader.elect()
@@ -127,7 +127,7 @@ import VikWire
         #expect(leader.core.configuration?.members.count == 3)
     }
 
-    /// Clients that want to know the same share a question.
+    /// Clients with the same request share one question.
     @Test func oneQuestionForMany() throws {
         let node = try Self.follower()
         let tokens = (0..<50).map { _ in node.ask(.status, of: "node2") }

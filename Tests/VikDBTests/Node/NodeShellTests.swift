@@ -2,9 +2,9 @@ import Testing
 import VikDB
 import VikWire
 
-/// What the shell answers while one of its stages lags.
+/// How the shell responds while one of its stages lags.
 @Suite struct NodeShellTests {
-    /// While flushes are behind, writes are refused at the door; heartbeats and reads go on.
+    /// While flushes are behind, writes are rejected up front; heartbeats and reads continue.
     @Test func aStalledEngineRefusesWrites() throws {
         var options = EngineOptions()
         options.memtableMaxBytes = EngineOptions.minMemtableBytes
@@ -61,7 +61,7 @@ import VikWire
         #expect((1_050...1_150).contains(node.metrics.logWrittenBytes - before))
     }
 
-    /// An election is no contact with those who took no part in it.
+    /// An election does not count as contact with members that did not take part.
     @Test func theLastContactWithAMember() throws {
         let node = try ShellHarness(members: 3)
         node.elect()
@@ -77,7 +77,7 @@ import VikWire
         #expect(try member(3).lastContactMilliseconds ?? .max <= 20)
     }
 
-    /// A read whose index a majority has confirmed waited for the engine: no lack of a majority.
+    /// A read whose index a majority has confirmed was waiting for the engine, not for a majority.
     @Test func aReadThatWaitedForTheEngineSaysSo() throws {
         let node = try ShellHarness()
         let write = node.put([1])
@@ -96,7 +96,8 @@ import VikWire
         }
     }
 
-    /// A few plain entries are applied without the apply lane, and so is answered what waited for them.
+    /// A few plain entries are applied without the apply lane, and the requests waiting for them complete without it
+    /// too.
     @Test func fewEntriesAreAppliedAtOnce() throws {
         let node = try ShellHarness(appliesAtOnce: true)
         let write = node.put([1])
@@ -110,7 +111,7 @@ import VikWire
         }
         #expect(value.bytes == [1])
 
-        // Those that take longer must not hold up heartbeats.
+        // Entries that take longer must not delay heartbeats.
         let dear: [() -> [UInt64]] = [
             { [node.put([UInt8](repeating: 0, count: 9_000))] },
             { (0..<17).map { node.put([$0]) } },

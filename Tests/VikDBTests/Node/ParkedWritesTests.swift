@@ -3,8 +3,7 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// Writes that come while nobody is known to lead, or the office is being handed over: they wait a moment, and no more
-/// of them than there is room for.
+/// Writes that arrive while there is no known leader, or during a leadership transfer, wait briefly in a bounded queue.
 @Suite struct ParkedWritesTests {
     private static func node(_ change: (inout NodeOptions) -> Void = { _ in }) throws -> ShellHarness {
         var options = ShellHarness.impatient
@@ -20,7 +19,7 @@ import VikWire
         node.elect()
         node.acknowledge(from: 2)
         #expect(writes.allSatisfy { node.isWritten($0) })
-        // In the order in which they came.
+        // In arrival order.
         #expect(node.core.lastIndex == 4)
     }
 
@@ -61,7 +60,7 @@ import VikWire
         let late = (0..<2).map { _ in node.put([1]) }
         #expect(node.refusal(of: node.putAndRun([1])) == .overloaded)
         #expect(([early] + late).allSatisfy { node.outcome(of: $0) == nil })
-        // The first one's time is up: there is room for one.
+        // The first one has timed out, which frees one slot.
         node.tick(10)
         #expect(node.refusal(of: early) == .noQuorum)
         #expect(node.outcome(of: node.putAndRun([1])) == nil)
@@ -73,7 +72,7 @@ import VikWire
             $0.leaderWaitTicks = 20
             $0.raft.maxUncommittedBytes = 1_000
         }
-        // Of 514 bytes each: what is under the limit is taken whole.
+        // Each is 514 bytes. While the total is under the limit, a write is accepted whole.
         let value = [UInt8](repeating: 7, count: 500)
         let early = node.put(value)
         node.tick(10)
@@ -85,7 +84,7 @@ import VikWire
         let third = node.putAndRun(value)
         #expect(node.outcome(of: third) == nil)
         #expect(node.refusal(of: node.putAndRun(value)) == .overloaded)
-        // Nothing of those that are gone is counted on.
+        // Writes that have timed out no longer count.
         node.tick(20)
         #expect(node.refusal(of: late) == .noQuorum && node.refusal(of: third) == .noQuorum)
         #expect((0..<2).allSatisfy { _ in node.outcome(of: node.putAndRun(value)) == nil })
@@ -99,7 +98,7 @@ import VikWire
         #expect(node.refusal(of: write) == .noQuorum)
     }
 
-    // MARK: While the office is handed over
+    // MARK: During a leadership transfer
 
     private static func handingOver() throws -> (node: ShellHarness, change: UInt64) {
         let node = try node()
@@ -146,7 +145,7 @@ import VikWire
     @Test func boundedWhileHandingOver() throws {
         let node = try Self.node { $0.maxWaitingWrites = 2 }
         node.elect()
-        // One that is proposed and not committed counts as well.
+        // A proposed but uncommitted write also counts.
         let proposed = node.putAndRun([1])
         _ = node.administer(.transferLeadership(to: "node2"))
         let parked = node.putAndRun([1])

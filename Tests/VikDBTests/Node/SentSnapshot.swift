@@ -3,7 +3,7 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// What a leader sends of a state: each record in a chunk of its own.
+/// A snapshot as a leader sends it, with one record per chunk.
 struct SentSnapshot {
     let offer: SnapshotOffer
     let chunks: [SnapshotChunk]

@@ -6,8 +6,8 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// The shell of one node, in the test's own thread: its jobs run when the test says so. In a cluster it is member 1,
-/// and the test plays all others.
+/// One node's shell, on the test's thread. Its jobs run when the test says so. In a cluster it is member 1, and the
+/// test plays all the others.
 final class ShellHarness {
     let engine: Engine
     let peers = RecordedPeers()
@@ -22,7 +22,7 @@ final class ShellHarness {
     private let memberCount: Int
     private var lastToken: UInt64 = 0
 
-    /// A node alone is elected, and has applied its first entries. A founder of a cluster knows the others.
+    /// A standalone node starts out elected, with its first entries applied. A cluster founder knows the others.
     ///
     /// - Parameter appliesAtOnce: whether a few entries are applied without the apply lane, as in production. Most
     ///   tests hold that lane to have a slow engine.
@@ -59,7 +59,8 @@ final class ShellHarness {
         }
     }
 
-    /// The leader of three. Its log has segments of 4 KiB, and memtables are flushed early, so that segments go soon.
+    /// The leader of three nodes. Its log has 4 KiB segments, and memtables are flushed early, so segments are soon
+    /// discarded.
     static func leaderWithSmallFiles(_ options: NodeOptions) throws -> ShellHarness {
         var engineOptions = EngineOptions()
         engineOptions.memtableMaxBytes = EngineOptions.minMemtableBytes
@@ -81,7 +82,7 @@ final class ShellHarness {
     var metrics: NodeMetrics { board.metrics }
     var counters: NodeCounters { board.counters }
     var failure: StorageError? { shell.failure }
-    /// - Returns: what a node with this name is told; it comes later.
+    /// - Returns: the reply to a node with this name, which arrives later.
     func ask(_ nodeName: String) -> JoinAnswer {
         let answer = JoinAnswer()
         shell.tell(JoinRequest(store: StoreID(high: 9, low: 9), nodeName: nodeName)) { answer.replies.append($0) }
@@ -92,17 +93,17 @@ final class ShellHarness {
     func localHello(to number: Int) -> LocalHello { shell.localHello(to: Self.member(number)) }
     func storeRefusal(of hello: Hello) -> String? { shell.storeRefusal(of: hello) }
 
-    /// What it has logged, but for metadata.
+    /// The logged lines, without metadata.
     var lines: [String] { log.lines.withLock { $0.map(\.text) } }
-    /// With it.
+    /// The logged lines, with metadata.
     var detailedLines: [String] { log.lines.withLock { $0.map { $0.text + $0.metadata } } }
 
     // MARK: Time and jobs
 
-    /// Jobs of a lane that wait to be run.
+    /// A lane's pending jobs.
     func waitingJobs(_ lane: Lane) -> Int { executor.count(lane) }
 
-    /// Runs the jobs of `lanes`, and those that follow from them, until there is none.
+    /// Runs the jobs of `lanes` and their follow-up jobs until none are left.
     func run(_ lanes: Lane...) { run(lanes) }
 
     private func run(_ lanes: [Lane]) {
@@ -115,7 +116,7 @@ final class ShellHarness {
         Issue.record("each job is followed by another, without end")
     }
 
-    /// Runs the jobs of a lane that wait, and none that follow from them.
+    /// Runs a lane's pending jobs, but not their follow-up jobs.
     func runOnce(_ lane: Lane) {
         run([])
         for job in executor.takeAll([lane]) { job() }
@@ -129,7 +130,7 @@ final class ShellHarness {
         }
     }
 
-    /// Lets the longest time pass that a request may wait; the engine does nothing meanwhile.
+    /// Advances time by the request timeout, without running the engine.
     func waitInVain() {
         tick(options.requestWaitTicks + 1, running: [.log, .read])
     }
@@ -314,7 +315,7 @@ private final class HeldInbox: NodeInbox {
     }
 }
 
-/// Keeps the lines of a log.
+/// Records log lines.
 private final class LineRecorder: LogHandler, Sendable {
     let lines = Mutex<[(text: String, metadata: String)]>([])
 
@@ -343,7 +344,7 @@ final class RecordedPeers: PeerSender {
     private var sent: [(message: Message, member: MemberID)] = []
     /// How many it has opened so far.
     private(set) var snapshotConnections = 0
-    /// Whom the node refused, and why.
+    /// The members that the node rejected, and why.
     private(set) var refused: [(member: MemberID, reason: String)] = []
 
     func send(_ message: Message, to member: MemberID) { sent.append((message, member)) }
@@ -361,7 +362,7 @@ final class RecordedPeers: PeerSender {
     }
 }
 
-/// What each request was answered.
+/// The reply to each request.
 final class ReplyRecorder: ReplySink {
     private let replies = Mutex<[UInt64: Reply.Outcome]>([:])
 
@@ -376,7 +377,7 @@ final class ReplyRecorder: ReplySink {
     }
 }
 
-/// What a node that asked who it is was told.
+/// The replies to a node that asked for its member id.
 final class JoinAnswer {
     fileprivate(set) var replies: [JoinReply?] = []
 }

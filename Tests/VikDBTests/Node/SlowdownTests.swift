@@ -35,7 +35,7 @@ import VikDB
         var written: Int { writes.count { node.isWritten($0) } }
         node.run(.log, .apply)
         for ticks in 1...10 {
-            // An entry is a little larger than its value, and the last one of a tick may be on credit.
+            // An entry is slightly larger than its value, and the last one in a tick may exceed the budget.
             #expect(written <= ticks * Self.bytesPerTick / Self.valueBytes && written >= 2 * ticks, "\(ticks) ticks")
             node.tick()
         }
@@ -60,7 +60,7 @@ import VikDB
         #expect(node.isWritten(small))
     }
 
-    /// What is admitted is applied before its time is up, which is what half of it is for.
+    /// Admitted writes are applied before they time out, which is why admission uses only half the timeout.
     @Test func writesThatWouldWaitTooLongAreRefused() throws {
         let node = try Self.slowedNode()
         let admittedTicks = ShellHarness.impatient.requestWaitTicks / 2

@@ -4,7 +4,7 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// A follower that is sent a snapshot, as its parts come, and as they do not (snapshot-chunks).
+/// A follower that receives a snapshot, with parts that arrive and parts that do not (snapshot-chunks).
 @Suite struct SnapshotReceivingTests {
     /// A follower of member 2 whose log has one entry.
     private static func follower(on fileSystem: MemoryFileSystem = MemoryFileSystem()) throws -> ShellHarness {
@@ -42,14 +42,14 @@ import VikWire
         try Self.expectState([1], through: 50, node)
         node.tick()
         #expect(node.status.incomingSnapshotPercent == nil)
-        // The log goes on after it.
+        // The log continues after it.
         node.step(.append(term: 1, after: (50, 1), [1]), from: 2)
         node.run(.log)
         #expect(node.peers.take(to: 2).contains(.matched(51, term: 1)))
     }
 
-    /// A chunk that is doubled, early, of another transfer, or comes before any offer is dropped, and so is an early
-    /// end.
+    /// A chunk is dropped if it is a duplicate, is early, belongs to another transfer or precedes any offer. So is a
+    /// premature end.
     @Test func partsOutOfPlaceAreDropped() throws {
         let node = try Self.follower()
         let (sent, other) = (Self.snapshot(7, for: node), Self.snapshot(8, value: [2], for: node))
@@ -67,7 +67,7 @@ import VikWire
         ] {
             #expect(node.answers(to: dropped) == [])
         }
-        // Asked again, as after a broken connection, it says what it lacks.
+        // When asked again, as after a broken connection, it reports what it is missing.
         #expect(node.answers(to: .snapshotOffer(sent.offer)) == [.wants(sequence: 2)])
         #expect(node.answers(to: .snapshotChunk(sent.chunks[1])) == [.wants(sequence: 3)])
         #expect(node.answers(to: .snapshotEnd(sent.end)) == [.installed(50)])
@@ -78,8 +78,8 @@ import VikWire
         #expect(node.answers(to: .snapshotOffer(sent.offer)) == [.installed(50)])
     }
 
-    /// Damaged parts, and an end that is not that of what came, end the transfer and change nothing; the next one
-    /// works.
+    /// A damaged part, or an end that does not match the chunks, aborts the transfer and changes nothing. The next
+    /// transfer works.
     @Test func spoiltTransfersAreRefused() throws {
         let fileSystem = MemoryFileSystem()
         let node = try Self.follower(on: fileSystem)
@@ -95,7 +95,7 @@ import VikWire
         chunk = begin(2).chunks[0]
         chunk.encoding = .zlib
         #expect(node.answers(to: .snapshotChunk(chunk)) == [.refused])
-        // Whole, but no records.
+        // Intact, but not valid records.
         chunk = begin(3).chunks[0]
         chunk.bytes = ByteBuffer(string: "no record")
         chunk.rawBytes = UInt32(chunk.bytes.readableBytes)
@@ -121,7 +121,7 @@ import VikWire
         #expect(node.answers(to: .snapshotEnd(sent.end), from: leader) == [.installed(sent.offer.index)])
     }
 
-    /// The next leader sends its own snapshot; what the one before sent counts for nothing in it.
+    /// The next leader sends its own snapshot; the previous leader's chunks are not reused.
     @Test func anotherLeaderBeginsAnew() throws {
         let node = try Self.follower()
         let (old, new) = (Self.snapshot(7, for: node), Self.snapshot(8, term: 2, index: 60, value: [2], for: node))
@@ -140,7 +140,7 @@ import VikWire
         let second = Self.snapshot(8, index: 60, value: [2], for: node)
         _ = node.answers(to: .snapshotOffer(first.offer))
         for chunk in first.chunks { _ = node.answers(to: .snapshotChunk(chunk)) }
-        // The first one is whole, and is being installed, when the second one is offered: it has to wait.
+        // The first one is complete and being installed when the second is offered, so the second has to wait.
         node.step(.snapshotEnd(first.end), from: 2)
         #expect(node.core.isInstalling)
         node.step(.snapshotOffer(second.offer), from: 2)
@@ -152,7 +152,7 @@ import VikWire
         try Self.expectState([2], through: 60, node)
     }
 
-    /// Restarted in the midst of a transfer it knows nothing of it, and has no files of it (logcabin#174).
+    /// After a restart in the middle of a transfer, no state or files remain from it (logcabin#174).
     @Test func restartedInTheMidst() throws {
         let fileSystem = MemoryFileSystem()
         var node = try Self.follower(on: fileSystem)
@@ -185,7 +185,7 @@ import VikWire
         #expect(node.status.incomingSnapshotPercent == nil && node.status.appliedIndex == 4)
     }
 
-    /// One for which the disk has no room is refused before a byte of it is taken.
+    /// A snapshot that does not fit on the disk is rejected before any of it is received.
     @Test func refusedForLackOfSpace() throws {
         let node = try Self.follower()
         let sent = Self.snapshot(7, for: node)
@@ -195,7 +195,7 @@ import VikWire
         node.handle(.freeSpace(bytes: needed))
         #expect(node.answers(to: .snapshotOffer(sent.offer)) == [.wants(sequence: 1)])
     }
-    // MARK: Senders that are not what they should be
+    // MARK: Misbehaving senders
 
     /// Memory is bounded by the window, whatever a sender sends.
     @Test func chunksBeyondTheWindowAreRefused() throws {
@@ -212,7 +212,7 @@ import VikWire
         #expect(node.peers.refused.isEmpty)
         for refused in [window + 1, window + 2, 1 << 48] { #expect(node.answers(to: chunk(refused)) == []) }
         #expect(node.peers.refused.count == 3 && node.failure == nil)
-        // It moves with what is taken in.
+        // The window advances as chunks are consumed.
         _ = node.answers(to: .snapshotChunk(sent.chunks[0]))
         #expect(node.answers(to: chunk(window + 1)) == [] && node.peers.refused.count == 3)
         #expect(node.answers(to: chunk(window + 2)) == [] && node.peers.refused.count == 4)
@@ -235,7 +235,7 @@ import VikWire
         #expect(node.answers(to: .snapshotEnd(sent.end)) == [.installed(50)])
     }
 
-    /// Without members there is no cluster to go on with: nothing is replaced.
+    /// Without members the cluster could not continue, so nothing is replaced.
     @Test func oneWithoutAConfigurationIsRefused() throws {
         let fileSystem = MemoryFileSystem()
         let node = try Self.follower(on: fileSystem)
@@ -263,7 +263,7 @@ import VikWire
         try Self.expectState([1], through: 50, node)
     }
 
-    /// Refused at its first wrong part, or at its end.
+    /// Rejected at its first invalid part, or at its end.
     private func expectRefused(_ sent: SentSnapshot, _ node: ShellHarness) throws {
         #expect(node.answers(to: .snapshotOffer(sent.offer)) == [.wants(sequence: 1)])
         var answers: [SnapshotReply.Outcome] = []
@@ -273,8 +273,7 @@ import VikWire
         #expect(node.failure == nil && node.core.lastIndex == 1 && node.core.mayServeReads)
     }
 
-    /// The estimate of an offer binds nobody: the room that there is is looked at for every chunk, and when it is
-    /// measured.
+    /// An offer's estimate is not binding, so free space is checked for every chunk and at every measurement.
     @Test func givenUpWhenTheRoomEnds() throws {
         let node = try Self.follower()
         let sent = Self.snapshot(7, for: node)
@@ -282,12 +281,12 @@ import VikWire
         let least = ShellHarness.impatient.minFreeBytes
         let estimate = sent.offer.estimatedBytes
         #expect(estimate < first + second)
-        // Room for the estimate, not for what comes.
+        // Room for the estimate, but not for the actual data.
         node.handle(.freeSpace(bytes: least + first + second - 1))
         _ = node.answers(to: .snapshotOffer(sent.offer))
         #expect(node.answers(to: .snapshotChunk(sent.chunks[0])) == [.wants(sequence: 2)])
         #expect(node.answers(to: .snapshotChunk(sent.chunks[1])) == [.refused])
-        // Somebody else takes the room meanwhile.
+        // Something else uses up the space in the meantime.
         node.handle(.freeSpace(bytes: least + first + second))
         _ = node.answers(to: .snapshotOffer(Self.snapshot(8, for: node).offer))
         node.handle(.freeSpace(bytes: least - 1))
@@ -295,7 +294,7 @@ import VikWire
         #expect(
             node.peers.take(to: 2).contains(
                 .snapshotReply(SnapshotReply(term: 1, transfer: 8, outcome: .refused))))
-        // What is written shows in the next measurement, and is not counted twice.
+        // Written bytes show in the next measurement, and are not counted twice.
         node.handle(.freeSpace(bytes: least + first))
         let last = Self.snapshot(9, for: node)
         _ = node.answers(to: .snapshotOffer(last.offer))
@@ -307,7 +306,7 @@ import VikWire
 }
 
 extension ShellHarness {
-    /// What the node says of a transfer after a message from its leader.
+    /// What the node reports about a transfer after a message from its leader.
     fileprivate func answers(to message: Message, from leader: Int = 2) -> [SnapshotReply.Outcome] {
         step(message, from: leader)
         run(.snapshot, .background, .log, .apply)

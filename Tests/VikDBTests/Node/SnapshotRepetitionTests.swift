@@ -3,9 +3,9 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// A snapshot that takes longer than the log lasts: its receiver would need the next one at once, and so on for ever.
+/// A snapshot that the log outruns: its receiver would immediately need another, and so on forever.
 @Suite struct SnapshotRepetitionTests {
-    /// A leader under load, whose log keeps 64 KiB for others. Member 2, which lacks all of it, plays along.
+    /// A leader under load that keeps 64 KiB of log for followers, and a simulated member 2 that has none of it.
     private final class World {
         static let keyCount = 100
         let node: ShellHarness
@@ -20,7 +20,7 @@ import VikWire
         private var now = 0
 
         /// - Parameters:
-        ///   - rate: in bytes of a second; nil: as fast as it goes.
+        ///   - rate: in bytes per second; nil means unlimited.
         ///   - ticksOfChunk: how long member 2 takes for a chunk of 4 KiB.
         init(rate: Int? = nil, ticksOfChunk: Int = 0) throws {
             self.ticksOfChunk = ticksOfChunk
@@ -34,7 +34,7 @@ import VikWire
             try loseMember2()
         }
 
-        /// Member 2 is away until the log does not have what it needs.
+        /// Member 2 is down until the log no longer has the entries it needs.
         func loseMember2() throws {
             last = node.core.lastIndex
             node.tick(60, answeredBy: [3])
@@ -77,7 +77,7 @@ import VikWire
             }
         }
 
-        /// - Returns: whether member 2 has the log within `ticks`, of which it was sent `snapshots`.
+        /// - Returns: whether member 2 catches up within `ticks`; `snapshots` counts the snapshots it was sent.
         func catchesUp(within ticks: Int) -> Bool {
             for _ in 0..<ticks where last + 5 < node.core.lastIndex { tick() }
             return last + 5 >= node.core.lastIndex
@@ -108,7 +108,7 @@ import VikWire
         var warnings: [String] { node.detailedLines.filter { $0.contains("outran") } }
     }
 
-    /// The rate is what is slow: 100 KiB take 100 KiB of log, then half of it.
+    /// The rate limit is the bottleneck: the log grows by 100 KiB while 100 KiB are sent, then by half as much.
     @Test func aRateBelowTheGrowthOfTheLog() throws {
         let world = try World(rate: 100 << 10)
         #expect(world.catchesUp(within: 1_500), "\(world.snapshots) snapshots, and no end of it")
@@ -117,7 +117,7 @@ import VikWire
         for flag in ["-log-retention-max", "-snapshot-rate"] { #expect(world.warnings[0].contains(flag)) }
     }
 
-    /// The receiver is, or the network: no rate helps, only a longer log.
+    /// The receiver or the network is the bottleneck: a higher rate does not help, only a longer log.
     @Test func aReceiverBelowTheGrowthOfTheLog() throws {
         let world = try World(ticksOfChunk: 6)
         #expect(world.catchesUp(within: 3_000), "\(world.snapshots) snapshots, and no end of it")
@@ -129,7 +129,7 @@ import VikWire
         #expect(world.node.status.logBytes < 100 << 10, "\(world.node.status.logBytes)")
     }
 
-    /// One that is fast enough is none, nor is the next one after a member has caught up.
+    /// A snapshot that is fast enough is not a repetition, and neither is the next one after a member has caught up.
     @Test func notEverySnapshotIsARepetition() throws {
         let world = try World()
         for round in 1...3 {

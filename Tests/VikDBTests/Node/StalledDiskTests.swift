@@ -3,9 +3,9 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// What a node tells of a disk that hangs, and of an engine that is behind.
+/// How a node reports a hung disk and a lagging engine.
 @Suite struct StalledDiskTests {
-    /// Two seconds in ticks; a request may wait for less here.
+    /// Two seconds in ticks; the request timeout is shorter here.
     private static let stall = 200
 
     private static func warnings(_ node: ShellHarness) -> [String] { node.lines.filter { $0.hasPrefix("warning") } }
@@ -24,7 +24,7 @@ import VikWire
         node.tick(1, running: [.apply, .read])
         #expect(node.status.diskStall == "a write to the log has been pending for 2 s")
         #expect(Self.warnings(node).count == 1 && Self.warnings(node)[0].contains("has not come back"))
-        // For as long as it takes: one line, and nothing gathers behind it.
+        // However long it lasts, one line is logged and no work piles up.
         node.tick(5_000, running: [.apply, .read])
         #expect(Self.warnings(node).count == 1)
         #expect(node.waitingJobs(.log) <= 2)
@@ -42,7 +42,8 @@ import VikWire
         #expect(node.isWritten(later))
     }
 
-    /// Nobody writes, and yet it is noticed: the commit index and the free space are looked after on the same disk.
+    /// A stall is detected even without writes, because saving the commit index and checking free space use the same
+    /// disk.
     @Test func anIdleNode() throws {
         let node = try ShellHarness()
         node.tick(Self.stall + 100, running: [.apply, .read])
@@ -53,7 +54,7 @@ import VikWire
         #expect(node.status.diskStall == nil)
     }
 
-    /// Again and again too slow, but never for long: two lines, not two for each write.
+    /// Repeated short stalls log two lines in total, not two per write.
     @Test func aDiskThatIsSlowAgainAndAgain() throws {
         let node = try ShellHarness()
         for round in 0..<10 {
@@ -84,7 +85,7 @@ import VikWire
         #expect(node.status.diskStall == nil && node.status.applyStall == nil && node.status.appliedIndex == 2)
     }
 
-    /// It leads no more, and says why it is of no use.
+    /// It is no longer the leader, and reports why it is unavailable.
     @Test func aLeader() throws {
         let node = try ShellHarness(members: 3)
         node.elect()
@@ -92,14 +93,14 @@ import VikWire
         for _ in 0...Self.stall {
             node.tick(1, running: [.apply, .read])
             guard node.core.isLeader else { continue }
-            // The others' disks take what its own does not.
+            // The other members' disks store the writes that its own cannot.
             let reply = AppendReply(term: node.core.term, outcome: .matched(node.core.lastIndex))
             for number in [2, 3] { node.step(.appendReply(reply), from: number) }
         }
         #expect(!node.core.isLeader && node.status.diskStall != nil)
     }
 
-    /// The log takes everything, but what is committed is not applied.
+    /// The log accepts everything, but committed entries are not applied.
     @Test func anEngineThatIsBehind() throws {
         let node = try ShellHarness()
         _ = node.put([1])
@@ -117,7 +118,7 @@ import VikWire
         #expect(Self.warnings(node).count == 2 && Self.warnings(node)[1].contains("caught up"))
     }
 
-    /// Writes that come all the time, each applied soon: nothing is behind, though never all is applied.
+    /// A steady stream of promptly applied writes is not a stall, even though some are always pending.
     @Test func anEngineThatKeepsUp() throws {
         let node = try ShellHarness()
         for round in 0..<300 {

@@ -3,7 +3,7 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// What a node says and does whose store is not the one on record, or not what it was; and what it says to such a one.
+/// How a node behaves if its store is not the one on record or has changed, and how it treats such a peer.
 @Suite struct StoreTroubleTests {
     private static func hello(
         _ number: Int, store: StoreID? = nil, state: StoreState = .entries, end: LogEnd? = nil
@@ -30,14 +30,14 @@ import VikWire
         let node = try ShellHarness(members: 3)
         node.step(node.firstAppend, from: 2)
         node.run(.log, .apply)
-        // Its leader goes; then it is told.
+        // It loses its leader, and is then told.
         node.tick(61)
         node.handle(.storeRefused(Self.hello(3)))
         node.tick(1)
         let trouble = try #require(node.status.trouble)
         #expect(trouble.contains("node3 refuses this node: other directories are on record"), "\(trouble)")
         #expect(trouble.contains("60 s"), "\(trouble)")
-        // A leader talks to it: it counts after all.
+        // A leader contacts it, so it counts after all.
         node.step(.heartbeat(node.core.term), from: 2)
         node.tick(1)
         #expect(node.status.trouble == nil, "\(node.status.trouble ?? "")")
@@ -50,7 +50,7 @@ import VikWire
         #expect(node.storeRefusal(of: Self.hello(2)) == nil)
         node.tick(60, answeredBy: [3])
         #expect(node.storeRefusal(of: zombie)?.contains("have been silent for 60 s") == true)
-        // A connection of the recorded store that this node accepts is heard, too.
+        // An inbound connection from the recorded store also counts as contact.
         node.handle(.peerAccepted(Self.hello(2)))
         #expect(node.storeRefusal(of: zombie)?.contains("which are in use") == true)
     }
@@ -64,7 +64,7 @@ import VikWire
         node.handle(.peerConnected(Self.hello(2, end: end), acknowledged: known))
         node.tick(5, answeredBy: [3])
         let verdict = Message.storeVerdict(StoreVerdict(term: node.core.term, finding: .lost(last)))
-        // At once, and in place of a heartbeat.
+        // Immediately, and instead of a heartbeat.
         #expect(node.peers.take(to: 2) == [verdict, verdict])
     }
 
@@ -81,7 +81,7 @@ import VikWire
         #expect(reason.contains("acknowledged entries up to 9 to node2, which leads in term 1"), "\(reason)")
         #expect(reason.contains("its log ends at 1") && reason.contains("docs/"), "\(reason)")
         #expect(node.status.trouble?.contains("an older copy") == true && node.outcome(of: write) != nil)
-        // It votes for nobody any more.
+        // It no longer votes.
         _ = node.peers.take(to: 3)
         node.step(.voteRequest(9, last: (9, 9)), from: 3)
         node.tick(200)

@@ -5,14 +5,14 @@ import VikDB
 @Suite struct TimekeeperTests {
     private static let second: UInt64 = 1_000_000_000
 
-    /// Lets a leader take turns of 10 ms each.
+    /// Runs a leader in turns of 10 ms each.
     private static func lead(_ time: inout Timekeeper, from start: UInt64, seconds: UInt64, isServing: Bool) {
         for now in stride(from: start, through: start + seconds * second, by: 10_000_000) {
             _ = time.count(to: now, in: 7, isServing: isServing)
         }
     }
 
-    /// Without a majority nobody can renew a lease, so none may end of it; nor while the machine sleeps.
+    /// Leases cannot be renewed without a majority, so they must not expire then, or while the machine sleeps.
     @Test func onlyTimeCountsInWhichRenewalsAreTaken() {
         var time = Timekeeper()
         Self.lead(&time, from: 0, seconds: 10, isServing: true)
@@ -21,7 +21,7 @@ import VikDB
         #expect(9_900...10_010 ~= time.served)
         Self.lead(&time, from: 3_600 * Self.second, seconds: 1, isServing: true)
         #expect(10_880...11_110 ~= time.served)
-        // Another reign begins anew.
+        // A new leadership term starts from scratch.
         _ = time.count(to: 3_602 * Self.second, in: 8, isServing: true)
         #expect(time.served == 0)
     }

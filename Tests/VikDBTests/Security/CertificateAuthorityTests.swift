@@ -20,7 +20,7 @@ import VikTestSupport
         #expect(!PeerCertificate([1, 2, 3]).names("x"))
     }
 
-    /// The first name is the common name, too, which does not count.
+    /// The first name is also the common name, which is ignored.
     @Test func theCommonNameDoesNotCount() throws {
         let authority = CertificateAuthority().files
         let certificate = try NIOSSLCertificate.fromPEMBytes(authority.certificate)[0]
@@ -29,7 +29,7 @@ import VikTestSupport
         #expect(name.hasPrefix("VikDB authority ") && !shown.names(String(name)))
     }
 
-    /// Others would refuse a node whose files do not fit together.
+    /// Peers would reject a node whose files do not match.
     @Test func aCertificateMustBeSignedByAnAuthorityOfTheSameFiles() throws {
         let (own, other) = (CertificateAuthority(), CertificateAuthority())
         let node = own.sign(names: ["a"], validDays: 1)
@@ -65,8 +65,8 @@ import VikTestSupport
         return (Int(certificate.notValidBefore), Int(certificate.notValidAfter))
     }
 
-    /// Apple's systems accept 825 days, the first and the last second included. Nobody accepts a certificate for longer
-    /// than its authority's.
+    /// Apple's systems accept 825 days, including the first and last second. No system accepts a certificate after its
+    /// CA has expired.
     @Test(arguments: [(365, 3_650, 366), (825, 3_650, 825), (3_650, 3_650, 825), (365, 10, 11)])
     func certificatesLastNoLongerThanAllAccept(days: Int, authorityDays: Int, lasting: Int) throws {
         let authority = CertificateAuthority(validDays: authorityDays)
@@ -76,7 +76,7 @@ import VikTestSupport
         #expect(end <= authority.validity.upperBound)
     }
 
-    /// Its file may hold others, which stay.
+    /// Its file may hold other certificates, which are kept.
     @Test func aRenewedAuthorityHasSignedWhatTheFormerOneHas() throws {
         let (former, other) = (CertificateAuthority(validDays: 1), CertificateAuthority())
         let node = former.sign(names: ["a"], validDays: 1)
@@ -90,13 +90,13 @@ import VikTestSupport
                 certificate: node.certificate, key: node.key, authorities: authority.files.certificate, secrets: [])
             #expect(credentials.objectionOfPeers == nil)
         }
-        // The former one signs on with the certificate that lasts longest.
+        // The former CA continues to sign, with the certificate that expires last.
         let both = CertificateAuthority.Files(
             certificate: former.files.certificate + renewed.files.certificate, key: former.files.key)
         #expect(CertificateAuthority(both)?.validity == renewed.validity)
     }
 
-    /// Certificates of easy-rsa name their authority's serial number, too.
+    /// Certificates from easy-rsa also include their CA's serial number.
     @Test func aRenewedAuthorityKeepsANumberThatOthersName() throws {
         let former = CertificateAuthority.Files(
             certificate: try Certificates.bytes("numbered-authority.pem"),
@@ -108,7 +108,7 @@ import VikTestSupport
         #expect(credentials.objectionOfPeers == nil)
     }
 
-    /// Connections that rely on an authority outlast its renewal.
+    /// Connections that rely on a CA survive its renewal.
     @Test func aRenewedAuthorityKeepsConnections() throws {
         let former = CertificateAuthority(validDays: 1)
         let node = former.sign(names: ["a"], validDays: 1)

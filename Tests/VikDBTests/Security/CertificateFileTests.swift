@@ -2,7 +2,7 @@ import Testing
 import VikDB
 import VikTestSupport
 
-/// Files of certificates as people save them.
+/// Certificate files, in the forms that people save them.
 @Suite struct CertificateFileTests {
     private static let authority = CertificateAuthority()
     private static let own = authority.sign(names: ["a"], validDays: 1)
@@ -39,7 +39,7 @@ import VikTestSupport
             certificate: spelled(Self.own.certificate), key: spelled(Self.own.key),
             authorities: spelled(Self.authority.files.certificate))
         #expect(credentials.objectionOfPeers == nil, "\(name)")
-        // Joined files: none of them may be skipped.
+        // Concatenated files: none of them may be skipped.
         let joined = try Self.credentials(
             authorities: spelled(CertificateAuthority().files.certificate + Self.authority.files.certificate))
         #expect(joined.objectionOfPeers == nil, "\(name)")
@@ -52,7 +52,7 @@ import VikTestSupport
         }
     }
 
-    /// The sentence names the cause, and the file.
+    /// The message names the cause and the file.
     @Test func whatIsNoGood() throws {
         let encrypted = Array("-----BEGIN ENCRYPTED PRIVATE KEY-----\nMIH=\n-----END ENCRYPTED PRIVATE KEY-----\n".utf8)
         #expect(throws: CredentialsError.encryptedKey) { try Self.credentials(key: encrypted) }
@@ -64,13 +64,13 @@ import VikTestSupport
         #expect(throws: CredentialsError.damagedCertificate) {
             try Self.credentials(certificate: Self.own.certificate.cut(by: 100))
         }
-        // What is cut off must not be skipped, though another one is whole.
+        // A truncated certificate must not be skipped, even if another one is intact.
         #expect(throws: CredentialsError.damagedAuthority) {
             try Self.credentials(
                 authorities: Self.authority.files.certificate.cut(by: 100) + Self.authority.files.certificate)
         }
         #expect(CredentialsError.noCertificate.hint(about: Self.own.key) == ", only private key")
-        // Nothing of a key, however it was spoiled.
+        // No part of a key is shown, however it was damaged.
         let bare = String(decoding: Self.own.key, as: UTF8.self).replacing("KEY-----\n", with: "KEY")
         #expect(CredentialsError.noCertificate.hint(about: Array(bare.utf8)) == "")
         #expect(CredentialsError.noKey.hint(about: [0x30, 0x82]).contains("openssl x509 -inform der"))

@@ -5,13 +5,13 @@ import Testing
 import VikDB
 import VikTestSupport
 
-/// Which certificates are good for whom, by handshakes over real sockets.
+/// Which certificates are valid for whom, tested with handshakes over real sockets.
 @Suite(.ownThreads) struct CertificateVerificationTests {
     typealias Handlers = @Sendable () throws -> [any ChannelHandler]
 
-    /// Lets a client speak to a server.
+    /// Connects a client to a server.
     ///
-    /// - Returns: what went wrong at either side; empty if the client's word has arrived.
+    /// - Returns: the errors on both sides; empty if the client's message arrived.
     private static func errors(server: @escaping Handlers, client: @escaping Handlers) async throws -> [String] {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let (atServer, atClient) = (ChannelRecorder(), ChannelRecorder())
@@ -41,10 +41,10 @@ import VikTestSupport
         return errors
     }
 
-    /// Of the files in `Tests/Certificates`, one after the other.
+    /// Concatenates files from `Tests/Certificates`.
     private static func joined(_ files: [String]) throws -> [UInt8] { try files.flatMap { try Certificates.bytes($0) } }
 
-    /// What two nodes say that both show the same certificate, and trust the same authorities.
+    /// The errors of two nodes that present the same certificate and trust the same CAs.
     private static func errorsOfPeers(showing chain: [String], trusting authorities: [String]) async throws -> [String]
     {
         let credentials = try PeerCredentials(
@@ -53,11 +53,11 @@ import VikTestSupport
         return try await errors(server: { credentials.accepting() }, client: { try credentials.dialling() })
     }
 
-    /// A certificate that was renewed, for its own name and key, beside the former one, in either order.
+    /// A certificate renewed with the same name and key, together with the old one, in either order.
     @Test(arguments: [
         (["node.pem"], ["former-authority.pem", "authority.pem"]),
         (["node.pem"], ["authority.pem", "former-authority.pem"]),
-        // Without the authority above it, as operators mean it.
+        // Without its parent CA, as operators intend.
         (["by-intermediate.pem"], ["intermediate.pem"]),
         (["by-intermediate.pem", "intermediate.pem"], ["intermediate.pem"]),
         (["by-intermediate.pem", "intermediate.pem"], ["authority.pem"]),
@@ -79,7 +79,7 @@ import VikTestSupport
             try await Self.errors(server: { server.accepting() }, client: { try client.dialling(name: nil) }) == [])
     }
 
-    /// One side says what is wrong, in words.
+    /// One side reports a readable reason.
     @Test(arguments: [
         (["expired.pem"], ["authority.pem"], "the certificate of CN=VikDB tests: expired expired on 2021-01-01 00:00"),
         (["future.pem"], ["authority.pem"], "is not valid until 2110-01-01 00:00 UTC, and it is 20"),
@@ -94,7 +94,7 @@ import VikTestSupport
             "\(errors)")
     }
 
-    /// Neither more nor less than `openssl verify`.
+    /// Accepts exactly what `openssl verify` accepts.
     @Test(arguments: [
         ["node.pem"], ["expired.pem"], ["future.pem"], ["by-intermediate.pem"],
         ["by-intermediate.pem", "intermediate.pem"], ["node.pem", "former-authority.pem"],
@@ -128,7 +128,7 @@ import VikTestSupport
         }
     }
 
-    /// Found by the hash of its name, as `openssl rehash` calls it.
+    /// Found by its subject hash, the file name that `openssl rehash` gives it.
     @Test func aFolderOfAuthorities() async throws {
         let directory = TemporaryDirectory()
         defer { extendLifetime(directory) }
@@ -138,7 +138,7 @@ import VikTestSupport
             try await Self.errors(server: { server.accepting() }, client: { try client.dialling(name: nil) }) == [])
     }
 
-    /// The address that was dialled must be in the certificate, whoever has signed it.
+    /// The dialled address must be in the certificate, regardless of who signed it.
     @Test func clientsLookAtTheName() async throws {
         let server = try APICredentials.test("client.pem", key: "client.key")
         let client = try APIClientCredentials(authorityFile: Certificates.path("authority.pem"))

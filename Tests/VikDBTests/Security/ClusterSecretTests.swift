@@ -12,7 +12,7 @@ import VikWire
         ClusterSecret(key: Array(text.utf8))
     }
 
-    /// The example of `proto-spec.md`, computed by the code that nodes run.
+    /// The example in `proto-spec.md`, computed by the code that nodes run.
     @Test func workedExample() throws {
         let secret = Self.secret("a secret of at least sixteen bytes")
         for (name, prover) in [

@@ -2,7 +2,7 @@ import Testing
 import VikDB
 import VikTestSupport
 
-/// When the log speaks of certificates that expire.
+/// When warnings about expiring certificates are logged.
 @Suite struct ExpiryWarningsTests {
     private static let day = 86_400
     private static let start = 1_000 * day
@@ -13,7 +13,7 @@ import VikTestSupport
             validity: start...start + days * day)
     }
 
-    /// The days of a year on which there is a word, if somebody looks twice an hour.
+    /// The days of a year on which a warning is logged, with a check twice an hour.
     private static func days(_ ends: (_ day: Int) -> [CertificateEnd]) -> [(day: Int, cause: ExpiryWarnings.Cause)] {
         var warnings = ExpiryWarnings()
         return (0..<365 * 48).flatMap { half in
@@ -27,9 +27,9 @@ import VikTestSupport
         #expect(words.map(\.cause) == Array(repeating: .expiresSoon, count: 6) + Array(repeating: .expired, count: 3))
     }
 
-    /// Files are taken up anew for other reasons, too.
+    /// Files are also reloaded for other reasons.
     @Test func aReloadRepeatsNothing() {
-        // Each day brings a certificate for two days.
+        // A new two-day certificate is issued every day.
         let words = Self.days { day in
             [
                 CertificateEnd(
@@ -49,7 +49,7 @@ import VikTestSupport
         #expect(ends.firstAuthorityEnd == Self.start + 20 * Self.day)
     }
 
-    /// An authority may be followed by another one with its name, and both be trusted for a while.
+    /// A CA may be succeeded by another with the same name, and both may be trusted for a while.
     @Test func authoritiesOfOneName() {
         let words = Self.days { _ in [Self.end(after: 10, isAuthority: true), Self.end(after: 20, isAuthority: true)] }
         #expect(words.prefix(4).map(\.day) == [0, 0, 3, 7])
@@ -63,7 +63,7 @@ import VikTestSupport
         #expect(warnings.due(ends, at: Self.start).map(\.cause) == [.expiresSoon])
     }
 
-    /// Of several certificates with one name and key the one that lasts longest counts.
+    /// Among certificates with the same name and key, the one that expires last counts.
     @Test func whichAuthoritiesMatter() throws {
         let former = CertificateAuthority(validDays: 20)
         let renewed = try #require(former.renewed())

@@ -42,7 +42,7 @@ import VikTestSupport
         }
     }
 
-    /// A certificate is known to all, but whoever can change it can add an authority of his own.
+    /// A certificate is public, but anyone who can modify the file can add their own CA.
     @Test func whoCanChangeAPublicFile() {
         func objection(_ mode: UInt32) -> String? {
             PrivateFile.objection(to: Self.file(mode, Self.root), in: [], as: Self.vikdb, isPublic: true)
@@ -96,7 +96,7 @@ import VikTestSupport
         }
     }
 
-    /// Both the folder of a link and that of its file count.
+    /// Both the link's directory and its target's directory are checked.
     @Test func links() throws {
         try withTemporaryDirectory { directory in
             for folder in ["links", "files"] { #expect(mkdir("\(directory)/\(folder)", 0o700) == 0) }

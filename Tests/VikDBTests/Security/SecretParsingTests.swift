@@ -2,12 +2,12 @@ import Testing
 import VikDB
 import VikTestSupport
 
-/// What a file of `-cluster-secret-file` may hold.
+/// What a `-cluster-secret-file` may contain.
 @Suite struct SecretParsingTests {
     private static let base64 = "dv6RA+YD9fg4gY70WZHMb/EWg5+W/i9/S/Xx2sCR1vw="
     private static let urlSafe = "dv6RA-YD9fg4gY70WZHMb_EWg5-W_i9_S_Xx2sCR1vw"
     private static let hex = "76fe9103e603f5f838818ef45991cc6ff116839f96fe2f7f4bf5f1dac091d6fc"
-    /// 16 bytes, the fewest.
+    /// 16 bytes, the minimum.
     private static let short = "dv6RA+YD9fg4gY70WZHMbw"
 
     private static func parse(_ text: String) throws(SecretError) -> [ClusterSecret] {
@@ -22,7 +22,7 @@ import VikTestSupport
         #expect(try Self.parse(text).count == count)
     }
 
-    /// As editors and shells of Windows save it.
+    /// As Windows editors and shells save it.
     @Test func savedOnWindows() throws {
         let text = "\(Self.base64)\r\n\(Self.short)\r\n"
         let units = Array(text.utf16)
@@ -38,7 +38,7 @@ import VikTestSupport
         #expect(throws: SecretError.missing) { try ClusterSecret.parse([0xFF, 0xFE]) }
     }
 
-    /// Spellings of the same bytes are one secret.
+    /// Different encodings of the same bytes are the same secret.
     @Test(arguments: [base64, base64 + "\r", String(base64.dropLast()), urlSafe, urlSafe + "=", hex, hex.uppercased()])
     func repeated(spelling: String) {
         #expect(throws: SecretError.repeated(line: 2)) { try Self.parse("\(Self.base64)\n\(spelling)\n") }
@@ -52,7 +52,7 @@ import VikTestSupport
         (String(hex.prefix(30)), .unreadable(line: 1)),
         (String(hex.prefix(33)), .unreadable(line: 1)),
         (String(short.prefix(20)), .unreadable(line: 1)),
-        // No Base64 text has this length.
+        // This length is invalid for Base64.
         (String(base64.prefix(25)), .unreadable(line: 1)),
         ("\(short)===", .unreadable(line: 1)),
         ("dv6RA+YD9fg4=gY70WZHMbw", .unreadable(line: 1)),
@@ -65,7 +65,7 @@ import VikTestSupport
         #expect(throws: error) { try Self.parse(text) }
     }
 
-    /// A file has the secrets of its lines.
+    /// A file has one secret per line.
     @Test func mutatedFiles() {
         let samples = [
             Self.base64, Self.urlSafe, Self.hex, "\(Self.base64)\n\n\(Self.short)==\n",

@@ -70,7 +70,7 @@ import VikTestSupport
         }
     }
 
-    /// The client answers within this call of its loop at the earliest, and both share it.
+    /// Both ends share a loop, so the client cannot respond before `close` returns.
     @Test func closingWaitsForNobody() async throws {
         try await Self.connected { pair in
             let isOpen = try await pair.server.eventLoop.submit { [server = pair.server] in
@@ -79,7 +79,7 @@ import VikTestSupport
             }.get()
             #expect(!isOpen)
             try await eventually("the client's end") { pair.client.recorder.seen.isOver }
-            // An end without a goodbye would be an error.
+            // Closing without a TLS shutdown would be an error.
             #expect(pair.client.recorder.seen.errors == [])
         }
     }
@@ -87,7 +87,7 @@ import VikTestSupport
     @Test func theOtherSideNeedNotSayGoodbye() async throws {
         try await Self.connected { pair in
             try await pair.client.channel.eventLoop.submit { [channel = pair.client.channel] in
-                // Past TLS.
+                // Bypasses TLS.
                 try channel.pipeline.syncOperations.context(handlerType: NIOSSLClientHandler.self).close(promise: nil)
             }.get()
             try await eventually("the server's end") { pair.atServer.seen.isOver }
@@ -98,7 +98,7 @@ import VikTestSupport
     @Test func whatElseFailsIsTold() async throws {
         try await Self.connected { pair in
             try await pair.client.channel.eventLoop.submit { [channel = pair.client.channel] in
-                // No record of TLS.
+                // Not a TLS record.
                 let socket = try channel.pipeline.syncOperations.context(handlerType: NIOSSLClientHandler.self)
                 socket.writeAndFlush(NIOAny(ByteBuffer(string: "GET / HTTP/1.1\r\n\r\n")), promise: nil)
             }.get()

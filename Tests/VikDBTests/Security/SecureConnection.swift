@@ -5,7 +5,7 @@ import Synchronization
 import VikDB
 import VikTestSupport
 
-/// Keeps what the last handler of a connection is told.
+/// Records the events that reach a connection's last handler.
 final class ChannelRecorder: ChannelInboundHandler, Sendable {
     typealias InboundIn = ByteBuffer
 
@@ -39,14 +39,14 @@ final class ChannelRecorder: ChannelInboundHandler, Sendable {
     }
 }
 
-/// A client's encrypted connection to 127.0.0.1, by NIOSSLHandler alone. It takes any certificate.
+/// An encrypted client connection to 127.0.0.1 that uses only NIOSSLHandler. It accepts any certificate.
 struct SecureConnection {
     let channel: any Channel
     let recorder = ChannelRecorder()
 
     /// - Parameters:
-    ///   - receiveBuffer: bytes that the kernel takes before they are read; nil: as it likes.
-    ///   - name: of the certificate in `Tests/Certificates` that the client shows, if it has one.
+    ///   - receiveBuffer: bytes that the kernel buffers before they are read; nil means the default.
+    ///   - name: the certificate in `Tests/Certificates` that the client presents, if it has one.
     init(
         port: Int, group: any EventLoopGroup, receiveBuffer: Int? = nil, showing name: String? = nil
     ) async throws {
@@ -78,7 +78,7 @@ struct SecureConnection {
         try await channel.writeAndFlush(ByteBuffer(string: text))
     }
 
-    /// What the server showed.
+    /// The certificate that the server presented.
     func certificate() async throws -> [UInt8]? {
         try await channel.eventLoop.submit { [channel] in
             try channel.pipeline.syncOperations.nioSSL_peerCertificate()?.toDERBytes()
@@ -88,9 +88,9 @@ struct SecureConnection {
 
 extension APICredentials {
     /// - Parameters:
-    ///   - certificate: a file of `Tests/Certificates`.
+    ///   - certificate: a file in `Tests/Certificates`.
     ///   - key: its key.
-    ///   - clientAuthority: another one; nil: clients need no certificate.
+    ///   - clientAuthority: a CA file there; if nil, clients need no certificate.
     static func test(
         _ certificate: String = "node.pem", key: String = "node.key", clientAuthority: String? = nil
     ) throws -> APICredentials {

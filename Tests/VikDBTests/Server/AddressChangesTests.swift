@@ -21,7 +21,7 @@ import VikWire
         // Another member gets an address that is free again.
         let later = new + [Self.member(4, at: "a:1")]
         #expect(Self.changes.applied(to: later) == later)
-        // This node is the one that has the new address, and not among the peers.
+        // This node itself has the new address, and it is not among the peers.
         let peers = [Self.member(4, at: "a:1")]
         #expect(Self.changes.applied(to: peers, besides: try! HostPort.parse("a2:1")) == peers)
     }

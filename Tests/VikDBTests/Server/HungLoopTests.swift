@@ -7,7 +7,7 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// A node whose loop is held up, by whatever: here by somebody that takes an answer on it and does not return.
+/// A node whose loop is blocked, in this case by a reply handler that does not return.
 @Suite(.ownThreads) struct HungLoopTests {
     @Test func itSaysSoAnswersAndStops() throws {
         try withTemporaryDirectory { directory in
@@ -16,7 +16,7 @@ import VikWire
             settings.node.requestWaitTicks = 50
             settings.node.leaderWaitTicks = 50
             let node = try Node.start(settings, logger: Logger(label: "node") { _ in SwiftLogNoOpLogHandler() })
-            // Its threads go on after the stop, which does not wait for them.
+            // Its threads keep running after the stop, which does not wait for them.
             _ = Unmanaged.passRetained(node)
             let client = TestClient(port: try #require(node.api.port))
             let put = #"{"value":"eA=="}"#
@@ -33,7 +33,7 @@ import VikWire
             let unknown = client.request("PUT", "/kv/a2V5", put)
             #expect(unknown?.status == 503 && unknown?.outcome == "unknown", "\(unknown?.text ?? "no answer")")
             #expect(reader.response()?.status == 503)
-            // By now its silence is known.
+            // By now the hang has been detected.
             let refused = client.request("PUT", "/kv/a2V5", put)
             #expect(refused?.status == 503 && refused?.outcome == "not_applied", "\(refused?.text ?? "no answer")")
             #expect(client.request("GET", "/readyz")?.status == 503)
@@ -52,7 +52,7 @@ import VikWire
         }
     }
 
-    /// What waits for one turn of a loop that hangs has a limit; what jobs report has none.
+    /// Input queued for one turn of a hung loop is limited; job results are not.
     @Test func requestsOfAHungLoopAreBounded() async throws {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         var limits = LoopInbox.Limits()
@@ -85,7 +85,7 @@ import VikWire
     }
 }
 
-/// Keeps the thread that delivers to it, until it is released.
+/// Blocks the thread that delivers to it until it is released.
 private final class HoldingSink: ReplySink {
     let isEntered = OneTimeEvent()
     private let isReleased = OneTimeEvent()

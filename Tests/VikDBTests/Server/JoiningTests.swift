@@ -42,7 +42,7 @@ import VikWire
             try await eventually("the answer") { joined.withLock { $0.count == 1 } }
             guard case .member(let id, let configuration) = JoinClientTests.reply else { return }
             #expect(joined.withLock { $0 } == [JoinedMember(id: id, configuration: configuration)])
-            // One may have been on its way.
+            // One may have been in flight.
             try await Task.sleep(for: .milliseconds(100))
             let asked = ignorant.seen.withLock { $0.joinRequests.count }
             try await Task.sleep(for: .milliseconds(100))
@@ -55,7 +55,7 @@ import VikWire
         }
     }
 
-    /// Its place is taken: it neither starts nor ends, so that no service manager starts it again and again.
+    /// Its place is taken. It neither starts nor exits, so that a service manager does not keep restarting it.
     @Test func aMachineThatWasReplacedWaits() async throws {
         let node = TransportNode(1)
         try await TransportNode.running([node]) {
@@ -78,7 +78,7 @@ import VikWire
             #expect(joined.withLock { $0.isEmpty })
             #expect(log.warnings.count == 1 && log.warnings[0].contains("another machine"), "\(log.warnings)")
 
-            // The cluster has it here again.
+            // The cluster lists it at this address again.
             node.joinReply.withLock { $0 = JoinClientTests.reply }
             try await eventually("the answer") { joined.withLock { $0.count == 1 } }
             joining.stop()
@@ -102,7 +102,7 @@ import VikWire
         }
     }
 
-    /// Also in the middle of an attempt.
+    /// Even in the middle of an attempt.
     @Test func stopsAtOnce() async throws {
         let silent = try await RawPeer.listen { _ in }
         let address = try HostPort(host: "127.0.0.1", port: silent.localAddress!.port!)
@@ -120,7 +120,7 @@ import VikWire
         try await silent.close()
     }
 
-    /// A name that hangs delays neither the others nor the end.
+    /// A hung lookup delays neither the other lookups nor shutdown.
     @Test func hungNameDelaysNobody() async throws {
         let hosts = StubHosts(["hung.test": .hangs, "three.test": .addresses(["127.0.0.1"])])
         defer { hosts.release() }
@@ -130,7 +130,7 @@ import VikWire
             node.joinReply.withLock { $0 = JoinClientTests.reply }
             var options = Self.options()
             options.lookUp = hosts.lookUp
-            // Whoever waits for the one that hangs waits for longer than this test does.
+            // Waiting for the hung lookup would exceed this test's timeout.
             options.lookUpTimeout = .minutes(10)
             let hung = try HostPort(host: "hung.test", port: 1)
             for name in ["127.0.0.1", "three.test"] {

@@ -3,7 +3,7 @@ import Testing
 import VikDB
 import VikTestSupport
 
-/// Keys that end by themselves, and leases, at a whole node.
+/// Expiring keys and leases, on a complete node.
 @Suite(.ownThreads) struct LifetimeTests {
     private static func seconds(_ body: () throws -> Void) rethrows -> Double {
         let start = MonotonicClock.nanoseconds
@@ -42,7 +42,7 @@ import VikTestSupport
             try node.write("PUT", "/raw/a", "2")
             try node.write("PUT", "/raw/b?keep_ttl=true", "2")
             try node.write("PUT", "/raw/c?ttl=100", "2")
-            // Its condition holds, and it says nothing of an end.
+            // Its condition holds, and it sets no expiry.
             try node.write(
                 "POST", "/kv/txn",
                 #"{"if":[{"key":"ZA==","target":"exists","value":true}],"then":[{"op":"put","key":"ZA==","value":"Mg=="}]}"#
@@ -55,7 +55,7 @@ import VikTestSupport
         }
     }
 
-    /// Much ends at once, and nothing is forgotten.
+    /// Many expire at once, and none is missed.
     @Test func manyKeysEndTogether() throws {
         try withNode { node in
             for part in 0..<6 {
@@ -83,7 +83,7 @@ import VikTestSupport
             _ = try watch.begin()
             try node.write("PUT", "/raw/lock?lease=\(id)", "me")
             #expect(node.client().request("GET", "/raw/lock")?.headers["vik-lease"] == "\(id)")
-            // Whoever comes second learns who has it.
+            // The second client learns who holds it.
             let refused = node.client().request("PUT", "/raw/lock", "you", headers: ["If-None-Match: *"])
             #expect(refused?.status == 412)
             #expect(refused?.text.contains(#""lease":\#(id)"#) == true, "\(refused?.text ?? "")")
@@ -110,7 +110,7 @@ import VikTestSupport
             let ids = grants.compactMap { $0.firstMatch(of: /"id":([0-9]+)/)?.1 }
             try #require(ids.count == 3)
             for key in ["a", "b", "c"] { try node.write("PUT", "/raw/\(key)?lease=\(ids[0])", "1") }
-            // One moves, and one is anybody's.
+            // One key moves to another lease, and one is detached.
             try node.write("PUT", "/raw/b?lease=\(ids[1])", "1")
             try node.write("PUT", "/raw/c", "1")
             let first = try #require(node.client().request("GET", "/lease?limit=2"))

@@ -6,7 +6,7 @@ import Testing
 import VikDB
 import VikTestSupport
 
-/// When the node's loop is woken for what other threads give it.
+/// When input from other threads wakes the node's loop.
 @Suite(.ownThreads) struct LoopInboxTests {
     private let group = MultiThreadedEventLoopGroup(numberOfThreads: 3)
     private let inbox: LoopInbox
@@ -45,12 +45,12 @@ import VikTestSupport
         try #require(isBusy.wait(milliseconds: 10_000))
         try other.submit { [inbox] in inbox.post(.tick) }.wait()
         #expect(batches.wait(forInputs: 2) == [2], "the other loop has woken it for both")
-        // Nor does a thread that is no loop.
+        // A thread that is not an event loop does not wait either.
         inbox.post(.tick)
         #expect(batches.wait(forInputs: 3) == [2, 1])
         mayEnd.signal()
         try turn.wait()
-        // The end of the turn finds nothing, and spoils nothing for what follows.
+        // The end of the turn finds no input, and does not affect later input.
         try busy.submit { [inbox] in inbox.post(.tick) }.wait()
         #expect(batches.wait(forInputs: 4) == [2, 1, 1])
         try group.syncShutdownGracefully()
@@ -71,13 +71,13 @@ import VikTestSupport
     }
 }
 
-/// How many inputs each batch had that the node's loop took.
+/// The number of inputs in each batch that the node's loop took.
 private final class Batches: Sendable {
     private let sizes = Mutex<[Int]>([])
 
     func add(_ size: Int) { sizes.withLock { $0.append(size) } }
 
-    /// The batches once they have so many inputs, or after 10 seconds.
+    /// Returns the batches once they have this many inputs, or after 10 seconds.
     func wait(forInputs count: Int) -> [Int] {
         let deadline = MonotonicClock.nanoseconds + 10_000_000_000
         while sizes.withLock({ $0.reduce(0, +) }) < count, MonotonicClock.nanoseconds < deadline { usleep(1_000) }

@@ -5,17 +5,17 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// Whole nodes in this process, as `vikbench` starts them.
+/// Complete in-process nodes, as `vikbench` starts them.
 @Suite(.ownThreads) struct NodeTests {
-    /// What a write cost on the wire is counted when it is answered, and not with the next tick: a measurement ends
-    /// with the last answer.
+    /// A write's network traffic is counted when it completes, not at the next tick, because a measurement ends with
+    /// the last response.
     @Test func bytesOnTheWireAreCountedWithTheAnswer() throws {
         let counts = try Self.bytesOnTheWire(writes: 8, valueBytes: 64 << 10)
         #expect(counts.count == 8)
         for count in counts { #expect(count >= 64 << 10, "\(counts)") }
     }
 
-    /// Connections of clients count at `-admin-addr` as well: an operator there takes the place of an idle one.
+    /// The connection limit also covers `-admin-addr`: an operator there evicts an idle client.
     @Test func bothListenersShareOneBudget() throws {
         var answers: [[String?]] = []
         try withTemporaryDirectory { directory in
@@ -39,7 +39,7 @@ import VikWire
         #expect(answers == [["200", nil], ["200", nil], ["200", nil]])
     }
 
-    /// - Returns: what the leader had sent for each write by the time it was answered.
+    /// - Returns: what the leader had sent for each write by the time it completed.
     private static func bytesOnTheWire(writes: Int, valueBytes: Int) throws -> [UInt64] {
         var counts: [UInt64] = []
         try withTemporaryDirectory { directory in
@@ -66,9 +66,9 @@ import VikWire
         return counts
     }
 
-    /// Two nodes whose clock ticks far more slowly than writes are answered.
+    /// Two nodes whose clocks tick far more slowly than writes complete.
     private static func startCluster(in directory: String) throws -> [Node] {
-        // An address of loopback that nobody else listens on.
+        // An unused loopback address.
         let network = "127.\(Int.random(in: 1...254)).\(Int.random(in: 1...254))"
         let cluster = try (1...2).map { try HostPort(host: "\(network).\($0)", port: 20_001) }
         var nodes: [Node] = []

@@ -3,13 +3,13 @@ import Testing
 import VikDB
 import VikTestSupport
 
-/// Directories that a start refuses before it touches them.
+/// Directories that are rejected at startup, before they are touched.
 @Suite struct OpenedStoresTests {
-    /// Opens a store in `directory`, of whose two directories `name` has this mode.
+    /// Opens a store in `directory`, with this mode on its subdirectory `name`.
     private static func open(_ directory: String, _ name: String, mode: mode_t) throws(StartError) {
         let settings = NodeSettings(logDirectory: directory + "/wal", tableDirectory: directory + "/tables")
         #expect(mkdir("\(directory)/\(name)", 0o700) == 0)
-        // Not by `mkdir`, which heeds the umask.
+        // Not set with `mkdir`, which applies the umask.
         #expect(chmod("\(directory)/\(name)", mode) == 0)
         _ = try OpenedStores.open(settings, logger: GatewayHarness.silent)
     }

@@ -4,7 +4,7 @@ import Testing
 import VikDB
 import VikWire
 
-/// Who a node is at its start: what is stored, what the cluster answered, what the flags say, in this order.
+/// How a node determines its identity at startup: from stored state, then the cluster's reply, then the flags.
 @Suite struct OwnMemberTests {
     private static let addresses = ["10.0.0.1:8081", "10.0.0.2:8081", "10.0.0.3:8081"]
     private static let cluster = addresses.map { try! HostPort.parse($0) }
@@ -68,7 +68,7 @@ import VikWire
 
     @Test func storedMemberByItsStore() throws {
         let log = LogRecorder()
-        // Neither -cluster nor -replication-port count any more, and no address is looked for on this machine.
+        // -cluster and -replication-port no longer apply, and no local address is looked up.
         let own = try Self.find(
             Self.bootstrap("node1", [try HostPort.parse("192.0.2.1:1")], port: 2), store: Self.store(1),
             stored: Self.stored, log: log)
@@ -86,7 +86,7 @@ import VikWire
         #expect(log.warnings.isEmpty)
     }
 
-    /// Its disk was lost, and the entry that records the new one has not come yet.
+    /// Its disk was lost, and the entry that records the new one has not arrived yet.
     @Test func storedMemberByItsName() throws {
         let own = try Self.find(Self.bootstrap("node1"), store: Self.store(8), stored: Self.stored)
         #expect(own.id == .founder(address: Self.addresses[1]))
@@ -103,7 +103,7 @@ import VikWire
         #expect(own.id == .founder(address: Self.addresses[2]) && own.founders.isEmpty && own.peers.count == 2)
     }
 
-    /// Clusters that an earlier build has bootstrapped keep ids that no founder gets any more.
+    /// Clusters bootstrapped by an older build keep ids that are no longer assigned to founders.
     @Test func storedFounderKeepsItsID() throws {
         let low = MemberID(rawValue: 0xa79f_14d4_3383)
         let cluster = Self.cluster.prefix(2) + [try HostPort.parse("10.0.38.158:8081")]
@@ -125,10 +125,10 @@ import VikWire
         let own = try Self.find(Self.joining("node9"), store: Self.store(9), stored: nil, joined: answer)
         #expect(own.id == Self.joiner.id && own.address?.description == Self.joiner.address)
         #expect(Self.peers(own) == Self.peers(Self.stored.members) && own.founders.isEmpty)
-        // Stopped before its log said so: the answer is newer than what is stored.
+        // It stopped before its log recorded the change, so the reply is newer than the stored state.
         let again = try Self.find(Self.joining("node9"), store: Self.store(9), stored: Self.stored, joined: answer)
         #expect(again.id == own.id && Self.peers(again) == Self.peers(own))
-        // Once it is stored nobody is asked.
+        // Once it is stored, the node does not ask.
         let later = try Self.find(Self.joining("node9"), store: Self.store(9), stored: answer.configuration)
         #expect(later.id == own.id && later.address == own.address)
     }
@@ -149,7 +149,7 @@ import VikWire
         #expect(own.id == fresh.id && own.address == nil && own.peers.isEmpty)
     }
 
-    /// A node that ran alone may become the first of a cluster, and back.
+    /// A standalone node may become the first member of a cluster, and go back to standalone.
     @Test func noLongerAlone() throws {
         let alone = Member(id: .founder(address: ""), store: Self.store(0), address: "", nodeName: "single-node")
         let stored = Configuration(clusterID: Self.clusterID, members: [alone])
@@ -158,7 +158,7 @@ import VikWire
         #expect(own.id == alone.id && own.address == Self.cluster[1] && own.peers.isEmpty && own.founders.isEmpty)
         let refusal = Self.refusal(Self.joining("node0"), store: Self.store(0), stored: stored)
         #expect(refusal.contains("standalone node's data, so it cannot join a cluster"), "\(refusal)")
-        // The others would be empty, and never hear it.
+        // The others would be empty, and would never hear of its data.
         let several = Self.refusal(Self.bootstrap("node0"), store: Self.store(0), stored: stored)
         #expect(several.contains("start it with only its own address, then add"), "\(several)")
 
@@ -201,7 +201,7 @@ import VikWire
             Self.bootstrap("node9", [try HostPort.parse("10.0.0.9:8081")]), store: Self.store(9), stored: Self.stored,
             local: "10.0.0.9")
         #expect(refusal.contains("it was removed") && refusal.contains("start it with -join"), "\(refusal)")
-        // The address of a member that has another name.
+        // The address of a member with a different name.
         #expect(throws: StartError.self) {
             try Self.find(Self.bootstrap("node9"), store: Self.store(9), stored: Self.stored, local: "10.0.0.2")
         }
@@ -222,7 +222,7 @@ import VikWire
         #expect(refusal.contains("a different cluster"), "\(refusal)")
     }
 
-    // MARK: The own address among those of -cluster (invariant 12)
+    // MARK: Finding this node's address in -cluster (invariant 12)
 
     private static func own(
         _ cluster: [String], port: Int = 8081, advertised: String? = nil, _ check: @escaping OwnAddress.HostCheck
@@ -237,7 +237,7 @@ import VikWire
     @Test func ownAddress() throws {
         #expect(try Self.own(["a:8081", "b:8081", "c:8082"]) { $0 == "b" } == "b:8081")
         #expect(try Self.own(["a:8081", "b:8082"], port: 8082) { _ in true } == "b:8082")
-        // A host that does not resolve counts only where no other matches.
+        // A host that does not resolve is considered only if no other matches.
         #expect(try Self.own(["a:8081", "b:8081"]) { $0 == "a" ? nil : true } == "b:8081")
         #expect(try Self.own(["a:8081", "b:8081"]) { $0 == "a" ? nil : false } == "a:8081")
         #expect(try Self.own(["a:8081", "b:8081"], advertised: "a:8081") { _ in true } == "a:8081")
@@ -247,7 +247,7 @@ import VikWire
         #expect(throws: StartError.self) { try Self.own(["a:8081"], advertised: "z:8081") { _ in true } }
     }
 
-    // MARK: Names that take their time
+    // MARK: Slow lookups
 
     private static func patientlyOwn(
         _ cluster: [String], withoutMatch: DispatchTimeInterval = .seconds(60),
@@ -269,13 +269,13 @@ import VikWire
         for local in ["own", "10.0.0.1"] {
             let found = try Self.patientlyOwn(cluster) { host in
                 if host == "hung" { end.wait() }
-                // The port tells that it is another node's.
+                // The port shows that it belongs to another node.
                 if host == "other" { preconditionFailure("it is no candidate") }
                 return host == local
             }
             #expect(found == local + ":8081")
         }
-        // Nor does one that hangs count for more than one that does not resolve.
+        // A name whose lookup hangs is treated like one that does not resolve.
         #expect(
             try Self.patientlyOwn(["hung:8081", "10.0.0.1:8081"], withoutMatch: .milliseconds(50)) { host in
                 if host == "hung" { end.wait() }
@@ -296,7 +296,7 @@ import VikWire
         #expect(found == "slow:8081")
     }
 
-    /// Where looking up works, a mistake in the flags is still found.
+    /// If lookups work, a mistake in the flags is still detected.
     @Test func twoNamesOfThisMachineAreAmbiguous() {
         #expect(throws: StartError.self) {
             try Self.patientlyOwn(["a:8081", "127.0.0.1:8081"], withMatch: .seconds(60)) { _ in true }

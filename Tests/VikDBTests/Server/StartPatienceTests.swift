@@ -2,10 +2,10 @@ import Testing
 import VikDB
 
 @Suite struct StartPatienceTests {
-    /// Seconds, as the clock has them.
+    /// Converts seconds to clock units.
     private static func time(_ seconds: UInt64) -> UInt64 { seconds * 1_000_000_000 }
 
-    /// Without a majority nobody waits for the node for ever, and with one nobody waits for long.
+    /// The wait for the node to start is bounded without a majority, and short with one.
     @Test func othersWaitForAMinute() {
         var patience = StartPatience()
         #expect(!patience.isStarted(isLive: true, isReady: false, at: Self.time(900)), "it reads a long log")

@@ -5,7 +5,7 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// Clients that watch for changes, at a whole node.
+/// Watchers, on a complete node.
 @Suite(.ownThreads) struct WatchTests {
     @Test func eachEntryIsALineOfWhatWasAskedFor() throws {
         try withNode { node in
@@ -40,7 +40,7 @@ import VikWire
         }
     }
 
-    /// What a transaction did can be told long after it.
+    /// A transaction's effects can be reported long afterwards.
     @Test func transactionsTellWhatTheyDid() throws {
         try withNode { node in
             let start = try node.put("a", "1")
@@ -73,7 +73,7 @@ import VikWire
                 let lines = watch.lines(300 - first)
                 #expect(lines.map { Self.id(of: $0) } == ids[first...].map { $0 })
             }
-            // Neither what comes yet nor what another cluster had is a place to go on from.
+            // A watch cannot resume from a future id, or from another cluster's.
             for query in ["since=\(ids[299] + 5)", "since=\(ids[99])&cluster=00000000000000ff"] {
                 let answer = node.client().request("GET", "/kv/watch?\(query)")
                 #expect(answer?.status == 410)
@@ -89,7 +89,7 @@ import VikWire
         }
     }
 
-    /// The state and what follows it fit together, however much is written meanwhile.
+    /// The initial state and the changes after it are consistent, however much is written concurrently.
     @Test func theStateComesFirstAndThenWhatFollows() throws {
         try withNode { node in
             for number in 0..<3_000 { try node.put("p/\(number % 1_500)", "\(number)") }
@@ -119,7 +119,7 @@ import VikWire
         }
     }
 
-    /// All ranges show one state, and what is written meanwhile follows.
+    /// All ranges show the same state, followed by any concurrent writes.
     @Test func severalRangesAreOneState() throws {
         try withNode { node in
             for key in ["a", "b", "c"] { try node.put(key, "1") }
@@ -133,7 +133,7 @@ import VikWire
         }
     }
 
-    /// More than are written to in one turn, all of whom hear of everything.
+    /// More watchers than are served in one turn; all of them receive every change.
     @Test func manyHearTheSame() throws {
         try withNode { node in
             let watches = (0..<300).map { _ in node.watch("?keys_only=true") }
@@ -144,7 +144,7 @@ import VikWire
         }
     }
 
-    /// Whoever is told goodbye may go on behind the id of that line, so all before it must have been sent.
+    /// A watcher may resume after the id in the final line, so all earlier changes must have been sent.
     @Test func aStopIsAnnounced() throws {
         var last = (stream: [String](), poll: HTTPAnswer?.none)
         var id: UInt64 = 0
@@ -191,7 +191,7 @@ import VikWire
         }
     }
 
-    /// One ordinary answer, at once if there is news.
+    /// A single ordinary response, sent immediately if there are changes.
     @Test func clientsMayPoll() throws {
         try withNode { node in
             let first = try node.put("a", "1")
@@ -230,7 +230,7 @@ import VikWire
         }
     }
 
-    /// Silence of the database is told apart from silence of the network.
+    /// An idle database can be distinguished from a dead connection.
     @Test func thoseWhoHearNothingAreToldSo() throws {
         try withNode { node in
             let watch = node.watch("?prefix=x")

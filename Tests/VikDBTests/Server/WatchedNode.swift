@@ -5,7 +5,7 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// A node of its own, and its clients.
+/// A standalone node and its clients.
 struct WatchedNode: Sendable {
     let port: Int
     let stop: @Sendable () -> Void
@@ -14,12 +14,12 @@ struct WatchedNode: Sendable {
 
     func watch(_ query: String, headers: [String] = [], receiveBuffer: Int32? = nil) -> WatchingClient {
         let client = TestClient(port: port, receiveBuffer: receiveBuffer)
-        // A client of HTTP/1.0 gets no chunks.
+        // An HTTP/1.0 client gets no chunked encoding.
         client.send("GET /kv/watch\(query) HTTP/1.0\r\n" + headers.map { "\($0)\r\n" }.joined() + "\r\n")
         return WatchingClient(client: client)
     }
 
-    /// - Returns: the version of what was written.
+    /// - Returns: the version of the write.
     @discardableResult
     func write(_ method: String, _ target: String, _ body: String? = nil) throws -> UInt64 {
         let answer = try #require(client().request(method, target, body))

@@ -7,7 +7,7 @@ import VikDB
 import VikTestSupport
 
 @Suite struct ListenerTests {
-    /// Says a word to each client, and closes the connection.
+    /// Sends a word to each client, and closes the connection.
     private final class Greeting: ChannelInboundHandler {
         typealias InboundIn = ByteBuffer
         static let word = "hello"
@@ -45,7 +45,7 @@ import VikTestSupport
         try await group.shutdownGracefully()
     }
 
-    /// As NIO does after an error that it does not know.
+    /// As NIO does after an unknown error.
     @Test func goesOnWhenItsChannelIsClosed() async throws {
         try await Self.running { group in
             let listener = try Self.listener(at: [try SocketAddress(ipAddress: "127.0.0.1", port: 0)], group)
@@ -57,7 +57,7 @@ import VikTestSupport
             #expect(String(decoding: early.everything(), as: UTF8.self) == Greeting.word)
             for _ in 0..<3 {
                 try await channel.close().get()
-                // Nobody is turned away meanwhile.
+                // No connection is refused in the meantime.
                 let client = TestClient(port: port)
                 #expect(String(decoding: client.everything(), as: UTF8.self) == Greeting.word)
                 channel = try #require(listener.channel)

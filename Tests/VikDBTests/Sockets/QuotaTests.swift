@@ -31,9 +31,9 @@ import VikTestSupport
         #expect(budget.admit(5, of: a) == 1, "an address with all places replaces its own")
         #expect(budget.admit(6, of: b) == 2)
         #expect(budget.admit(7, of: b) == 3)
-        // Both have two: whoever wants a third one gives one up.
+        // Both have two, so either must give one up to get a third.
         #expect(budget.displaced(by: a) == 4 && budget.displaced(by: b) == 6)
-        // Of equal shares that with the oldest holder.
+        // Among equal shares, the one with the oldest holder is chosen.
         #expect(budget.admit(8, of: c) == 4)
         budget.renew(6)
         #expect(budget.admit(9, of: c) == 7)
@@ -58,7 +58,7 @@ import VikTestSupport
         #expect(!budget.remove(5) && budget.remove(3) && budget.total == 0)
     }
 
-    /// Compared with a plain list that is searched from end to end.
+    /// Compared against a plain list with linear search.
     @Test(arguments: Seeds.list(20)) func random(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let sources = try (1...5).map { try Self.source("10.0.0.\($0)") }

@@ -9,8 +9,8 @@ extension TransportNode {
     ///
     /// - Parameters:
     ///   - cluster id: the node's.
-    ///   - credentials: the listener's; nil: it does not encrypt.
-    ///   - accepted: speaks for the listener on each connection.
+    ///   - credentials: the listener's; nil disables encryption.
+    ///   - accepted: acts as the listener on each connection.
     static func dialling(
         clusterID: ClusterID = .zero, _ configure: @escaping @Sendable (inout TransportOptions) -> Void = { _ in },
         as credentials: PeerCredentials? = nil, accepted: @escaping @Sendable (RawPeer) async throws -> Void,
@@ -32,7 +32,7 @@ extension TransportNode {
         for raw in connections.withLock({ $0 }) { try await raw.close() }
     }
 
-    /// The listener answers each Hello as the test says.
+    /// The listener replies to each Hello as the test specifies.
     static func dialling(
         clusterID: ClusterID = .zero, _ configure: @escaping @Sendable (inout TransportOptions) -> Void = { _ in },
         answer: @escaping @Sendable (PeerChannel) -> ByteBuffer,

@@ -5,7 +5,7 @@ import Testing
 import VikDB
 import VikWire
 
-/// A node that asks a member who it is.
+/// A node that asks a member for its own member id.
 @Suite struct JoinClientTests {
     static let request = JoinRequest(store: StoreID(high: 4, low: 4), nodeName: "node4")
     static let reply = JoinReply.member(
@@ -50,7 +50,7 @@ import VikWire
         }
     }
 
-    /// Node 1, which answers `reply`.
+    /// Node 1, which responds with `reply`.
     private static func member(
         secrets: [ClusterSecret] = [], reply: JoinReply = reply, _ body: (TransportNode) async throws -> Void
     ) async throws {
@@ -82,7 +82,7 @@ import VikWire
         }
     }
 
-    /// The answer comes when it is known; who goes before that, or says more meanwhile, costs nothing.
+    /// The reply is sent once it is known. A client that disconnects earlier, or keeps sending, costs nothing.
     @Test func answerMayTakeItsTime() async throws {
         try await Self.member { node in
             node.joinDelay.withLock { $0 = .milliseconds(500) }
@@ -133,7 +133,7 @@ import VikWire
         #expect(await Self.failure(port) == "Connection refused")
     }
 
-    /// Whoever names the API's port in `-join` is told so, with HTTPS there and without.
+    /// Giving the API port in `-join` produces an error that says so, with or without HTTPS.
     @Test func thePortOfAnAPI() async throws {
         for credentials in [nil, Rotating(try APICredentials.test())] {
             try await GatewayHarness.run(credentials: credentials) { gateway in

@@ -4,8 +4,8 @@ import Testing
 import VikDB
 import VikWire
 
-/// Where a node listens whose own entry of the cluster is a name: others must reach it, and nobody else where they need
-/// not.
+/// Where a node listens if its own cluster entry is a host name: peers must reach it, without exposing it more than
+/// necessary.
 @Suite struct ListeningAddressTests {
     private static let names = StubHosts([
         "here.test": .addresses(["127.0.0.1"]), "away.test": .addresses(["192.0.2.7"]), "late.test": .unknown,
@@ -29,7 +29,7 @@ import VikWire
             }
             let own = addresses.map { try! SocketAddress(ipAddress: $0, port: 9) }
             ListeningAddress(own, of: try! HostPort(host: name, port: 9)).find(besides: peers) { address in
-                // As the links to them do, the test keeps them until then.
+                // The test keeps the peers alive until then, as their links would.
                 withExtendedLifetime(peers) { resolver.close() }
                 found.succeed(address?.ipAddress)
             }
@@ -42,7 +42,7 @@ import VikWire
     func nameThatIsALoopbackAddressHere(peers: [String]) async throws {
         #expect(try await Self.find("node1", ["127.0.1.1"], besides: peers) == nil)
         #expect(try await Self.find("node1", ["::1", "127.0.1.1"], besides: peers) == nil)
-        // What it has besides is how others know it.
+        // Its other address is the one that peers know it by.
         #expect(try await Self.find("node1", ["127.0.1.1", "192.0.2.1"], besides: peers) == "192.0.2.1")
         // These say where to listen.
         #expect(try await Self.find("127.0.0.1", ["127.0.0.1"], besides: peers) == "127.0.0.1")
@@ -51,7 +51,7 @@ import VikWire
         }
     }
 
-    /// A cluster on one laptop is not for its network.
+    /// A cluster on one laptop is not exposed to its network.
     @Test func allMembersOnThisMachine() async throws {
         #expect(try await Self.find("node1", ["127.0.1.1"], besides: ["here.test", "127.0.0.1"]) == "127.0.1.1")
     }

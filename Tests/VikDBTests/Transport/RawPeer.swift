@@ -5,14 +5,14 @@ import Testing
 import VikDB
 import VikWire
 
-/// A bare socket that says what the test says, dialled or accepted, encrypted or not.
+/// A raw socket that sends whatever the test specifies: dialled or accepted, encrypted or not.
 final class RawPeer: Sendable {
     private let socket: any Channel
     private let collector: Collector
 
     private struct State {
         var received = ByteBuffer()
-        /// What ``next(_:)`` has not taken yet.
+        /// Bytes that ``next(_:)`` has not consumed yet.
         var unread = ByteBuffer()
         /// Of the node's certificate.
         var fingerprint: CertificateFingerprint?
@@ -43,13 +43,13 @@ final class RawPeer: Sendable {
     private init(_ socket: any Channel, _ collector: Collector) {
         self.socket = socket
         self.collector = collector
-        // Also of a socket that was never active.
+        // Also applies to a socket that was never active.
         socket.closeFuture.whenComplete { _ in collector.state.withLock { $0.isClosed = true } }
     }
 
     /// - Parameters:
-    ///   - host: an address of this machine, which the connection comes from.
-    ///   - credentials: to encrypt with; nil: it does not.
+    ///   - host: the local address to connect from.
+    ///   - credentials: the credentials to encrypt with; nil disables encryption.
     static func dial(
         _ port: Int, from host: String = "127.0.0.1", as credentials: PeerCredentials? = nil
     ) async throws -> RawPeer {
@@ -74,7 +74,7 @@ final class RawPeer: Sendable {
     var received: ByteBuffer { collector.state.withLock { $0.received } }
     var isClosed: Bool { collector.state.withLock { $0.isClosed } }
 
-    /// Waits for the next frame, which must be one that `mode` allows; nil: the connection ended before it.
+    /// Waits for the next frame, which `mode` must allow. Returns nil if the connection closes first.
     func next(_ mode: FrameDecoder.Mode) async throws -> Frame? {
         var frame: Frame?
         try await eventually("a frame or the end") {
@@ -86,7 +86,7 @@ final class RawPeer: Sendable {
         return frame
     }
 
-    /// Waits until the connection is encrypted; nil: it ended before that.
+    /// Waits until the connection is encrypted. Returns nil if it closes first.
     func certificate() async throws -> CertificateFingerprint? {
         try await eventually("an encrypted connection or the end") {
             collector.state.withLock { $0.fingerprint != nil || $0.isClosed }
@@ -98,13 +98,13 @@ final class RawPeer: Sendable {
         try await socket.setOption(.autoRead, value: false).get()
     }
 
-    /// While it is deaf its kernel drops whatever arrives for this socket, as a network does that loses all packets:
-    /// nothing is acknowledged any more.
+    /// While the peer is deaf, the kernel drops all packets for this socket, like a network with total loss, so nothing
+    /// is acknowledged.
     func setDeaf(_ isDeaf: Bool) async throws {
         let filter = UnsafeMutablePointer<SocketFilter>.allocate(capacity: 1)
         defer { filter.deallocate() }
         filter.initialize(to: SocketFilter())
-        // SO_ATTACH_FILTER and SO_DETACH_FILTER of Linux's <asm-generic/socket.h>.
+        // SO_ATTACH_FILTER and SO_DETACH_FILTER from Linux's <asm-generic/socket.h>.
         let option = NIOBSDSocket.Option(rawValue: isDeaf ? 26 : 27)
         let provider = socket as! any SocketOptionProvider
         try await provider.unsafeSetSocketOption(
@@ -130,7 +130,7 @@ final class RawPeer: Sendable {
         if !isClosed { try? await socket.close() }
     }
 
-    /// Listens, and hands each connection on as it is accepted.
+    /// Listens, and hands over each connection as it is accepted.
     static func listen(
         as credentials: PeerCredentials? = nil, _ accepted: @escaping @Sendable (RawPeer) -> Void
     ) async throws -> any Channel {
@@ -165,7 +165,7 @@ extension Hello {
 extension TransportNode {
     /// Dials this node, which must not accept it.
     ///
-    /// - Returns: what it says before it closes the connection; nil: nothing.
+    /// - Returns: what the node sends before it closes the connection, or nil if it sends nothing.
     func refusal(of hello: Hello) async throws -> Hello? {
         let raw = try await RawPeer.dial(port)
         try await raw.send(hello.dialled)
@@ -218,7 +218,7 @@ extension Message {
         .heartbeat(Heartbeat(term: 1, commit: 0, round: round))
     }
 
-    /// An append of `count` entries of `bytes` of values each.
+    /// An append of `count` entries, each with `bytes` bytes of values.
     static func append(after previous: LogIndex, count: Int, bytes: Int) -> Message {
         var command = ByteBuffer()
         let values = stride(from: 0, to: max(1, bytes), by: WireLimits.maxValueBytes).map {

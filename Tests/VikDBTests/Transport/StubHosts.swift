@@ -5,7 +5,7 @@ import Synchronization
 import Testing
 import VikDB
 
-/// Names as a test wants them: each stands for addresses, is unknown, or hangs until the test says otherwise.
+/// Stub host names: each resolves to addresses, is unknown, or hangs until the test changes it.
 final class StubHosts: Sendable {
     enum Answer {
         case addresses([String])
@@ -18,7 +18,7 @@ final class StubHosts: Sendable {
         var lookUps = 0
         var underWay = 0
         var mostUnderWay = 0
-        /// For look-ups that hang.
+        /// For lookups that hang.
         let news = DispatchSemaphore(value: 0)
     }
 
@@ -35,7 +35,7 @@ final class StubHosts: Sendable {
         }
     }
 
-    /// Lets every look-up end.
+    /// Lets every lookup finish.
     func release() {
         for name in names.withLock({ Array($0.keys) }) { set(name, .unknown) }
     }
@@ -45,7 +45,7 @@ final class StubHosts: Sendable {
 
     var lookUp: HostLookUp {
         { [self] name throws(HostLookUpError) in
-            // One that hangs there would hang the test.
+            // A lookup that hangs there would hang the test.
             guard MultiThreadedEventLoopGroup.currentEventLoop == nil else {
                 Issue.record("\(name) is looked up on an event loop")
                 throw HostLookUpError("looked up on an event loop")

@@ -4,15 +4,15 @@ import Testing
 import VikDB
 import VikWire
 
-/// Nodes that prove themselves by certificates of an authority, with and without a secret; and what a change of secrets
-/// or certificates does to connections.
+/// Nodes that authenticate with CA-signed certificates, with and without a secret, and how changing secrets or
+/// certificates affects connections.
 @Suite struct TransportCertificateTests {
     private static let secret = TransportSecretTests.secret
     private static let authority = CertificateAuthority()
     private static let otherAuthority = CertificateAuthority()
 
     /// - Parameters:
-    ///   - authorities: whom the node trusts; nil: it looks at secrets alone.
+    ///   - authorities: the CAs that the node trusts; if nil, it checks only secrets.
     private static func credentials(
         of names: [String] = ["127.0.0.1", "node.example"], signedBy isOther: Bool = false,
         trusting authorities: [[UInt8]]? = [authority.files.certificate], secrets: [ClusterSecret] = []
@@ -54,7 +54,7 @@ import VikWire
         }
     }
 
-    /// How a cluster with a secret comes to certificates: first all show them, then all look.
+    /// How a cluster migrates from a secret to certificates: first all nodes present them, then all verify them.
     @Test func certificatesAreIntroducedNodeByNode() async throws {
         let shown = try Self.credentials(trusting: nil, secrets: [Self.secret])
         let own = try #require(Rotating.knowing([Self.secret]))
@@ -62,7 +62,7 @@ import VikWire
         try await Self.pair(shown, try Self.credentials(secrets: [Self.secret]), Self.expectConnected)
     }
 
-    /// Neither side lets the other in, and one of them says why in these words.
+    /// Neither side accepts the other, and one of them logs this reason.
     private static func expectStrangers(
         _ first: Rotating<PeerCredentials>, _ second: Rotating<PeerCredentials>, because text: String
     ) async throws {
@@ -86,7 +86,7 @@ import VikWire
             try Self.credentials(secrets: [Self.secret]), own, because: "the connection cannot be encrypted")
     }
 
-    /// A certificate does not do for a secret, nor for another host than it names.
+    /// A certificate is not a substitute for a secret, and is valid only for the host it names.
     @Test func certificateIsNotEnough() async throws {
         try await Self.expectStrangers(
             try Self.credentials(secrets: [Self.secret]), try Self.credentials(secrets: [TransportSecretTests.other]),
@@ -117,8 +117,8 @@ import VikWire
 
     // MARK: Changes while nodes run
 
-    /// A secret that replaces another, as docs/operations.md says: no step ends a connection but the last, which ends
-    /// those that were opened by the old secret, and they come back.
+    /// Rotating a secret as in docs/operations.md. Only the last step closes connections: those opened with the old
+    /// secret, which then reconnect.
     @Test func connectionsOfARemovedSecretEnd() async throws {
         let (old, new) = (Self.secret, TransportSecretTests.other)
         let credentials = [try #require(Rotating.knowing([old])), try #require(Rotating.knowing([old]))]
@@ -156,7 +156,7 @@ import VikWire
             try await eventually("the end of all four") {
                 nodes.allSatisfy { $0.seen.withLock { $0.disconnected.count >= 2 } }
             }
-            // The second node's certificate is of the authority that the first no longer trusts.
+            // The second node's certificate is from the CA that the first no longer trusts.
             try await eventually("the reason") {
                 nodes[0].log.warnings.contains { $0.contains("the connection cannot be encrypted") }
             }

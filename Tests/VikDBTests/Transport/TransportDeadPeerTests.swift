@@ -5,7 +5,7 @@ import Testing
 import VikDB
 import VikWire
 
-/// Connections whose other end is gone without a word: found out by the node, not by the kernel.
+/// Connections whose peer disappears silently are detected by the node, not by the kernel.
 @Suite struct TransportDeadPeerTests {
     private static let peer = MemberID(rawValue: 3)
 
@@ -46,7 +46,7 @@ import VikWire
         }
     }
 
-    /// It sends nothing on a connection that it accepted, so nothing but probes tells.
+    /// It sends nothing on an inbound connection, so only probes can detect the loss.
     @Test func acceptedConnectionsAreProbed() async throws {
         let node = TransportNode(1, logLevel: .debug)
         try await TransportNode.running([node]) {

@@ -6,13 +6,13 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// Peers that are named, not numbered: names that hang, fail, change, and stand for several addresses.
+/// Peers given by host name: names that hang, fail, change, or resolve to several addresses.
 @Suite struct TransportNamesTests {
     private static func named(_ name: String, _ node: TransportNode) throws -> (member: MemberID, address: HostPort) {
         (node.member, try HostPort(host: name, port: node.port))
     }
 
-    /// Look-ups are given up on at once, and hang for as long as the test runs.
+    /// Lookups time out immediately, and hang for the rest of the test.
     private static func running(
         _ nodes: [TransportNode], _ hosts: StubHosts, _ body: () async throws -> Void
     ) async throws {
@@ -23,7 +23,7 @@ import VikWire
     private static func start(_ node: TransportNode, _ hosts: StubHosts) async throws {
         try await node.start {
             $0.lookUp = hosts.lookUp
-            // Long enough for the thread of one that does not hang, beside other tests.
+            // Long enough for a working lookup's thread to finish while other tests run.
             $0.lookUpTimeout = .milliseconds(500)
         }
     }
@@ -52,7 +52,7 @@ import VikWire
             #expect(hosts.lookUps(of: "four.test") == 1 && hosts.lookUps(of: "five.test") == 1)
             #expect(slow() == 4, "one line for each channel: \(node.log.warnings)")
             #expect(hosts.lookUps(of: "127.0.0.1") == 0)
-            // Taken out and put in again, it still hangs, and is not looked up beside that.
+            // After the peer is removed and re-added, its lookup still hangs, and no second one starts.
             try await node.setPeers([second])
             try await node.setPeers(hung + [(second.member, second.address)])
             try await eventually("word of them again") { slow() == 8 }
@@ -92,7 +92,7 @@ import VikWire
             try await node.setPeers([Self.named("two.test", peer)])
             try await eventually("its links") { node.seen.withLock { $0.up.count } == 2 }
 
-            // The last time the look-up of the time before still hangs.
+            // In the last round, the previous round's lookup still hangs.
             for (answer, word) in [
                 (StubHosts.Answer.unknown, "not known"), (.hangs, "takes too long"), (.hangs, "takes too long"),
             ] {
@@ -161,7 +161,7 @@ import VikWire
         }
     }
 
-    /// Where a node listens may be a name as well.
+    /// The listening address may also be a host name.
     @Test func ownName() async throws {
         let hosts = StubHosts(["own.test": .addresses(["127.0.0.1"]), "hung.test": .hangs])
         let (node, unknown, hung) = (TransportNode(1), TransportNode(2), TransportNode(3))
@@ -181,7 +181,8 @@ import VikWire
         }
     }
 
-    /// A look-up that hangs when a node stops: whoever waits is told, and the thread that is left keeps nothing of it.
+    /// A lookup that hangs when a node stops: waiters are notified, and the leftover thread retains nothing of the
+    /// node.
     @Test func nothingIsLeftOfAStop() async throws {
         let hosts = StubHosts(["hung.test": .hangs])
         defer { hosts.release() }
@@ -213,7 +214,7 @@ import VikWire
         let node = TransportNode(1)
         try await TransportNode.running([node]) {
             try await Self.start(node, hosts)
-            // More names than members there can be: those of peers that are none any more still hang.
+            // More names than the maximum number of members, because lookups for former peers still hang.
             let most = WireLimits.maxMembers - 1
             var begun = 0
             for start in stride(from: 0, to: names.count, by: most) {

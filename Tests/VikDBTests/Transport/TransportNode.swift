@@ -7,16 +7,16 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// A ``PeerTransport`` on a loop of its own over real sockets, and what its delegate was told.
+/// A ``PeerTransport`` on its own loop with real sockets, and a record of its delegate calls.
 final class TransportNode: Sendable {
     let member: MemberID
     let store: StoreID
     let nodeName: String
-    /// What a node that joins is told.
+    /// The reply to a joining node.
     let joinReply = Mutex<JoinReply?>(.unknown)
-    /// After this time; nil: at once.
+    /// The delay before the reply; nil means none.
     let joinDelay = Mutex<TimeAmount?>(nil)
-    /// The stores that the delegate refuses, and that it holds to be on record.
+    /// The stores that the delegate rejects, and those that it considers to be on record.
     let stores = Mutex<(refused: StoreID?, onRecord: StoreID?)>((nil, nil))
     let seen = Mutex(Seen())
     let log: LogRecorder
@@ -24,7 +24,7 @@ final class TransportNode: Sendable {
     private let parts: NIOLoopBoundBox<(transport: PeerTransport, delegate: Delegate)?>
     private let bound = Mutex((host: "127.0.0.1", port: 0))
 
-    /// What the delegate was told so far.
+    /// The delegate calls so far.
     struct Seen: Sendable {
         struct Link: Hashable, Sendable {
             let member: MemberID
@@ -33,18 +33,18 @@ final class TransportNode: Sendable {
 
         var messages: [(message: Message, from: MemberID)] = []
         var batches = 0
-        /// Messages that no ``TransportDelegate/transportReadComplete()`` followed yet.
+        /// Messages not yet followed by a ``TransportDelegate/transportReadComplete()``.
         var unfinished = 0
         var connected: [Link] = []
         var disconnected: [Link] = []
         var accepted: [Hello] = []
         var greeted: [Hello] = []
-        /// Peers that said that this node is no member.
+        /// Peers that reported that this node is not a member.
         var unknownTo: [Hello] = []
         var joinRequests: [JoinRequest] = []
         /// Peers that said that another store is on record for this node.
         var refusedBy: [Hello] = []
-        /// What was noted before each Hello that was answered.
+        /// What was recorded before each Hello that got a reply.
         var acknowledged: [AcknowledgedLog?] = []
 
         /// Links that are up now.
@@ -138,9 +138,9 @@ final class TransportNode: Sendable {
     var port: Int { bound.withLock { $0.port } }
     var address: HostPort { get throws { try bound.withLock { try HostPort(host: $0.host, port: $0.port) } } }
 
-    /// Starts without peers: whose ports are known only once they listen.
+    /// Starts without peers, because their ports are known only once they listen.
     ///
-    /// - Parameter announcedPort: what its handshakes say; nil: one where nobody listens.
+    /// - Parameter announcedPort: the port in its handshakes; nil means an unused port.
     func start(
         host: String = "127.0.0.1", port: Int = Ports.take(), announcedPort: Int? = nil,
         clusterID: ClusterID = .zero,
@@ -151,7 +151,7 @@ final class TransportNode: Sendable {
             var options = TransportOptions(seed: member.rawValue)
             options.minRetryDelay = .milliseconds(5)
             options.maxRetryDelay = .milliseconds(50)
-            // Tests that want to see it pass shorten it; others may be held up by those that run beside them.
+            // Tests of this timeout shorten it; the rest may be delayed by concurrent tests.
             options.handshakeTimeout = .seconds(60)
             configure(&options)
             let delegate = Delegate(
@@ -207,9 +207,9 @@ final class TransportNode: Sendable {
         try await onLoop { $0.refuse(member, reason: "a test") }
     }
 
-    /// As if an accept had failed so.
+    /// Simulates an accept that fails with this error.
     ///
-    /// - Returns: whether it goes on accepting at once.
+    /// - Returns: whether it resumes accepting immediately.
     func failAccept(_ code: CInt) async throws -> Bool {
         try await loop.flatSubmit { [self] in
             let socket = parts.value!.transport.serverSocket!
@@ -226,7 +226,7 @@ final class TransportNode: Sendable {
         }
     }
 
-    /// Waits until it accepts again, which it does by itself.
+    /// Waits until it resumes accepting, which happens automatically.
     func startsAccepting() async throws {
         while try await !isAccepting { try await Task.sleep(for: .milliseconds(5)) }
     }
@@ -243,7 +243,7 @@ final class TransportNode: Sendable {
         try await loop.submit { [self] in parts.value = nil }.get()
     }
 
-    /// Closes the transport in one go with every timer that is due within `stall`.
+    /// Closes the transport in the same turn as every timer that is due within `stall`.
     func closeTogetherWithTimers(stall: TimeAmount) async throws {
         try await loop.submit { [self] in
             loop.assumeIsolated().scheduleTask(in: .nanoseconds(1)) { [self] in
@@ -255,7 +255,7 @@ final class TransportNode: Sendable {
         }.get()
     }
 
-    /// Closes the transport, and then uses it as `body` says.
+    /// Closes the transport, and then runs `body` on it.
     func closing(_ body: @escaping @Sendable (PeerTransport) -> Void) async throws {
         try await onLoop { transport in
             _ = transport.close()
@@ -282,7 +282,7 @@ final class TransportNode: Sendable {
         }
     }
 
-    /// Runs `body` and stops the nodes afterwards, come what may.
+    /// Runs `body` and always stops the nodes afterwards.
     static func running(_ nodes: [TransportNode], _ body: () async throws -> Void) async throws {
         do {
             try await body()
@@ -294,7 +294,7 @@ final class TransportNode: Sendable {
     }
 }
 
-/// Waits for `condition`, for a minute at most: tests that run beside this one may keep both sides of it waiting.
+/// Waits up to a minute for `condition`, because concurrent tests may delay both sides.
 func eventually(
     _ what: String, at location: SourceLocation = #_sourceLocation, _ condition: () throws -> Bool
 ) async throws {
@@ -308,7 +308,7 @@ func eventually(
     }
 }
 
-/// Keeps log lines of level warning, or another, and above.
+/// Records log lines at or above a level, which defaults to warning.
 final class LogRecorder: Sendable {
     private let kept = Mutex<[String]>([])
     private let level: Logger.Level

@@ -6,9 +6,9 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// Peers that come, move and go while a node runs, and peers that know better.
+/// Peers that are added, moved and removed while a node runs, and peers with newer information.
 @Suite struct TransportPeersTests {
-    /// Whom a node refuses loses its connections, both ways, and gets new ones; nobody else loses any.
+    /// A rejected peer loses its connections in both directions, and reconnects. Other peers are unaffected.
     @Test func refused() async throws {
         try await TransportNode.cluster(3) { nodes in
             let before = nodes[0].seen.withLock { $0.accepted.count { $0.member == nodes[1].member } }
@@ -79,7 +79,7 @@ import VikWire
         }
     }
 
-    /// Whoever dials is up, so it is dialled at once, however long the pause still is.
+    /// A peer that dials in is up, so it is dialled immediately, whatever the remaining backoff.
     @Test func peerThatDialsIsDialledAtOnce() async throws {
         let (node, peer) = (TransportNode(1), TransportNode(2))
         try await TransportNode.running([node, peer]) {
@@ -100,8 +100,8 @@ import VikWire
         }
     }
 
-    /// A peer that has moved dials this node, whose configuration does not say so yet: whether nobody is at its former
-    /// address any more, or another member.
+    /// A peer that has moved dials this node, whose configuration is still out of date. Its old address is either
+    /// unused or taken by another member.
     @Test(arguments: [false, true]) func peerThatMovedIsDialledWhereItSays(isAddressTaken: Bool) async throws {
         let (node, peer, other) = (TransportNode(1, logLevel: .notice), TransportNode(2), TransportNode(3))
         try await TransportNode.running([node, peer, other]) {
@@ -121,7 +121,7 @@ import VikWire
             try await eventually("an answer") { peer.seen.withLock { $0.messages.count == 1 } }
             #expect(node.log.warnings.count { $0.contains("the one that it announces") } == 1)
 
-            // Once the configuration names an address, that counts.
+            // Once the configuration names an address, that address is used.
             let last = TransportNode(2)
             try await TransportNode.running([last]) {
                 try await last.start()
@@ -149,7 +149,7 @@ import VikWire
         }
     }
 
-    // MARK: No member any more
+    // MARK: No longer a member
 
     private static let clusterID = ClusterID(high: 1, low: 1)
 
@@ -169,13 +169,13 @@ import VikWire
             #expect(node.log.warnings.count == 1, "\(node.log.warnings)")
             #expect(node.seen.withLock { $0.accepted.isEmpty })
 
-            // It is asked again, in case it is added again.
+            // It keeps retrying, in case it is re-added.
             try await node.setPeers([former])
             try await eventually("its links") { former.seen.withLock { $0.up.count == 2 } }
         }
     }
 
-    /// A raw dialler that is no peer: what it gets before the connection closes.
+    /// What a raw dialler that is not a peer receives before the connection closes.
     private static func answer(_ change: (inout Hello) -> Void) async throws -> Hello? {
         let node = TransportNode(1)
         var answer: Hello?
@@ -202,9 +202,9 @@ import VikWire
             } == nil)
     }
 
-    /// An empty node learns that it is unknown here, and nothing else, so that it bootstraps no cluster.
+    /// An empty node learns only that it is unknown here, so that it does not bootstrap a cluster.
     ///
-    /// - Parameter expected: whom it expects at the address; only a founder has the id that an address stands for.
+    /// - Parameter expected: the member it expects at the address; only a founder's id is derived from its address.
     @Test(arguments: [1, 2])
     func emptyNodeIsToldThatItIsUnknown(expected: UInt64) async throws {
         let answer = try #require(

@@ -72,7 +72,7 @@ import VikWire
     @Test func earlierBuildsProveTheSecretWhenTheyAreDialled() async throws {
         let accepted: @Sendable (RawPeer) async throws -> Void = { raw in
             try await eventually("something") { raw.received.readableBytes > 0 || raw.isClosed }
-            // As an earlier build does with what it does not know.
+            // As an older build does with input that it does not recognize.
             guard raw.received.getInteger(at: 0) != UInt8(0x16) else { return try await raw.close() }
             guard let frame = try await raw.next(.authenticationChallenge) else { return }
             let nonce = try AuthenticationChallenge(from: frame).nonce
@@ -90,7 +90,7 @@ import VikWire
         }
     }
 
-    /// Who proves nothing is let in by `any` alone, who does not encrypt by neither without the flag.
+    /// Only `any` accepts an unauthenticated peer, and without the flag no unencrypted peer is accepted.
     @Test(arguments: [nil, .proved, .any] as [PlainPeers?]) func aPlainHello(plainPeers: PlainPeers?) async throws {
         try await Self.accepting(plainPeers) { node in
             let raw = try await RawPeer.dial(node.port)

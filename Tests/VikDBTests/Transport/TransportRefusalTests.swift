@@ -5,7 +5,7 @@ import Testing
 import VikDB
 import VikWire
 
-/// Connections that break the protocol: each is closed alone.
+/// Connections that violate the protocol are closed without affecting others.
 @Suite struct TransportRefusalTests {
     /// Node 1, whose peers are 2 (which runs) and 3 (which the test plays).
     private static func pair(
@@ -92,7 +92,7 @@ import VikWire
     @Test func refusalIsLoggedOnceForEachCause() async throws {
         try await Self.pair { node, _ in
             let before = node.log.warnings.count
-            // In turn, as two nodes on one machine would be.
+            // Alternating, as two nodes on one machine would.
             for _ in 0..<5 {
                 for name in ["an unknown member", "another cluster"] {
                     let raw = try await RawPeer.dial(node.port)

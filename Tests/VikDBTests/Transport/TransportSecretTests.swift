@@ -5,7 +5,7 @@ import Testing
 import VikDB
 import VikWire
 
-/// Nodes of a cluster with a secret, and others.
+/// Nodes with and without the cluster secret.
 @Suite struct TransportSecretTests {
     static let secret = ClusterSecret(key: Array("the secret of these tests".utf8))
     static let other = ClusterSecret(key: Array("another secret altogether".utf8))
@@ -39,7 +39,7 @@ import VikWire
         }
     }
 
-    /// Each step of replacing a secret, half-way: one node has taken it, the other has not.
+    /// Halfway through each step of rotating a secret: one node has taken the step, and the other has not.
     @Test(arguments: [
         ([secret], [secret, other]), ([secret, other], [other, secret]), ([other, secret], [other]),
     ])
@@ -52,7 +52,7 @@ import VikWire
         }
     }
 
-    /// Nobody gets through, and both logs say what to look at.
+    /// Neither node connects, and both logs say what to check.
     private static func strangers(
         _ first: [ClusterSecret], _ second: [ClusterSecret], firstLogs: [String], secondLogs: [String]
     ) async throws {
@@ -65,7 +65,7 @@ import VikWire
             try await Task.sleep(for: .milliseconds(200))
             for (node, texts) in zip(nodes, [firstLogs, secondLogs]) {
                 #expect(node.seen.withLock { $0.greeted.isEmpty && $0.accepted.isEmpty })
-                // Each link of two, and the listener once for all.
+                // One for each of the two links, and one for the listener.
                 #expect(node.log.warnings.count <= 3, "\(node.log.warnings)")
                 #expect(node.log.warnings.allSatisfy { line in texts.contains { line.contains($0) } })
             }
@@ -91,7 +91,7 @@ import VikWire
 
     // MARK: The test dials
 
-    /// Encrypts like any node, and does not know the secret by itself.
+    /// Encrypts like any node, but does not itself know the secret.
     private static let stranger = PeerCredentials([other])
     private static let hello = Hello.from(3, to: 1, .control)
     private static let nothing = CertificateFingerprint(of: [])
@@ -119,7 +119,7 @@ import VikWire
         AuthenticationProof(proof: secret.proof(of: prover, dialler: dialler, acceptor: acceptor))
     }
 
-    /// The connection ends without a word of the node.
+    /// The node closes the connection without sending anything.
     private static func expectRefused(_ raw: RawPeer, _ node: TransportNode, _ what: String) async throws {
         try await eventually("the end of a connection with \(what)") { raw.isClosed }
         #expect(raw.received.readableBytes == 0, "\(what)")
@@ -132,7 +132,7 @@ import VikWire
             let acceptor = try #require(try await raw.certificate())
             var bytes = Self.proof(acceptor: acceptor).frame
             bytes.writeImmutableBuffer(Self.hello.dialled)
-            // Pieces of a frame come as well as whole ones.
+            // A fragmented frame works just like a whole one.
             for byte in bytes.readableBytesView { try await raw.send(ByteBuffer(integer: byte)) }
             let answer = try AuthenticationProof(from: try #require(try await raw.next(.authenticationProof))).proof
             #expect(
@@ -146,7 +146,7 @@ import VikWire
         }
     }
 
-    /// Of connections that do not encrypt, and of encrypted ones in place of the proof.
+    /// Sent on unencrypted connections, and on encrypted ones in place of the proof.
     @Test(arguments: [nil, stranger])
     func nothingElseIsAnswered(credentials: PeerCredentials?) async throws {
         let firsts: [(String, ByteBuffer)] = [
@@ -206,13 +206,13 @@ import VikWire
         }
     }
 
-    /// The time of the handshake covers all before it.
+    /// The handshake timeout also covers everything before the handshake.
     @Test func slowStrangersAreClosed() async throws {
         try await Self.accepting({ $0.handshakeTimeout = .milliseconds(300) }) { node in
             let silent = try await RawPeer.dial(node.port)
             let encrypted = try await RawPeer.dial(node.port, as: Self.stranger)
             let proven = try await RawPeer.dial(node.port, as: Self.stranger)
-            // It may be too late already, as it should.
+            // It may already have timed out, which is correct.
             if let acceptor = try await proven.certificate() {
                 try? await proven.send(Self.proof(acceptor: acceptor).frame)
             }
@@ -221,7 +221,7 @@ import VikWire
         }
     }
 
-    /// From an address where no peer is, each in its turn.
+    /// One after another, from an address that has no peer.
     @Test func strangersEncryptOneAfterTheOther() async throws {
         try await Self.accepting { node in
             var raws: [RawPeer] = []
@@ -242,7 +242,7 @@ import VikWire
 
     // MARK: The test is dialled
 
-    /// Node 1 with the secret dials the test, which encrypts and answers each proof.
+    /// Node 1 with the secret dials the test, which encrypts and replies to each proof.
     private static func dialling(
         answer: @escaping @Sendable (AuthenticationProof, _ dialler: CertificateFingerprint) -> ByteBuffer,
         _ body: (TransportNode, _ connections: () -> [RawPeer]) async throws -> Void
@@ -306,7 +306,7 @@ import VikWire
         }
     }
 
-    /// What a node says to a listener that does not answer in TLS names nobody and nothing.
+    /// A node reveals no identifying data to a listener that does not respond with TLS.
     @Test func listenerThatDoesNotEncrypt() async throws {
         let accepted: @Sendable (RawPeer) async throws -> Void = { raw in
             try await eventually("something") { raw.received.readableBytes > 0 || raw.isClosed }
@@ -322,7 +322,7 @@ import VikWire
         }
     }
 
-    /// Two nodes whose connection somebody takes over: encrypted on both sides of him, with his own certificate.
+    /// A man in the middle between two nodes, who encrypts both sides with a separate certificate.
     @Test func relayThatDecryptsGetsNothingThrough() async throws {
         let far = TransportNode(3)
         let refusals = Mutex(0)
@@ -349,7 +349,7 @@ import VikWire
 }
 
 extension Rotating<PeerCredentials> {
-    /// Nil if there are no secrets: then a node does not encrypt.
+    /// Nil if there are no secrets, in which case a node does not encrypt.
     static func knowing(_ secrets: [ClusterSecret]) -> Rotating? {
         secrets.isEmpty ? nil : Rotating(PeerCredentials(secrets))
     }

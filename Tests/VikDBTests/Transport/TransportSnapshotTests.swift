@@ -4,7 +4,7 @@ import Testing
 import VikDB
 import VikWire
 
-/// The third connection, which is there while a snapshot is sent.
+/// The third connection, which exists while a snapshot is being sent.
 @Suite struct TransportSnapshotTests {
     private static func offer(_ transfer: UInt64) -> Message {
         .snapshotOffer(SnapshotOffer(term: 1, transfer: transfer, index: 5, indexTerm: 1, estimatedBytes: 0))
@@ -50,7 +50,7 @@ import VikWire
 
             try await sender.openSnapshotConnection(to: receiver.member)
             try await eventually("the link again") { Self.link(sender, to: receiver) }
-            // The others have not noticed any of it.
+            // The others are unaffected.
             #expect(sender.seen.withLock { $0.disconnected.map(\.channel) } == [.snapshot])
             #expect(receiver.seen.withLock { $0.disconnected.isEmpty })
         }
@@ -94,7 +94,7 @@ import VikWire
             try await nodes[0].setPeers([nodes[2]])
             try await eventually("the end of one") { !Self.link(nodes[0], to: nodes[1]) }
             #expect(Self.link(nodes[0], to: nodes[2]))
-            // As a peer anew it is dialled, but its snapshot is another matter.
+            // Once re-added as a peer it is dialled, but its snapshot connection is not.
             try await nodes[0].setPeers([nodes[1], nodes[2]])
             try await eventually("its links") { nodes[0].seen.withLock { $0.up.count == 5 } }
             #expect(!Self.link(nodes[0], to: nodes[1]))

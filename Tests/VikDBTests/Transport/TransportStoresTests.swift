@@ -5,11 +5,11 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// Peers that show another store than the one on record, and what handshakes tell of logs.
+/// Peers that present a different store from the one on record, and what handshakes report about logs.
 @Suite struct TransportStoresTests {
     private static let clusterID = ClusterID(high: 1, low: 1)
 
-    /// Both sides say why, once; the dialler is told, and goes on asking.
+    /// Both sides log the reason once; the dialler is told, and keeps retrying.
     @Test func refusedStoreIsTold() async throws {
         let (node, former) = (TransportNode(1), TransportNode(3))
         try await TransportNode.running([node, former]) {
@@ -25,7 +25,7 @@ import VikWire
             #expect(node.seen.withLock { $0.connected.isEmpty && $0.accepted.isEmpty })
             #expect(former.seen.withLock { $0.connected.isEmpty })
             #expect(former.log.warnings.count { $0.contains("others are on record for this member") } == 2)
-            // Two links that are refused, and whoever dials.
+            // Two rejected links, and the inbound dialler.
             #expect(node.log.warnings.count { $0.contains("a store that the test refuses") } == 3)
 
             node.stores.withLock { $0.refused = nil }
@@ -35,7 +35,7 @@ import VikWire
         }
     }
 
-    /// What a raw dialler of a store that is refused gets before the connection closes.
+    /// What a raw dialler with a rejected store receives before the connection closes.
     private static func answer(_ change: (inout Hello) -> Void) async throws -> Hello? {
         let (node, other) = (TransportNode(1), TransportNode(3))
         var answer: Hello?
@@ -51,14 +51,14 @@ import VikWire
         return answer
     }
 
-    /// An earlier build would break off at a flag that it does not know.
+    /// An older build would disconnect on an unknown flag.
     @Test func onlyWhoUnderstandsIsTold() async throws {
         let answer = try #require(try await Self.answer { $0.features = HelloFeatures.own.rawValue })
         #expect(answer.isStoreRefused && answer.channel == .bulk && answer.peer == MemberID(rawValue: 3))
         #expect(try await Self.answer { _ in } == nil)
     }
 
-    /// An answer has the end of the log and the features that the dialler knows, and no others.
+    /// A reply has the end of the log, and only the features that the dialler knows.
     @Test func answerHasWhatTheDiallerUnderstands() async throws {
         let end = LogEnd(term: 3, durableIndex: 9, durableTerm: 2, commitIndex: 8, commitTerm: 2)
         for (features, isTold) in [(UInt64(0), false), (HelloFeatures.logEnd.rawValue, true), (.max, true)] {
@@ -79,7 +79,7 @@ import VikWire
         }
     }
 
-    /// What this node knew is what it knew when it said Hello.
+    /// This node's knowledge is captured at the time it sends its Hello.
     @Test func knowledgeIsOfTheTimeOfTheHello() async throws {
         try await TransportNode.cluster(2) { nodes in
             for (node, peer) in zip(nodes, nodes.reversed()) {
@@ -91,7 +91,7 @@ import VikWire
         }
     }
 
-    /// A connection of another store does not drive out that of the store on record; the other way round it does.
+    /// A connection from another store does not displace one from the store on record, but the reverse does happen.
     @Test func storeOnRecordDrivesOthersOut() async throws {
         let (node, other) = (TransportNode(1), TransportNode(3))
         try await TransportNode.running([node]) {

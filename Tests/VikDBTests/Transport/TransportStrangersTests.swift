@@ -3,9 +3,9 @@ import Testing
 import VikDB
 import VikWire
 
-/// Connections that say nothing: they keep neither members nor each other out.
+/// Silent connections lock out neither members nor each other.
 @Suite struct TransportStrangersTests {
-    /// From another machine, or from that of the peers.
+    /// From another machine, or from the peers' machine.
     @Test(arguments: ["127.0.0.9", "127.0.0.1"])
     func membersFindEachOtherAmongThem(host: String) async throws {
         let nodes = [TransportNode(1), TransportNode(2)]
@@ -13,7 +13,7 @@ import VikWire
             var strangers: [RawPeer] = []
             for node in nodes {
                 try await node.start()
-                // A member at 127.0.0.1 that does not run.
+                // A member at 127.0.0.1 that is not running.
                 try await node.setPeers([(MemberID(rawValue: 3), try HostPort(host: "127.0.0.1", port: 1))])
                 for _ in 0..<70 { strangers.append(try await RawPeer.dial(node.port, from: host)) }
             }

@@ -5,7 +5,7 @@ import Testing
 import VikDB
 import VikWire
 
-/// Transports that keep the protocol, among themselves.
+/// Communication between transports that follow the protocol.
 @Suite struct TransportTests {
     @Test func handshakeTellsEachSideWhoTheOtherIs() async throws {
         let nodes = [TransportNode(1), TransportNode(2)]
@@ -39,7 +39,7 @@ import VikWire
         }
     }
 
-    /// Without descriptors or memory for a connection the listener waits a moment, and goes on.
+    /// When it runs out of descriptors or memory for a connection, the listener pauses briefly and then resumes.
     @Test(.timeLimit(.minutes(1)), arguments: [EMFILE, ENFILE, ENOBUFS, ENOMEM])
     func whatCannotBeAcceptedWaits(code: CInt) async throws {
         try await TransportNode.cluster(2) { nodes in
@@ -165,7 +165,7 @@ import VikWire
             try await nodes[0].setPeers([nodes[1]])
             try await nodes[1].setPeers([nodes[0]])
             try await eventually("both links") { nodes[0].seen.withLock { $0.up.count } == 2 }
-            // A heartbeat's frame has 36 bytes: 27 stay below the limit, the next one is above it.
+            // A heartbeat frame is 36 bytes: 27 of them stay below the limit, and the next exceeds it.
             let messages = (0..<100).map { Message.heartbeat(round: $0) }
             try await nodes[0].send(messages, to: nodes[1].member)
             try await nodes[0].send([.heartbeat(round: 1_000)], to: nodes[1].member)

@@ -4,7 +4,8 @@ import PackageDescription
 let strict: [SwiftSetting] = [
     .swiftLanguageMode(.v6),
     .enableUpcomingFeature("ExistentialAny"),
-    .enableUpcomingFeature("MemberImportVisibility"),
+    // A debug build attributes glibc's types to whichever C module a batch of files loads first, and would reject them.
+    .enableUpcomingFeature("MemberImportVisibility", .when(configuration: .release)),
     .treatAllWarnings(as: .error),
 ]
 

@@ -203,7 +203,7 @@ extension HTTPFailure {
         switch refusal {
         case .noSuchMember(let nodeName): HTTPFailure(.memberNotFound, "no member is named \(nodeName)")
         case .notReady(let why), .busy(let why), .impossible(let why): HTTPFailure(.notReady, why)
-        case .notLeader: HTTPFailure(.notReady, "the member does not answer")
+        case .notLeader: HTTPFailure(.notReady, "the member is not responding")
         }
     }
 

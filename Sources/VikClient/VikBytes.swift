@@ -1,7 +1,7 @@
 import FoundationEssentials
 
 /// A type that can be used as a key or a value. Strings are stored as UTF-8, without normalization.
-public protocol VikBytesConvertible {
+public protocol VikBytesConvertible: Sendable {
     var vikBytes: VikBytes { get }
 }
 

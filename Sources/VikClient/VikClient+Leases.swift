@@ -41,7 +41,7 @@ extension VikClient {
     /// If renewals fail, `body` is cancelled a fifth of `ttl` before the lease can expire. A revocation by someone else
     /// is noticed at the next renewal. Either way the call throws ``VikError/Code/leaseLost`` once `body` has returned.
     public func withLease<Value: Sendable>(
-        ttl: Duration = .seconds(30), _ body: @escaping @Sendable (Lease) async throws -> Value
+        ttl: Duration = .seconds(30), @_inheritActorContext _ body: @escaping @Sendable (Lease) async throws -> Value
     ) async throws -> Value {
         let keeper = try await LeaseKeeper(self, ttl: ttl)
         return try await keeper.hold(orThrow: .leaseLost) { try await body(keeper.lease) }
@@ -125,7 +125,7 @@ final class LeaseKeeper: Sendable {
         monitor: @escaping @Sendable () async -> String?
     ) async -> Result<Value, any Error> {
         let work = Task { try await body() }
-        let monitoring = Task(executorPreference: EventLoopTaskExecutor(pool.dedicatedRouter().dialer)) {
+        let monitoring = Task(executorPreference: EventLoopTaskExecutor(pool.dialer)) {
             defer { work.cancel() }
             return await monitor()
         }

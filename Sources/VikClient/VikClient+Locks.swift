@@ -16,8 +16,8 @@ extension VikClient {
     /// Runs `body` while holding a cluster-wide lock, the same one that `vikdb lock` takes.
     ///
     /// If the lock's lease cannot be renewed or someone changes its key, `body` is cancelled, and the call throws
-    /// ``VikError/Code/lockLost`` once `body` has returned. The lock is neither reentrant nor fair. Each
-    /// call uses two connections of its own, even while it waits.
+    /// ``VikError/Code/lockLost`` once `body` has returned. The lock is not reentrant. Tasks that share a
+    /// client get it in order of arrival; among clients there is no order.
     ///
     /// A paused process can outlive its lock without noticing, so guard writes with the fencing token: by the condition
     /// `.version(of: name, .equal, fence)` in a transaction, or by a resource that rejects older tokens.
@@ -26,15 +26,20 @@ extension VikClient {
     ///   - name: The key that represents the lock.
     ///   - ttl: How long the lock stays held if this process dies.
     ///   - wait: How long to wait for another holder before throwing ``VikError/Code/lockHeld``; by default forever.
-    ///   - body: Receives the fencing token, which grows from each holder to the next.
+    ///   - body: Receives the fencing token, which grows from each holder to the next. Runs on the caller's actor.
     /// - Returns: The result of `body`.
     public func withLock<Value: Sendable>(
         _ name: some VikBytesConvertible, ttl: Duration = .seconds(30), wait: Duration? = nil,
-        _ body: @escaping @Sendable (_ fence: UInt64) async throws -> Value
+        @_inheritActorContext _ body: @escaping @Sendable (_ fence: UInt64) async throws -> Value
     ) async throws -> Value {
         let key = name.vikBytes
         let attempt = LockAttempt(key: key, path: try Self.path(of: key), deadline: wait.map { .now + $0 })
-        var backoff = Backoff(try pool.get().dedicatedRouter().dialer)
+        let dialer = try pool.get().dialer
+        let queue = lockQueues.join(key, dialer)
+        defer { lockQueues.leave(key) }
+        guard try await queue.enter(until: attempt.deadline) else { throw attempt.endOfWait }
+        defer { queue.leave() }
+        var backoff = Backoff(dialer)
         var hasReachedCluster = false
         while true {
             do {
@@ -68,8 +73,7 @@ extension VikClient {
                 // A proxy may have sent the put twice.
                 if error.currentLease == lease.id { return version }
                 guard await waitForChange(of: attempt.path, from: version, until: attempt.deadline) else {
-                    try Task.checkCancellation()
-                    throw VikError(.lockHeld, "someone else holds the lock \(attempt.key.description.debugDescription)")
+                    throw attempt.endOfWait
                 }
             }
         }
@@ -111,4 +115,30 @@ private final class LockAttempt: Sendable {
     }
 
     var isLate: Bool { deadline.map { $0 <= .now } ?? false }
+
+    var endOfWait: any Error {
+        if Task.isCancelled { return CancellationError() }
+        return VikError(.lockHeld, "someone else holds the lock \(key.description.debugDescription)")
+    }
+}
+
+/// Lets only one task of a client compete for each lock. Otherwise every release would cost a write for each waiting
+/// task, and each would need a lease and two connections. Thread-safe.
+final class LockQueues: Sendable {
+    private let queues = Mutex<[VikBytes: (turnstile: Turnstile, tasks: Int)]>([:])
+
+    fileprivate func join(_ key: VikBytes, _ dialer: Dialer) -> Turnstile {
+        queues.withLock { queues in
+            let (turnstile, tasks) = queues[key] ?? (Turnstile(places: 1, dialer), 0)
+            queues[key] = (turnstile, tasks + 1)
+            return turnstile
+        }
+    }
+
+    fileprivate func leave(_ key: VikBytes) {
+        queues.withLock { queues in
+            queues[key]?.tasks -= 1
+            if queues[key]?.tasks == 0 { queues[key] = nil }
+        }
+    }
 }

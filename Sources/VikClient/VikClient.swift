@@ -37,8 +37,9 @@ public struct VikClient: Sendable {
     private static let maxRequestBytes = 32 << 20
 
     /// The limit for each request, including retries. At most ten minutes.
-    public let timeout: Duration
+    public private(set) var timeout: Duration
     let pool: Result<RouterPool, VikError>
+    let lockQueues = LockQueues()
 
     /// Creates a client without connecting. If an argument is invalid, every request fails with
     /// ``VikError/Code/invalidConfiguration``.
@@ -49,17 +50,15 @@ public struct VikClient: Sendable {
     ///   - timeout: The limit for each request, including retries.
     ///   - configuration: TLS, a token and limits.
     public init(_ endpoints: [String], timeout: Duration = .seconds(10), configuration: Configuration = .init()) {
-        self.init(pool: Result { () throws(VikError) in try Self.makePool(endpoints, configuration) }, timeout: timeout)
-    }
-
-    private init(pool: Result<RouterPool, VikError>, timeout: Duration) {
-        self.pool = pool
-        self.timeout = min(max(timeout, .zero), Self.maxTimeout)
+        pool = Result { () throws(VikError) in try Self.makePool(endpoints, configuration) }
+        self.timeout = min(timeout, Self.maxTimeout)
     }
 
     /// A client with another timeout that shares this one's connections.
     public func withTimeout(_ timeout: Duration) -> VikClient {
-        VikClient(pool: pool, timeout: timeout)
+        var client = self
+        client.timeout = min(timeout, Self.maxTimeout)
+        return client
     }
 
     private static func makePool(_ urls: [String], _ configuration: Configuration) throws(VikError) -> RouterPool {
@@ -117,8 +116,7 @@ public struct VikClient: Sendable {
 
     /// The lower layers treat cancellation as a deadline that has passed.
     static func publicError(_ error: any Error) -> any Error {
-        let error = (error as? RoutingFailure).map { VikError($0) } ?? error
-        return Task.isCancelled && (error as? VikError)?.code == .unavailable ? CancellationError() : error
+        Task.isCancelled && (error as? VikError)?.code == .unavailable ? CancellationError() : error
     }
 }
 

@@ -1,3 +1,4 @@
+import FoundationEssentials
 import NIOCore
 
 /// An error from the cluster, or a failure to reach it.
@@ -61,6 +62,10 @@ public struct VikError: Error, Hashable, CustomStringConvertible {
     }
 
     public var description: String { "\(message) (\(code)\(outcome == .unknown ? ", outcome unknown" : ""))" }
+}
+
+extension VikError: LocalizedError {
+    public var errorDescription: String? { description }
 }
 
 extension VikError {

@@ -10,8 +10,7 @@ extension ProcessTests {
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }
             try cluster.start()
-            let urls = cluster.nodes.map { "http://127.0.0.1:\($0.apiPort)" }
-            try await body(cluster, VikClient(urls, timeout: .seconds(30)))
+            try await body(cluster, cluster.newClient())
         }
 
         /// Keys consist of bytes that are special in URLs, JSON, Base64 or UTF-8.
@@ -106,10 +105,11 @@ extension ProcessTests {
         }
 
         @Test func aLockHasOneHolderThroughFailovers() async throws {
-            try await withCluster { cluster, db in
+            try await withCluster { cluster, _ in
                 let (lastFence, isDone) = (Shared<UInt64>(0), Shared(false))
                 let contenders = (0..<4).map { _ in
                     Task {
+                        let db = cluster.newClient()
                         var turns = 0
                         while !isDone.value {
                             turns += try await db.withLock("lock") { fence in
@@ -140,10 +140,12 @@ extension ProcessTests {
                     }
                 }
                 try poll(within: 20, for: "the lock") { isHeld.value ? () : nil }
-                let error = await #expect(throws: VikError.self) {
-                    try await db.withLock("lock", wait: .seconds(4)) { _ in }
+                for contender in [db, cluster.newClient()] {
+                    let error = await #expect(throws: VikError.self) {
+                        try await contender.withLock("lock", wait: .seconds(2)) { _ in }
+                    }
+                    #expect(error?.code == .lockHeld)
                 }
-                #expect(error?.code == .lockHeld)
                 let endpoint = "http://127.0.0.1:\(cluster.nodes[0].apiPort)"
                 let command = ["lock", "lock", "-wait", "0", "-endpoints", endpoint, "--", "true"]
                 #expect(try Finished(Program.vikdb, command).exit == .code(2))
@@ -181,6 +183,34 @@ extension ProcessTests {
                     return try await db.get("lock")?.version == fence
                 }
                 #expect(isHeld)
+            }
+        }
+
+        @Test func aTurnAtALockCostsTheSameHoweverManyTasksWait() async throws {
+            try await withCluster { _, db in
+                let before = try await db.put("mark", "")
+                try await withThrowingDiscardingTaskGroup { group in
+                    for _ in 0..<100 { group.addTask { try await db.withLock("lock") { _ in } } }
+                }
+                let entries = try await db.put("mark", "") - before
+                #expect(300...700 ~= entries)
+            }
+        }
+
+        private actor Worker {
+            private var turns = 0
+
+            func work(_ db: VikClient, on key: some VikBytesConvertible) async throws -> Int {
+                try await db.withLock(key) { _ in self.turns += 1 }
+                try await db.withLease { _ in self.turns += 1 }
+                return turns
+            }
+        }
+
+        @Test func bodiesCanChangeTheStateOfAnActor() async throws {
+            try await withCluster { _, db in
+                let turns = try await Worker().work(db, on: "lock")
+                #expect(turns == 2)
             }
         }
 
@@ -240,6 +270,12 @@ extension ProcessTests {
             let error = await #expect(throws: VikError.self) { try await distrustful.put("a", "") }
             #expect(error?.outcome == .notApplied && error?.message.contains("trusted CA") == true)
         }
+    }
+}
+
+extension ClusterProcess {
+    fileprivate func newClient() -> VikClient {
+        VikClient(nodes.map { "http://127.0.0.1:\($0.apiPort)" }, timeout: .seconds(30))
     }
 }
 

@@ -13,6 +13,9 @@ final class Wakeup: Sendable {
         var waiter: CheckedContinuation<Void, Never>?
     }
 
+    /// Keeps far deadlines within the range of a timer.
+    private static let maxWait = Duration.seconds(3_600)
+
     private let state = Mutex(State())
     let eventLoop: any EventLoop
 
@@ -30,8 +33,8 @@ final class Wakeup: Sendable {
     }
 
     /// - Returns: false, without waiting, if the deadline has passed or the task is cancelled.
-    func wait(until deadline: Instant) async -> Bool {
-        let remaining = deadline - .now
+    func wait(until deadline: Instant?) async -> Bool {
+        let remaining = min(deadline.map { $0 - .now } ?? Self.maxWait, Self.maxWait)
         guard remaining > .zero, !Task.isCancelled else { return false }
         let timer = eventLoop.scheduleTask(in: TimeAmount(remaining)) { self.signal() }
         defer { timer.cancel() }

@@ -35,7 +35,8 @@ struct LockCommand: Subcommand {
     @Option(
         name: .both("wait"),
         help: .value(
-            "time", "How long to wait for the lock, such as 30, 10m or 2h; 0 does not wait.", default: "forever"),
+            "time", "How long to wait for the lock, such as 30, 10m or 2h; 0 does not wait. An outage adds -timeout.",
+            default: "forever"),
         transform: FlagValues.duration(0...WireLimits.lifetimes.upperBound))
     var wait: UInt64?
 
@@ -50,7 +51,7 @@ struct LockCommand: Subcommand {
 
     @Option(
         name: .both("ttl"),
-        help: .value("time", "How soon the lock expires if this machine fails.", default: "30"),
+        help: .value("time", "How soon the lock expires if this machine fails: 5s to 1h.", default: "30"),
         transform: FlagValues.duration(5_000...3_600_000))
     var ttl: UInt64 = 30_000
 

@@ -57,7 +57,7 @@ deb-check:
 	@scripts/prerequisites.sh deb-check
 	@scripts/deb-check.sh
 
-# Starts a cluster from each way of installing, and runs the first page of VikClient's documentation.
+# Starts clusters from programs installed outside the checkout, and runs the first page of VikClient's documentation.
 install-check: build
 	@scripts/prerequisites.sh install-check
 	@scripts/install-check.sh

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs VikDB outside the checkout in each documented way, and starts a cluster from each. Also builds the examples
-# on the first page of VikClient's documentation, in a package that depends on this one by a git URL, and runs them.
+# Starts clusters from `swift package experimental-install`, the Debian package and a git URL. Also runs the examples on
+# the first page of VikClient's documentation, in a package that depends on this one by that URL.
 # Everything is installed into a temporary directory. Needs `make build`.
 #
 #     scripts/install-check.sh

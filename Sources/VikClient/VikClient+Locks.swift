@@ -19,14 +19,16 @@ extension VikClient {
     /// ``VikError/Code/lockLost`` once `body` has returned. The lock is not reentrant. Tasks that share a
     /// client get it in order of arrival; among clients there is no order.
     ///
-    /// A paused process can outlive its lock without noticing, so guard writes with the fencing token: by the condition
-    /// `.version(of: name, .equal, fence)` in a transaction, or by a resource that rejects older tokens.
+    /// In a paused process or on a blocked actor, `body` can outlive its lock without noticing. So guard writes with
+    /// the fencing token: by the condition `.version(of: name, .equal, fence)` in a transaction, or by a resource that
+    /// rejects older tokens.
     ///
     /// - Parameters:
     ///   - name: The key that represents the lock.
     ///   - ttl: How long the lock stays held if this process dies.
     ///   - wait: How long to wait for another holder before throwing ``VikError/Code/lockHeld``; by default forever.
-    ///   - body: Receives the fencing token, which grows from each holder to the next. Runs on the caller's actor.
+    ///   - body: Receives the fencing token, which grows from each holder to the next. It inherits the caller's
+    ///     actor by the same rules as the closure of a `Task`.
     /// - Returns: The result of `body`.
     public func withLock<Value: Sendable>(
         _ name: some VikBytesConvertible, ttl: Duration = .seconds(30), wait: Duration? = nil,
@@ -37,14 +39,15 @@ extension VikClient {
         let dialer = try pool.get().dialer
         let queue = lockQueues.join(key, dialer)
         defer { lockQueues.leave(key) }
-        guard try await queue.enter(until: attempt.deadline) else { throw attempt.endOfWait }
-        defer { queue.leave() }
+        let contactDeadline = Instant.now + timeout
+        guard try await queue.turnstile.enter(until: attempt.deadline) else { throw attempt.endOfWait }
+        defer { queue.turnstile.leave() }
         var backoff = Backoff(dialer)
-        var hasReachedCluster = false
         while true {
             do {
-                let keeper = try await LeaseKeeper(self, ttl: ttl)
-                hasReachedCluster = true
+                let client = queue.hasReachedCluster ? self : withTimeout(contactDeadline - Instant.now)
+                let keeper = try await LeaseKeeper(client, ttl: ttl)
+                queue.reachedCluster()
                 return try await keeper.hold(orThrow: .lockLost) {
                     let fence = try await acquire(attempt, with: keeper.lease)
                     try Task.checkCancellation()
@@ -57,7 +60,7 @@ extension VikClient {
             } catch let error as VikError where !attempt.hasRun.load(ordering: .acquiring) {
                 // An outage while waiting costs the lease, but does not end the wait.
                 guard [.unavailable, .lockLost, .leaseNotFound].contains(error.code) else { throw error }
-                guard hasReachedCluster, !attempt.isLate else { throw VikError(.unavailable, error.message) }
+                guard queue.hasReachedCluster, !attempt.isLate else { throw VikError(.unavailable, error.message) }
                 await backoff.pause()
             }
         }
@@ -118,20 +121,34 @@ private final class LockAttempt: Sendable {
 
     var endOfWait: any Error {
         if Task.isCancelled { return CancellationError() }
-        return VikError(.lockHeld, "someone else holds the lock \(key.description.debugDescription)")
+        return VikError(.lockHeld, "someone else holds or is taking the lock \(key.description.debugDescription)")
     }
 }
 
 /// Lets only one task of a client compete for each lock. Otherwise every release would cost a write for each waiting
 /// task, and each would need a lease and two connections. Thread-safe.
 final class LockQueues: Sendable {
-    private let queues = Mutex<[VikBytes: (turnstile: Turnstile, tasks: Int)]>([:])
+    fileprivate final class Queue: Sendable {
+        let turnstile: Turnstile
+        private let contact = Atomic(false)
 
-    fileprivate func join(_ key: VikBytes, _ dialer: Dialer) -> Turnstile {
+        init(_ dialer: Dialer) {
+            turnstile = Turnstile(places: 1, dialer)
+        }
+
+        /// Once any task in the queue has, they all wait out outages. Until then they fail after the timeout.
+        var hasReachedCluster: Bool { contact.load(ordering: .relaxed) }
+
+        func reachedCluster() { contact.store(true, ordering: .relaxed) }
+    }
+
+    private let queues = Mutex<[VikBytes: (queue: Queue, tasks: Int)]>([:])
+
+    fileprivate func join(_ key: VikBytes, _ dialer: Dialer) -> Queue {
         queues.withLock { queues in
-            let (turnstile, tasks) = queues[key] ?? (Turnstile(places: 1, dialer), 0)
-            queues[key] = (turnstile, tasks + 1)
-            return turnstile
+            let (queue, tasks) = queues[key] ?? (Queue(dialer), 0)
+            queues[key] = (queue, tasks + 1)
+            return queue
         }
     }
 

@@ -126,7 +126,9 @@ extension ProcessTests {
                 defer { isDone.change { $0 = true } }
                 try await failLeaders(of: cluster, times: 3)
                 isDone.change { $0 = true }
-                for contender in contenders { #expect(try await contender.value > 0) }
+                var total = 0
+                for contender in contenders { total += try await contender.value }
+                #expect(total > 2 * contenders.count)
             }
         }
 
@@ -134,7 +136,7 @@ extension ProcessTests {
             try await withCluster { cluster, db in
                 let isHeld = Shared(false)
                 let holder = Task {
-                    try await db.withLock("lock", ttl: .seconds(3)) { _ in
+                    try await db.withLock("lock", ttl: .seconds(6)) { _ in
                         isHeld.change { $0 = true }
                         try await Task.sleep(for: .seconds(100))
                     }
@@ -142,7 +144,7 @@ extension ProcessTests {
                 try poll(within: 20, for: "the lock") { isHeld.value ? () : nil }
                 for contender in [db, cluster.newClient()] {
                     let error = await #expect(throws: VikError.self) {
-                        try await contender.withLock("lock", wait: .seconds(2)) { _ in }
+                        try await contender.withLock("lock", wait: .seconds(3.5)) { _ in }
                     }
                     #expect(error?.code == .lockHeld)
                 }
@@ -175,8 +177,8 @@ extension ProcessTests {
 
         @Test func aLockSurvivesAProgramThatBlocksEveryThread() async throws {
             try await withCluster { _, db in
-                let isHeld = try await db.withLock("lock", ttl: .seconds(3)) { fence in
-                    let end = ContinuousClock.now + .seconds(5)
+                let isHeld = try await db.withLock("lock", ttl: .seconds(6)) { fence in
+                    let end = ContinuousClock.now + .seconds(8)
                     await withDiscardingTaskGroup { group in
                         for _ in 0..<256 { group.addTask { while .now < end {} } }
                     }

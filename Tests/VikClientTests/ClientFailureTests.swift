@@ -97,7 +97,8 @@ import VikTestSupport
         tasks.append(Task { for try await _ in db.watch(prefix: "a") {} })
         try await wait { node.targets.count >= 3 }
         let queued = await #expect(throws: VikError.self) { try await db.withTimeout(.milliseconds(100)).put("b", "") }
-        #expect(queued?.outcome == .notApplied && node.targets.count == 3)
+        #expect(queued?.outcome == .notApplied)
+        #expect(node.targets.allSatisfy { !$0.hasPrefix("/kv/Yg") })
         for task in tasks { task.cancel() }
         for task in tasks { await #expect(throws: CancellationError.self) { try await task.value } }
         try await wait { node.openConnections == 0 }
@@ -115,6 +116,15 @@ import VikTestSupport
             extendLifetime(db)
         }
         try await wait { node.openConnections == 0 }
+    }
+
+    @Test func lockWaitersThatNeverReachTheClusterFailTogether() async throws {
+        let db = VikClient(["http://127.0.0.1:\(Ports.take())"], timeout: .milliseconds(500))
+        let start = ContinuousClock.now
+        let tasks = (0..<20).map { _ in Task { try await db.withLock("a") { $0 } } }
+        for task in tasks { await #expect(throws: VikError.self) { try await task.value } }
+        let time = ContinuousClock.now - start
+        #expect(time < .seconds(5))
     }
 
     @Test func aTokenGoesToEndpointsOnly() async throws {

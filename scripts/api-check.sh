@@ -91,6 +91,10 @@ def before_call(context, case, kwargs):
     wait = str(case.query.get("wait", 300 if case.path == "/kv/watch" else None))
     if wait.isascii() and wait.isdigit() and 1 < int(wait) <= 300:
         case.query["wait"] = 1
+    # schemathesis lets a node ignore an unknown header if the others are valid, but then checks this one's digits as a
+    # string against a schema for integers.
+    if "x-schemathesis-unknown-property" in case.headers:
+        case.headers.pop("Idempotency-Since", None)
 END
 
 cat >"$work/schemathesis.toml" <<END

@@ -116,9 +116,11 @@ paths:
         - $ref: "#/components/parameters/IfNoneMatch"
       responses: &readKeyResponses
         "200":
-          description: The value.
+          description: "The value. With `expires_in`, the response has `Cache-Control: no-store`."
           headers:
             ETag: {$ref: "#/components/headers/ETag"}
+            Vik-Expires-In: {$ref: "#/components/headers/ExpiresIn"}
+            Vik-Lease: {$ref: "#/components/headers/Lease"}
           content:
             application/json:
               schema:
@@ -260,7 +262,8 @@ paths:
       description: |
         Without `wait`, the response is a stream of JSON objects: one per line, or Server-Sent Events if `Accept`
         includes `text/event-stream`. The last object has the type `end`. A key is reported if it matches any `prefix`
-        or `key`; without either, all keys are. `Last-Event-ID` overrides `since`.
+        or `key`; without either, all keys are. `Last-Event-ID` overrides `since`; a `reset` event sets it to
+        an id from which no node can resume.
       parameters: &watchParameters
         - name: prefix
           in: query
@@ -574,7 +577,10 @@ paths:
       summary: Grant a lease
       description: |
         The lease expires unless it is renewed in time, and its keys are then deleted. Followers forward writes under
-        `/lease` to the leader.
+        `/lease` to the leader. A replayed grant does not renew its lease.
+      parameters:
+        - $ref: "#/components/parameters/IdempotencyKey"
+        - $ref: "#/components/parameters/IdempotencySince"
       requestBody:
         required: true
         content:
@@ -599,13 +605,16 @@ paths:
                   id: {$ref: "#/components/schemas/LeaseID"}
                   ttl: {$ref: "#/components/schemas/TimeToLive"}
                   renew_in: {$ref: "#/components/schemas/RenewIn"}
+                  replayed: {$ref: "#/components/schemas/Replayed"}
               example: {success: true, id: 812, ttl: 30, renew_in: 10}
         "400": {$ref: "#/components/responses/BadRequest"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
+        "410": {$ref: "#/components/responses/IdempotencyKeyForgotten"}
         "413": {$ref: "#/components/responses/TooLarge"}
         "415": {$ref: "#/components/responses/UnsupportedMediaType"}
         "417": {$ref: "#/components/responses/ExpectationFailed"}
+        "422": {$ref: "#/components/responses/IdempotencyKeyReused"}
         "429": {$ref: "#/components/responses/Overloaded"}
         "431": {$ref: "#/components/responses/HeadTooLarge"}
         "501": {$ref: "#/components/responses/NotEnabled"}
@@ -747,6 +756,9 @@ paths:
       operationId: endLease
       tags: [leases]
       summary: Revoke a lease and delete its keys
+      parameters:
+        - $ref: "#/components/parameters/IdempotencyKey"
+        - $ref: "#/components/parameters/IdempotencySince"
       responses:
         "200":
           description: The lease is revoked.
@@ -759,13 +771,16 @@ paths:
                   success: {const: true}
                   deleted: {type: integer, minimum: 0, maximum: 1000, description: Number of keys.}
                   version: {$ref: "#/components/schemas/Version"}
+                  replayed: {$ref: "#/components/schemas/Replayed"}
               example: {success: true, deleted: 2, version: 813}
         "400": {$ref: "#/components/responses/BadRequest"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/LeaseNotFound"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
+        "410": {$ref: "#/components/responses/IdempotencyKeyForgotten"}
         "413": {$ref: "#/components/responses/TooLarge"}
         "417": {$ref: "#/components/responses/ExpectationFailed"}
+        "422": {$ref: "#/components/responses/IdempotencyKeyReused"}
         "429": {$ref: "#/components/responses/Overloaded"}
         "431": {$ref: "#/components/responses/HeadTooLarge"}
         "501": {$ref: "#/components/responses/NotEnabled"}
@@ -844,12 +859,8 @@ paths:
               description: Log index at which the read was served.
               required: true
               schema: {$ref: "#/components/schemas/Index"}
-            Vik-Expires-In:
-              description: Seconds until the key expires, if it has a time to live.
-              schema: {type: integer, minimum: 0}
-            Vik-Lease:
-              description: The key's lease, if any.
-              schema: {$ref: "#/components/schemas/LeaseID"}
+            Vik-Expires-In: {$ref: "#/components/headers/ExpiresIn"}
+            Vik-Lease: {$ref: "#/components/headers/Lease"}
             Cache-Control:
               description: Also includes `no-transform`.
               required: true
@@ -1466,7 +1477,8 @@ components:
       in: header
       description: |
         Makes the write take effect once, however often and wherever it is sent. The key is 1 to 255 ASCII characters;
-        surrounding quotes are ignored. The header has no effect on reads or outside `/kv` and `/raw`.
+        surrounding quotes are ignored. The header has no effect on reads and lease renewals, nor on other lease requests
+        below level 5.
       schema: {type: string, minLength: 1, maxLength: 255, pattern: '^[!#-~]([ -~]*[!#-~])?$'}
       example: 3b241101-e2bb-4255-8caf-4136c566a962
     IdempotencySince:
@@ -1517,6 +1529,12 @@ components:
       schema: {type: string, enum: [base64]}
 
   headers:
+    ExpiresIn:
+      description: Seconds until the key expires, if it has a time to live.
+      schema: {type: integer, minimum: 0}
+    Lease:
+      description: The key's lease, if any.
+      schema: {$ref: "#/components/schemas/LeaseID"}
     ETag:
       description: |
         The key's version in quotes. Under `/kv/`, responses with the same tag can differ in `index`; under `/raw/`,
@@ -1598,6 +1616,8 @@ components:
       description: The client already has this version.
       headers:
         ETag: {$ref: "#/components/headers/ETag"}
+        Vik-Expires-In: {$ref: "#/components/headers/ExpiresIn"}
+        Vik-Lease: {$ref: "#/components/headers/Lease"}
     NotLeader:
       description: |
         `not_leader`: another node is the leader. Send the same request there. A follower redirects a write before

@@ -17,6 +17,10 @@ package struct Change: Equatable, Sendable {
         case lease
     }
 
+    /// Roughly the memory that the change takes.
+    package var bytes: Int { Self.overhead + key.readableBytes + (value?.readableBytes ?? 0) }
+    package static let overhead = 96
+
     package init(key: ByteBuffer, value: ByteBuffer?, cause: Cause = .delete) {
         self.key = key
         self.value = value
@@ -40,6 +44,8 @@ package struct ChangeBatch: Equatable, Sendable {
     package var entries: [Entry]
     /// The index of the last entry examined.
     package var through: LogIndex
+    /// The memory that the batch retains: the log entries that were read, and the changes that they expand to.
+    package var bytes = 0
 
     package init(_ entries: [Entry] = [], through: LogIndex) {
         self.entries = entries

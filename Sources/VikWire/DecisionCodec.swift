@@ -3,7 +3,8 @@ import NIOCore
 /// The encoding of a decision, both in replies to other nodes and in the state machine.
 ///
 ///     offset size
-///     0      1    outcome, plus 0x80 if a lease id is present and 0x40 if the index of the first run is
+///     0      1    outcome, plus 0x80 if a lease id is present, 0x40 if the index of the first run is, and 0x20 if
+///                 that replay is exact
 ///     1      8    version that was found
 ///     9      2    number of deletions, then those optional fields (8 each), then for each deletion:
 ///     0      2    number of keys
@@ -11,9 +12,12 @@ import NIOCore
 extension Decision {
     private static let leaseFlag: UInt8 = 0x80
     private static let repetitionFlag: UInt8 = 0x40
+    private static let exactFlag: UInt8 = 0x20
 
     package func write(into buffer: inout ByteBuffer) {
-        let flags = (lease == 0 ? 0 : Self.leaseFlag) | (firstRun == 0 ? 0 : Self.repetitionFlag)
+        let flags =
+            (lease == 0 ? 0 : Self.leaseFlag) | (firstRun == 0 ? 0 : Self.repetitionFlag)
+            | (isExactReplay ? Self.exactFlag : 0)
         buffer.writeMultipleIntegers(outcome.rawValue | flags, found, UInt16(deletions.count))
         if lease != 0 { buffer.writeInteger(lease) }
         if firstRun != 0 { buffer.writeInteger(firstRun) }
@@ -27,7 +31,8 @@ extension Decision {
         guard let (rawOutcome, found, count) = body.readMultipleIntegers(as: (UInt8, UInt64, UInt16).self) else {
             throw .truncated("decision")
         }
-        guard let outcome = Outcome(rawValue: rawOutcome & ~(Self.leaseFlag | Self.repetitionFlag)) else {
+        guard let outcome = Outcome(rawValue: rawOutcome & ~(Self.leaseFlag | Self.repetitionFlag | Self.exactFlag))
+        else {
             throw .unknown(field: "decision", value: UInt64(rawOutcome))
         }
         try checkIndex(found)
@@ -36,10 +41,13 @@ extension Decision {
         if rawOutcome & Self.repetitionFlag != 0 {
             firstRun = try Self.index(from: &body, "a duplicate transaction refers to entry 0")
         }
+        isExactReplay = rawOutcome & Self.exactFlag != 0
+        guard firstRun != 0 || !isExactReplay else { throw .invalid("an exact replay without a first run") }
         for _ in 0..<count {
             guard let (deleted, length) = body.readMultipleIntegers(as: (UInt16, UInt16).self),
                 let next = body.readBytes(length: Int(length))
             else { throw .truncated("decision") }
+            guard next.count <= WireLimits.maxKeyBytes else { throw .invalid("a key of \(next.count) bytes") }
             deletions.append(Deletion(count: Int(deleted), next: next.isEmpty ? nil : next))
         }
     }

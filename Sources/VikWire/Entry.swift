@@ -14,12 +14,14 @@ package enum EntryKind: UInt8, Sendable {
     case clock = 4
     /// A ``LeaseCommand``.
     case lease = 5
+    /// A ``CleanupEntry``.
+    case cleanup = 6
 
     /// Whether applying such an entry requires reading the state.
     package var readsState: Bool {
         switch self {
         case .noOp, .command, .configuration: false
-        case .transaction, .clock, .lease: true
+        case .transaction, .clock, .lease, .cleanup: true
         }
     }
 }
@@ -32,6 +34,8 @@ package struct Proposal: Sendable {
     package var reads: TransactionReads?
     /// Whether a follower may forward the proposal to the leader.
     package var mayBeForwarded = false
+    /// Whether the gateway sends the write again if its outcome is unknown, because it cannot do harm twice.
+    package var mayBeResent = false
 
     /// The memory that the proposal holds until its client gets a response.
     package var bytes: Int { payload.readableBytes + (reads?.keyBytes ?? 0) }
@@ -47,6 +51,10 @@ package struct Proposal: Sendable {
 
     package init(_ entry: ClockEntry) {
         self.init(.clock, entry.encoded())
+    }
+
+    package init(_ entry: CleanupEntry) {
+        self.init(.cleanup, entry.encoded())
     }
 
     package init(_ transaction: Transaction, reads: TransactionReads? = nil) {

@@ -49,7 +49,7 @@ package struct ForwardedWrite: Equatable, Sendable {
         case .lease:
             guard length == 0 else { throw .invalid("a lease command must not have reads") }
             _ = try LeaseCommand(from: payload)
-        case .noOp, .configuration, .clock, nil:
+        case .noOp, .configuration, .clock, .cleanup, nil:
             throw .unknown(field: "kind of a forwarded write", value: UInt64(rawKind))
         }
         self.init(id: id, kind: EntryKind(rawValue: rawKind)!, payload: payload, reads: reads)

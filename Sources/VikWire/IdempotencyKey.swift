@@ -2,28 +2,48 @@ import NIOCore
 
 /// Identifies a write that a client may retry, so that the cluster executes it only once.
 ///
-/// It precedes the payload of a ``Transaction``:
+/// It precedes the payload of a ``Transaction`` or, with a fingerprint, of a ``LeaseCommand``:
 ///
 ///     offset size
-///     0      1    layout, 3
+///     0      1    layout: 3, or 5 with a fingerprint
 ///     1      8    an index that the client knew before its first attempt, or 0
 ///     9      4    how long the key is remembered, in milliseconds on the cluster's clock
 ///     13     4    maximum number of remembered keys; beyond it the oldest are evicted
 ///     17     4    age that a key must exceed to be evicted, in milliseconds
-///     21     8    digest of the client's request
+///     21     8    CRC-32 and length of the client's request
 ///     29     1    length of the key (1...255)
-///     30     …    the key, and the transaction
+///     30     …    the key
+///     then in layout 5
+///     0      32   SHA-256 of the client's request
+///     32     2    length of the continuation (0...4096), then the continuation
 package struct IdempotencyKey: Equatable, Sendable {
     package static let maxBytes = 255
     static let layout: UInt8 = 3
+    static let fingerprintLayout: UInt8 = 5
     private static let headerBytes = 30
 
     package var bytes: [UInt8]
     package var since: LogIndex
     package var memory: Memory
-    /// Detects a different request that reuses the key by mistake. Retries of one request may be encoded as different
-    /// transactions.
-    package var digest: UInt64
+    /// Tells requests apart if either of them has no fingerprint. Different requests can have the same checksum.
+    package var checksum: UInt64
+    /// Nil below ``Level/cleanup``.
+    package var fingerprint: Fingerprint?
+
+    /// Describes the client's request, whose retries may be encoded as different transactions.
+    package struct Fingerprint: Equatable, Sendable {
+        package static let digestBytes = 32
+
+        /// Detects a different request that reuses the key.
+        package var digest: [UInt8]
+        /// Where the request's range continues, if the transaction deletes only its beginning; otherwise empty.
+        package var continuation: [UInt8]
+
+        package init(digest: [UInt8], continuation: [UInt8] = []) {
+            self.digest = digest
+            self.continuation = continuation
+        }
+    }
 
     /// The retention limits. Each entry carries them, because its outcome must not depend on a node's settings.
     package struct Memory: Equatable, Sendable {
@@ -34,41 +54,50 @@ package struct IdempotencyKey: Equatable, Sendable {
         package init() {}
     }
 
-    /// - Parameter request: a transaction payload that represents the client's request.
+    /// - Parameter request: a payload that represents the client's request.
     package init(_ bytes: [UInt8], for request: ByteBuffer, since: LogIndex = 0, _ memory: Memory = Memory()) {
-        self.init(
-            bytes, digest: UInt64(Checksum.crc32(request)) << 32 | UInt64(request.readableBytes), since: since, memory)
+        let checksum = UInt64(Checksum.crc32(request)) << 32 | UInt64(request.readableBytes)
+        self.init(bytes, checksum: checksum, since: since, memory)
     }
 
-    private init(_ bytes: [UInt8], digest: UInt64, since: LogIndex, _ memory: Memory) {
+    private init(_ bytes: [UInt8], checksum: UInt64, since: LogIndex, _ memory: Memory) {
         self.bytes = bytes
-        self.digest = digest
+        self.checksum = checksum
         self.since = since
         self.memory = memory
     }
 
-    /// The size of the prefix that precedes the transaction.
-    var encodedBytes: Int { Self.headerBytes + bytes.count }
+    /// The size of the prefix that precedes the payload.
+    package var encodedBytes: Int {
+        Self.headerBytes + bytes.count + (fingerprint.map { $0.digest.count + 2 + $0.continuation.count } ?? 0)
+    }
 
-    /// Returns the transaction's payload prefixed with this key.
-    package func marking(_ transaction: ByteBuffer) -> ByteBuffer {
-        var payload = ByteBufferAllocator().buffer(
-            capacity: encodedBytes + transaction.readableBytes)
+    /// Returns the payload prefixed with this key.
+    package func marking(_ write: ByteBuffer) -> ByteBuffer {
+        var payload = ByteBufferAllocator().buffer(capacity: encodedBytes + write.readableBytes)
         payload.writeMultipleIntegers(
-            Self.layout, since, memory.milliseconds, memory.maxKeys, memory.leastMilliseconds, digest,
-            UInt8(bytes.count))
+            fingerprint == nil ? Self.layout : Self.fingerprintLayout, since, memory.milliseconds, memory.maxKeys,
+            memory.leastMilliseconds, checksum, UInt8(bytes.count))
         payload.writeBytes(bytes)
-        payload.writeImmutableBuffer(transaction)
+        if let fingerprint {
+            payload.writeBytes(fingerprint.digest)
+            payload.writeInteger(UInt16(fingerprint.continuation.count))
+            payload.writeBytes(fingerprint.continuation)
+        }
+        payload.writeImmutableBuffer(write)
         return payload
     }
 
-    static func isMarked(_ payload: ByteBuffer) -> Bool { payload.getInteger(at: payload.readerIndex) == layout }
+    static func hasFingerprint(_ payload: ByteBuffer) -> Bool {
+        payload.getInteger(at: payload.readerIndex) == fingerprintLayout
+    }
 
-    /// Removes and returns the key at the front of a payload, if there is one.
+    /// Removes and returns the key at the front of a transaction's payload, if there is one.
     package static func remove(from payload: inout ByteBuffer) throws(WireError) -> IdempotencyKey? {
-        guard isMarked(payload) else { return nil }
+        let hasFingerprint = hasFingerprint(payload)
+        guard hasFingerprint || payload.getInteger(at: payload.readerIndex) == layout else { return nil }
         guard
-            let (_, since, milliseconds, maxKeys, leastMilliseconds, digest, length) = payload.readMultipleIntegers(
+            let (_, since, milliseconds, maxKeys, leastMilliseconds, checksum, length) = payload.readMultipleIntegers(
                 as: (UInt8, LogIndex, UInt32, UInt32, UInt32, UInt64, UInt8).self),
             let bytes = payload.readBytes(length: Int(length))
         else { throw .truncated("idempotency key") }
@@ -76,7 +105,17 @@ package struct IdempotencyKey: Equatable, Sendable {
         var memory = Memory()
         (memory.milliseconds, memory.maxKeys, memory.leastMilliseconds) = (milliseconds, maxKeys, leastMilliseconds)
         try checkIndex(since)
-        guard !isMarked(payload) else { throw .invalid("a transaction with two idempotency keys") }
-        return IdempotencyKey(bytes, digest: digest, since: since, memory)
+        var key = IdempotencyKey(bytes, checksum: checksum, since: since, memory)
+        guard hasFingerprint else { return key }
+        guard let digest = payload.readBytes(length: Fingerprint.digestBytes),
+            let continuationLength: UInt16 = payload.readInteger(),
+            let continuation = payload.readBytes(length: Int(continuationLength))
+        else { throw .truncated("fingerprint") }
+        guard continuation.count <= WireLimits.maxKeyBytes else {
+            throw .tooLarge(
+                field: "continuation", value: UInt64(continuation.count), limit: UInt64(WireLimits.maxKeyBytes))
+        }
+        key.fingerprint = Fingerprint(digest: digest, continuation: continuation)
+        return key
     }
 }

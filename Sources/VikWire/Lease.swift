@@ -7,6 +7,8 @@ import NIOCore
 ///     0      1    1 = grant, 2 = renew, 3 = end
 ///     1      2    count N (1...1000; 1 for a grant or an end)
 ///     3      8N   TTL in milliseconds for a grant, otherwise lease ids
+///
+/// A grant or an end may follow an ``IdempotencyKey`` with a fingerprint.
 package enum LeaseCommand: Equatable, Sendable {
     /// The index of the entry is the lease's id, and `milliseconds` its time to live.
     case grant(milliseconds: UInt64)
@@ -32,8 +34,16 @@ package enum LeaseCommand: Equatable, Sendable {
         return buffer
     }
 
+    /// The idempotency key in a lease entry's payload, if it has one.
+    package static func idempotencyKey(in payload: ByteBuffer) throws(WireError) -> IdempotencyKey? {
+        var payload = payload
+        return IdempotencyKey.hasFingerprint(payload) ? try IdempotencyKey.remove(from: &payload) : nil
+    }
+
     package init(from payload: ByteBuffer) throws(WireError) {
         var body = payload
+        let key = try Self.idempotencyKey(in: payload)
+        body.moveReaderIndex(forwardBy: key?.encodedBytes ?? 0)
         guard let (rawKind, count) = body.readMultipleIntegers(as: (UInt8, UInt16).self) else {
             throw .truncated("lease command")
         }
@@ -41,6 +51,7 @@ package enum LeaseCommand: Equatable, Sendable {
         guard 1...WireLimits.maxOperationsPerCommand ~= Int(count), kind == .renew || count == 1 else {
             throw .invalid("\(count) leases in one command")
         }
+        guard key == nil || kind != .renew else { throw .invalid("a renewal with an idempotency key") }
         guard body.readableBytes == 8 * Int(count) else { throw .invalid("a lease command has the wrong length") }
         let numbers = (0..<count).map { _ in body.readInteger(as: UInt64.self)! }
         if kind == .grant {
@@ -50,6 +61,13 @@ package enum LeaseCommand: Equatable, Sendable {
         }
         for number in numbers { try checkIndex(number) }
         self = kind == .renew ? .renew(numbers) : .end(numbers[0])
+    }
+}
+
+extension Proposal {
+    package var renewsLeases: Bool {
+        guard kind == .lease, case .renew = try? LeaseCommand(from: payload) else { return false }
+        return true
     }
 }
 
@@ -103,6 +121,28 @@ package enum LeaseOutcome: Equatable, Sendable {
             case .ended: .ended(keys: Int(number))
             case .notFound: .ended(keys: nil)
             }
+    }
+}
+
+/// A lease command with an idempotency key has a ``Decision`` as its result, because it can be replayed or rejected
+/// just like a transaction.
+extension Decision {
+    package init(_ outcome: LeaseOutcome) {
+        switch outcome {
+        case .granted, .renewed: self.init(.then)
+        case .ended(let keys?): self.init(.then, deletions: [Deletion(count: keys, next: nil)])
+        case .ended(nil): self.init(.leaseOver)
+        }
+    }
+
+    /// The outcome that this decision stands for; nil if `command` cannot have it.
+    package func outcome(of command: LeaseCommand) -> LeaseOutcome? {
+        switch (command, outcome, deletions.count) {
+        case (.grant, .then, 0): .granted
+        case (.end, .then, 1): .ended(keys: deletions[0].count)
+        case (.end, .leaseOver, 0): .ended(keys: nil)
+        default: nil
+        }
     }
 }
 

@@ -12,6 +12,8 @@ package enum Level: UInt16, Comparable, CaseIterable, CustomStringConvertible, S
     case lifetimes = 3
     /// Idempotency keys, which make writes safe to retry.
     case idempotencyKeys = 4
+    /// Cleanup entries, and idempotency keys with a ``IdempotencyKey/Fingerprint``, which lease commands may have too.
+    case cleanup = 5
 
     package static let newest = Level.allCases.last!
 
@@ -27,17 +29,36 @@ package enum Level: UInt16, Comparable, CaseIterable, CustomStringConvertible, S
     /// The maximum number of keys that one entry may delete by range.
     package var maxDeletedKeys: Int { 1_000 }
 
-    /// Whether `proposal` may be appended to the log at this level.
-    package func allows(_ proposal: Proposal) -> Bool { proposal.level <= self }
+    /// Whether `proposal` may be appended to the log at this level, if need be ``Proposal/lowered(to:)`` it.
+    package func allows(_ proposal: Proposal) -> Bool {
+        proposal.level <= self || proposal.lowered(to: self).level <= self
+    }
 }
 
 extension Proposal {
-    /// The lowest level at which the log may contain this proposal.
+    /// The lowest level at which the log may contain this proposal as it is.
     package var level: Level {
         switch kind {
         case .noOp, .command, .configuration: .first
         case .transaction: Transaction.level(of: payload)
-        case .clock, .lease: .lifetimes
+        case .lease: hasFingerprint ? .cleanup : .lifetimes
+        case .clock: .lifetimes
+        case .cleanup: .cleanup
         }
+    }
+
+    private var hasFingerprint: Bool {
+        (kind == .transaction || kind == .lease) && IdempotencyKey.hasFingerprint(payload)
+    }
+
+    /// The same write without the optional parts that `level` lacks, so that it works during an upgrade as it did
+    /// before: a transaction loses its fingerprint, and a lease command its idempotency key.
+    package func lowered(to level: Level) -> Proposal {
+        guard level < .cleanup, hasFingerprint else { return self }
+        var lowered = self
+        guard var key = try? IdempotencyKey.remove(from: &lowered.payload) else { return self }
+        key.fingerprint = nil
+        if kind == .transaction { lowered.payload = key.marking(lowered.payload) }
+        return lowered
     }
 }

@@ -222,6 +222,7 @@ extension AppendRequest {
             case .transaction: try Transaction.check(entry.payload)
             case .clock: _ = try ClockEntry(from: entry.payload)
             case .lease: _ = try LeaseCommand(from: entry.payload)
+            case .cleanup: _ = try CleanupEntry(from: entry.payload)
             }
             (lastIndex, lastTerm) = (entry.index, entry.term)
             entries.append(entry)

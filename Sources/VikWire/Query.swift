@@ -12,8 +12,11 @@ package enum Query: Equatable, Sendable {
     case stream(StreamStep)
     /// Evaluates a read-only transaction.
     indirect case decide(Transaction, TransactionReads)
-    /// The changes made by the entries after this index. With nil, returns only the node's current index.
+    /// The changes made by the entries after this index, up to about `maxBytes` of ``ChangeBatch/bytes``. With a limit
+    /// of 0 it only checks that the log has them, and with nil it returns only the node's current index.
     case changes(after: LogIndex?, maxBytes: Int)
+    /// A page of a watcher's initial state.
+    indirect case listing(ListingQuery)
     /// A lease, with its keys.
     case lease(LogIndex)
     /// A page of leases, starting at this id.
@@ -57,8 +60,6 @@ package struct StreamPart: Equatable, Sendable {
 package enum Pin: Equatable, Sendable {
     /// The current state, which the node keeps for the following pages.
     case new
-    /// Like ``new``, but kept even after the last page, because other ranges will follow.
-    case newForMore
     /// The state of an earlier page, identified by ``RangePage/pin``.
     case kept(UInt64)
 }
@@ -111,6 +112,7 @@ package enum QueryResult: Equatable, Sendable {
     case part(StreamPart)
     /// Nil if the log no longer has those entries, or the node has not reached them yet.
     case changes(ChangeBatch?)
+    case listing(ListingPage)
     case decided(Decision, [ReadAlong])
     /// Nil if there is no such lease.
     case lease(LeaseState?)

@@ -82,6 +82,9 @@ package struct Decision: Equatable, Sendable {
         case keyForgotten = 7
         /// Nothing changed, because the idempotency key limit has been reached and no key is old enough to evict.
         case tooManyKeys = 8
+
+        /// Whether the idempotency key kept the write from being evaluated, so that no result was stored.
+        package var rejectsKey: Bool { self == .keyReused || self == .keyForgotten || self == .tooManyKeys }
     }
 
     package var outcome: Outcome
@@ -91,6 +94,9 @@ package struct Decision: Equatable, Sendable {
     package var lease: LogIndex = 0
     /// For a duplicate, which changes nothing, the index of the entry that executed the transaction; otherwise 0.
     package var firstRun: LogIndex = 0
+    /// Whether this duplicate and its first run both had a ``IdempotencyKey/Fingerprint``. They are then the same
+    /// request, and the deletions say exactly where its range continued.
+    package var isExactReplay = false
     /// One for each ``Transaction/Operation/deleteRange(start:end:limit:)`` that took effect, in order.
     package var deletions: [Deletion] = []
 
@@ -119,6 +125,15 @@ package struct Decision: Equatable, Sendable {
         var decision = self
         decision.deletions = deletions.map { Deletion(count: $0.count, next: $0.next) }
         return decision
+    }
+
+    /// Whether `transaction` can have this result. One that was stored or sent by another node is not trusted to.
+    package func fits(_ transaction: Transaction) -> Bool {
+        switch outcome {
+        case .then: deletions.count == transaction.then.deletedRanges
+        case .otherwise: !transaction.conditions.isEmpty && deletions.count == transaction.otherwise.deletedRanges
+        case .refused, .leaseOver, .leaseFull, .keyReused, .keyForgotten, .tooManyKeys: deletions.isEmpty
+        }
     }
 
     package init(_ outcome: Outcome, found: LogIndex = 0, lease: LogIndex = 0, deletions: [Deletion] = []) {

@@ -21,6 +21,7 @@ extension Transaction {
     /// The lowest level at which the log may contain this payload.
     package static func level(of payload: ByteBuffer) -> Level {
         switch payload.getInteger(at: payload.readerIndex) as UInt8? {
+        case IdempotencyKey.fingerprintLayout: .cleanup
         case IdempotencyKey.layout, blindLayout: .idempotencyKeys
         case layoutWithLifetimes: .lifetimes
         default: .transactions
@@ -143,7 +144,7 @@ extension Transaction {
 }
 
 extension [Transaction.Operation] {
-    fileprivate var deletedRanges: Int { count { if case .deleteRange = $0 { true } else { false } } }
+    var deletedRanges: Int { count { if case .deleteRange = $0 { true } else { false } } }
 }
 
 extension Transaction.Condition {

@@ -2,6 +2,7 @@ import Foundation
 import Glibc
 import Testing
 import VikTestSupport
+import VikWire
 
 extension ProcessTests {
     /// A rolling upgrade from an earlier build to this one, under load. It needs the earlier build: see
@@ -26,6 +27,7 @@ extension ProcessTests {
                 _ = try node.client().request("PUT", "/raw/once", body: "", headers: headers)
                 return try node.client().request("PUT", "/raw/once", body: "", headers: headers)
             }
+            let knowsIdempotencyKeys = try isNew(repeated(at: first))
             let load = RecordedLoad(cluster)
             defer { load.cancel() }
             load.start(seed: 1)
@@ -36,7 +38,7 @@ extension ProcessTests {
                 try node.start()
                 try node.waitUntilServing()
                 guard node !== cluster.nodes.last else { continue }
-                #expect(try !isNew(repeated(at: node)))
+                #expect(try isNew(repeated(at: node)) == knowsIdempotencyKeys)
                 guard !knowsTransactions else { continue }
                 // Whichever node leads, transactions are disabled until all members support them.
                 let answer = try node.client().request("PUT", "/raw/early", body: "", headers: ["If-None-Match: *"])
@@ -46,9 +48,14 @@ extension ProcessTests {
                 let leader = try cluster.waitForLeader()
                 return try leader.client().request("POST", "/kv/txn", body: Self.creation).status == 200 ? true : nil
             }
-            _ = try poll(within: 30, for: "idempotency keys") {
-                try isNew(repeated(at: cluster.waitForLeader())) ? () : nil
+            try poll(within: 30, for: "the newest level") {
+                try cluster.waitForLeader().status()?.level == Int(Level.newest.rawValue) ? () : nil
             }
+            // A write from before the upgrade is still recognized.
+            let retry = try cluster.waitForLeader().client()
+                .request("PUT", "/raw/once", body: "", headers: ["Idempotency-Key: upgrade"])
+            #expect(isNew(retry) || !knowsIdempotencyKeys, "\(retry.text)")
+            #expect(try isNew(repeated(at: cluster.waitForLeader())))
             try judge(try load.finish())
             guard !knowsTransactions else { return }
             // Downgrading is no longer possible: the earlier build reports the unknown entry kind.

@@ -42,6 +42,8 @@ package enum ForgedMessages {
             case .clock: payload = wide(60) + [Field(offset: 68, width: 2)]
             // Number of leases, and the first one.
             case .lease: payload = [Field(offset: 61, width: 2)] + wide(63)
+            // Number of ranges, and the lengths of the first one's keys.
+            case .cleanup: payload = [60, 62, 64].map { Field(offset: $0, width: 2) }
             }
             return fields + [Field(offset: 36, width: 4)] + wide(44, 52) + payload
         case .appendReply(let reply):

@@ -23,8 +23,9 @@ package struct ClusterModel {
         let index: LogIndex
         let time: UInt64
         let end: UInt64
-        let digest: UInt64
-        /// Nil if the run comes from the cluster's initial data, which has only the digest.
+        let checksum: UInt64
+        let digest: [UInt8]?
+        /// Nil for a lease command, or if the run comes from the cluster's initial data.
         let transaction: Transaction?
         let decision: Decision
     }
@@ -66,7 +67,8 @@ package struct ClusterModel {
                             let run = firstRuns[known.key]!
                             runs.append(
                                 Run(
-                                    key: known.key, index: index, time: known.time, end: known.end, digest: run.digest,
+                                    key: known.key, index: index, time: known.time, end: known.end,
+                                    checksum: run.checksum, digest: run.digest,
                                     transaction: nil, decision: run.decision))
                         case .idempotencyMemory: forgotten = IdempotencyMemory(value)!.forgotten
                         default: break
@@ -92,11 +94,30 @@ package struct ClusterModel {
         guard let key = transaction.idempotencyKey else { return decide(transaction, at: index) }
         var transaction = transaction
         transaction.idempotencyKey = nil
+        return once(key, transaction, at: index) { model in
+            var decision = model.decide(transaction, at: index)
+            if decision.deletions.count == 1, decision.deletions[0].next == nil,
+                let rest = key.fingerprint?.continuation, !rest.isEmpty
+            {
+                decision.deletions[0].next = rest
+            }
+            return decision
+        }
+    }
+
+    /// Runs a write with an idempotency key.
+    package mutating func once(
+        _ key: IdempotencyKey, _ transaction: Transaction? = nil, at index: LogIndex,
+        _ write: (inout ClusterModel) -> Decision
+    ) -> Decision {
         if let first = runs.first(where: { $0.key == key.bytes }) {
-            guard first.digest == key.digest else { return Decision(.keyReused) }
             var decision = first.decision
             decision.firstRun = first.index
-            return decision
+            if let digest = first.digest, let other = key.fingerprint?.digest {
+                decision.isExactReplay = true
+                return digest == other ? decision : Decision(.keyReused)
+            }
+            return first.checksum == key.checksum ? decision : Decision(.keyReused)
         }
         guard key.since == 0 || key.since >= forgotten else { return Decision(.keyForgotten) }
         if runs.count >= key.memory.maxKeys {
@@ -105,11 +126,12 @@ package struct ClusterModel {
             runs.removeFirst(old.count)
             forgotten = last.index
         }
-        let decision = decide(transaction, at: index)
+        let decision = write(&self)
         runs.append(
             Run(
                 key: key.bytes, index: index, time: time, end: time + UInt64(key.memory.milliseconds),
-                digest: key.digest, transaction: transaction, decision: decision.withoutKeys))
+                checksum: key.checksum, digest: key.fingerprint?.digest, transaction: transaction,
+                decision: decision.withoutKeys))
         return decision
     }
 
@@ -223,6 +245,12 @@ extension ClockEntry {
             served: model.served[term, default: 0] + .random(in: 0...1_500, using: &random),
             due: Array(due.prefix(20)))
     }
+}
+
+extension CleanupEntry {
+    /// Every deadline and lease attachment, stale or not.
+    package static let everything = CleanupEntry(
+        ["d", "k"].map { RecordRange(first: Array($0.utf8), last: Array($0.utf8) + [0xFF]) })
 }
 
 extension LeaseCommand {
@@ -350,6 +378,13 @@ extension Transaction.Operation {
 }
 
 extension IdempotencyKey {
+    /// A key as the gateway makes it for `request`.
+    package init(_ key: String, fingerprinting request: ByteBuffer, continuation: [UInt8] = []) {
+        self.init(Array(key.utf8), for: request)
+        fingerprint = Fingerprint(
+            digest: request.withUnsafeReadableBytes { SHA256.digest(of: $0) }, continuation: continuation)
+    }
+
     /// A random key that the cluster soon forgets.
     package static func random(
         _ bytes: [UInt8], for transaction: Transaction, since: LogIndex, _ random: inout SplitMix64
@@ -358,7 +393,12 @@ extension IdempotencyKey {
         memory.milliseconds = .random(in: 0...4_000, using: &random)
         memory.maxKeys = .random(in: 1...8, using: &random)
         memory.leastMilliseconds = .random(in: 0...1_000, using: &random)
-        return IdempotencyKey(
-            bytes, for: transaction.encoded(), since: Bool.random(using: &random) ? since : 0, memory)
+        let request = transaction.encoded()
+        var key = IdempotencyKey(bytes, for: request, since: Bool.random(using: &random) ? since : 0, memory)
+        // As during an upgrade, some attempts have no fingerprint.
+        if Int.random(in: 0..<4, using: &random) > 0 {
+            key.fingerprint = Fingerprint(digest: request.withUnsafeReadableBytes { SHA256.digest(of: $0) })
+        }
+        return key
     }
 }

@@ -1,5 +1,6 @@
 import NIOCore
 import Testing
+import VikTestSupport
 import VikWire
 
 @Suite struct IdempotencyKeyTests {
@@ -22,6 +23,35 @@ import VikWire
                 == Self.transaction.encoded())
         for count in 0..<encoded.readableBytes {
             #expect(throws: WireError.self) { try Transaction(from: encoded.getSlice(at: 0, length: count)!) }
+        }
+    }
+
+    @Test func aFingerprintIsDroppedBelowLevel5() throws {
+        let plain = Self.transaction.encoded()
+        let key = IdempotencyKey("k", fingerprinting: plain, continuation: [7])
+        let proposal = Proposal(.transaction, key.marking(plain))
+        #expect(try Transaction(from: proposal.payload).idempotencyKey == key)
+        #expect(proposal.level == .cleanup && proposal.lowered(to: .cleanup).payload == proposal.payload)
+        #expect(proposal.lowered(to: .idempotencyKeys).payload == Self.marked(Array("k".utf8)).encoded())
+        #expect(Level.idempotencyKeys.allows(proposal) && !Level.lifetimes.allows(proposal))
+        for count in 0..<proposal.payload.readableBytes {
+            #expect(throws: WireError.self) { try Transaction(from: proposal.payload.getSlice(at: 0, length: count)!) }
+        }
+    }
+
+    @Test(arguments: [LeaseCommand.grant(milliseconds: 1_000), .end(7)])
+    func aLeaseCommandLosesItsKeyBelowLevel5(command: LeaseCommand) throws {
+        let key = IdempotencyKey("k", fingerprinting: command.encoded())
+        let proposal = Proposal(.lease, key.marking(command.encoded()))
+        #expect(try LeaseCommand(from: proposal.payload) == command)
+        #expect(try LeaseCommand.idempotencyKey(in: proposal.payload) == key)
+        #expect(proposal.lowered(to: .lifetimes).payload == command.encoded() && Level.lifetimes.allows(proposal))
+    }
+
+    @Test func aRenewalCannotHaveAKey() {
+        let renewal = LeaseCommand.renew([7]).encoded()
+        #expect(throws: WireError.self) {
+            try LeaseCommand(from: IdempotencyKey("k", fingerprinting: renewal).marking(renewal))
         }
     }
 

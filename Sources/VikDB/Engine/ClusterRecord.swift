@@ -6,13 +6,13 @@ import VikWire
 package enum ClusterRecord: Equatable {
     /// The newest configuration.
     case configuration
-    /// A key attached to a lease. The record may remain after the key is deleted or overwritten without the lease.
+    /// A key attached to a lease. If the key is deleted or overwritten, the record remains until a ``CleanupEntry``.
     case leasedKey(LogIndex, [UInt8])
     /// A ``LeaseRecord``.
     case lease(LogIndex)
     /// A ``ClusterClock``.
     case clock
-    /// An item in the list of deadlines, which is ordered by time. It may remain after the key's expiry has changed.
+    /// An item in the list of deadlines, which is ordered by time. It too may be stale.
     case deadline(Deadline)
     /// The ``FirstRun`` of the write with this idempotency key.
     case firstRun([UInt8])
@@ -96,9 +96,20 @@ package enum ClusterRecord: Equatable {
         }
     }
 
-    /// The lowest level at which the record with this internal key can exist.
-    static func level(ofKey key: UnsafeRawBufferPointer) -> Level {
+    /// The user key that this record is about, and the expiry that the key has unless the record is stale.
+    var attachment: (key: [UInt8], ending: Ending)? {
+        switch self {
+        case .deadline(let deadline):
+            if case .key(let key) = deadline.subject { (key, .at(deadline.time)) } else { nil }
+        case .leasedKey(let lease, let key): (key, .withLease(lease))
+        case .configuration, .lease, .clock, .firstRun, .idempotencyKey, .idempotencyMemory: nil
+        }
+    }
+
+    /// The lowest level at which the record with this internal key and value can exist.
+    static func level(ofKey key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Level {
         switch Tag(rawValue: key[1]) {
+        case .firstRun where FirstRun(value)?.digest != nil: .cleanup
         case .configuration: .first
         case .deadline where key[2 + MemoryLayout<UInt64>.size] == Deadline.idempotencyKind: .idempotencyKeys
         case .deadline, .leasedKey, .lease, .clock: .lifetimes
@@ -111,8 +122,18 @@ package enum ClusterRecord: Equatable {
         key(.deadline, time)
     }
 
-    /// The key prefix of all leases.
-    static let leases = [Tag.lease.rawValue]
+    /// The upper bound of the keys of all deadlines.
+    static let deadlinesEnd = [Tag.deadline.rawValue + 1]
+    /// The key prefix of all keys attached to leases.
+    static let leasedKeys = [Tag.leasedKey.rawValue]
+}
+
+extension StorageError {
+    /// A record passed its table's checksum but does not decode. The node stops, because guessing could make replicas
+    /// diverge.
+    static func damagedRecord(_ subject: String) -> StorageError {
+        .incompatible(path: "-sstable-dir", reason: "the record of \(subject) cannot be read; run vikdb check")
+    }
 }
 
 /// The cluster's clock, which only log entries advance.

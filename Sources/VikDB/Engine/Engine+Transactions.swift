@@ -23,6 +23,7 @@ extension Engine {
         // Large results end the run early too, because all of them wait in memory until their clients take them.
         reads += evaluation.resultBytes / Self.resultBytesPerRead
         write(evaluation, TransactionEffects(decision), &writer)
+        writer.clientWrites += UInt64(evaluation.writes.count)
         reads += evaluation.reads
         return .decided(decision, evaluation.results)
     }
@@ -44,15 +45,33 @@ extension Engine {
     }
 
     func apply(
-        _ command: LeaseCommand, at index: LogIndex, _ writer: inout Writer, _ reads: inout Int
+        _ command: LeaseCommand, _ key: IdempotencyKey?, at index: LogIndex, _ writer: inout Writer, _ reads: inout Int
     ) throws(StorageError) -> CommandResult {
         let clock = try clock(&writer)
         var evaluation = try evaluation(at: index, clock, &writer)
-        let outcome = try evaluation.carryOut(command)
+        let result: CommandResult
+        if let key {
+            let decision = try evaluation.once(key) { evaluation throws(StorageError) in
+                Decision(try evaluation.carryOut(command))
+            }
+            result = .decided(decision, [])
+        } else {
+            result = .leased(try evaluation.carryOut(command))
+        }
         write(evaluation, TransactionEffects(expired: [], leased: evaluation.writes.map(\.key)), &writer)
         writer.endedKeys += UInt64(evaluation.writes.count)
         reads += evaluation.reads
-        return .leased(outcome)
+        return result
+    }
+
+    func apply(
+        _ entry: CleanupEntry, at index: LogIndex, _ writer: inout Writer, _ reads: inout Int
+    ) throws(StorageError) {
+        let clock = try clock(&writer)
+        var evaluation = try evaluation(at: index, clock, &writer)
+        writer.staleRecords += UInt64(try evaluation.clean(entry))
+        write(evaluation, nil, &writer)
+        reads += evaluation.reads
     }
 
     private func evaluation(
@@ -159,7 +178,7 @@ extension Engine {
     func changes(of entry: Entry, _ view: EngineView) throws(StorageError) -> [Change] {
         do throws(WireError) {
             switch entry.kind {
-            case .noOp, .configuration: return []
+            case .noOp, .configuration, .cleanup: return []
             case .command: return try Command.changes(in: entry.payload)
             case .transaction, .clock, .lease: break
             }

@@ -34,6 +34,9 @@ package final class Engine: Sendable {
         var firstNewDeadline = UInt64.max
         /// The number of keys that have expired since the engine was opened.
         var endedKeys: UInt64 = 0
+        /// Likewise, the number of keys that clients have put or deleted, and of stale records removed.
+        var clientWrites: UInt64 = 0
+        var staleRecords: UInt64 = 0
         /// As of the last entry applied.
         var memory = IdempotencyMemory()
         /// Whether `memory` or `clock` has changed since it was last published.
@@ -68,6 +71,8 @@ package final class Engine: Sendable {
     let applied: Atomic<LogIndex>
     private let appliedBytes = Atomic<UInt64>(0)
     private let endedKeys = Atomic<UInt64>(0)
+    private let staleRecords = Atomic<UInt64>(0)
+    private let clientWrites = Atomic<UInt64>(0)
     /// Merges drop the effects of transactions up to this log index.
     let effectsFloor = Atomic<LogIndex>(0)
     /// Signed, because `Atomic.min` treats a large unsigned number as negative (Swift 6.3).
@@ -188,6 +193,8 @@ package final class Engine: Sendable {
         }
         appliedBytes.store(writer.appliedBytes, ordering: .relaxed)
         endedKeys.store(writer.endedKeys, ordering: .relaxed)
+        staleRecords.store(writer.staleRecords, ordering: .relaxed)
+        clientWrites.store(writer.clientWrites, ordering: .releasing)
         publishRecords(&writer)
         return results
     }
@@ -228,6 +235,7 @@ package final class Engine: Sendable {
                     memtable.insert(.user, key, value, index: entry.index, ordinal: ordinal)
                 }
                 writer.appliedBytes += UInt64(Command.dataBytes(in: payload, operations: count))
+                writer.clientWrites += UInt64(count)
                 if !writer.gaps.isEmpty { writer.gaps.fill(by: payload, at: entry.index) }
                 return .applied(operations: count)
             } catch {
@@ -251,13 +259,22 @@ package final class Engine: Sendable {
             try apply(clock, at: entry.index, entry.term, &writer, &reads)
             return nil
         case .lease:
-            let command: LeaseCommand
+            let (command, key): (LeaseCommand, IdempotencyKey?)
             do throws(WireError) {
-                command = try LeaseCommand(from: payload)
+                (command, key) = (try LeaseCommand(from: payload), try LeaseCommand.idempotencyKey(in: payload))
             } catch {
                 throw unreadable(entry, error)
             }
-            return try apply(command, at: entry.index, &writer, &reads)
+            return try apply(command, key, at: entry.index, &writer, &reads)
+        case .cleanup:
+            let cleanup: CleanupEntry
+            do throws(WireError) {
+                cleanup = try CleanupEntry(from: payload)
+            } catch {
+                throw unreadable(entry, error)
+            }
+            try apply(cleanup, at: entry.index, &writer, &reads)
+            return nil
         }
     }
 
@@ -293,6 +310,9 @@ package final class Engine: Sendable {
 
     /// The last entry whose operations are all visible.
     package var appliedIndex: LogIndex { applied.load(ordering: .acquiring) }
+
+    /// How many keys clients have put or deleted since the engine was opened. Each may have left a stale record.
+    package var clientWriteCount: UInt64 { clientWrites.load(ordering: .acquiring) }
 
     /// The last entry that the tables fully contain. A restart replays the log from there.
     package var flushed: FlushedPosition { published.withLock { $0.state.version.metadata.flushed } }
@@ -339,6 +359,7 @@ package final class Engine: Sendable {
         var counters = maintenance.counters
         counters.appliedBytes = appliedBytes.load(ordering: .relaxed)
         counters.endedKeys = endedKeys.load(ordering: .relaxed)
+        counters.staleRecords = staleRecords.load(ordering: .relaxed)
         return EngineStatistics(
             appliedIndex: appliedIndex, flushed: state.version.metadata.flushed,
             memtableBytes: state.memtableBytes,

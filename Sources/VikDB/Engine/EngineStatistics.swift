@@ -32,6 +32,8 @@ package struct EngineCounters: Equatable, Sendable {
     package var appliedBytes: UInt64 = 0
     /// Keys that expired, or were deleted when their lease ended.
     package var endedKeys: UInt64 = 0
+    /// Deadlines and lease attachments that were removed because their keys no longer had them.
+    package var staleRecords: UInt64 = 0
     /// Memtables flushed, and the size of the tables written.
     package var flushes: UInt64 = 0
     package var flushWrittenBytes: UInt64 = 0

@@ -24,6 +24,7 @@ package struct EngineView: Sendable {
         case .stateHash:
             return .stateHash(try stateHash())
         case .stream, .changes: preconditionFailure("the shell handles this query")
+        case .listing(let listing): return .listing(try page(listing))
         case .pinned(_, let range): return .page(try page(range))
         case .decide(let transaction, let along):
             // The transaction writes nothing, so the cluster's level does not restrict it.
@@ -40,6 +41,11 @@ package struct EngineView: Sendable {
     /// Walks all replicated keys without ever pausing. Reads tables, so it may block.
     package func cursor() -> VisibleCursor {
         VisibleCursor(state.cursor(fillCache: true), bound: index, maxSkipped: .max)
+    }
+
+    /// Like ``cursor()``, but it pauses after stepping over this many tombstones and old versions.
+    func cursor(pausingAfter steps: Int) -> VisibleCursor {
+        VisibleCursor(state.cursor(fillCache: true), bound: index, maxSkipped: steps)
     }
 
     /// The sorted runs that a read merges, with all versions of all keys.

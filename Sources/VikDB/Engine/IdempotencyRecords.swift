@@ -5,30 +5,44 @@ import VikWire
 package struct FirstRun: Equatable {
     /// The index of the write's log entry.
     package let index: LogIndex
-    package let digest: UInt64
+    package let checksum: UInt64
     package let decision: Decision
+    /// Nil if the write had no ``IdempotencyKey/Fingerprint``.
+    package let digest: [UInt8]?
 
-    init(index: LogIndex, digest: UInt64, _ decision: Decision) {
+    init(index: LogIndex, _ key: IdempotencyKey, _ decision: Decision) {
         self.index = index
-        self.digest = digest
+        checksum = key.checksum
         self.decision = decision.withoutKeys
+        digest = key.fingerprint?.digest
+    }
+
+    /// The decision for a later write with the same key. Across an upgrade, only the checksums can be compared.
+    func replay(for key: IdempotencyKey) -> Decision {
+        var replay = decision
+        replay.firstRun = index
+        replay.isExactReplay = digest != nil && key.fingerprint != nil
+        let isSame = replay.isExactReplay ? digest == key.fingerprint?.digest : checksum == key.checksum
+        return isSame ? replay : Decision(.keyReused)
     }
 
     var bytes: [UInt8] {
         var buffer = ByteBuffer()
-        buffer.writeMultipleIntegers(index, digest)
+        buffer.writeMultipleIntegers(index, checksum)
         decision.write(into: &buffer)
+        buffer.writeBytes(digest ?? [])
         return Array(buffer.readableBytesView)
     }
 
     /// Returns nil if `bytes` is not a valid encoding.
     package init?(_ bytes: some Collection<UInt8>) {
         var buffer = ByteBuffer(bytes: bytes)
-        guard let (index, digest) = buffer.readMultipleIntegers(as: (LogIndex, UInt64).self),
-            1...WireLimits.maxIndex ~= index,
-            let decision = try? Decision(from: &buffer), decision.firstRun == 0, buffer.readableBytes == 0
+        guard let (index, checksum) = buffer.readMultipleIntegers(as: (LogIndex, UInt64).self),
+            1...WireLimits.maxIndex ~= index, let decision = try? Decision(from: &buffer), decision.firstRun == 0
         else { return nil }
-        (self.index, self.digest, self.decision) = (index, digest, decision)
+        digest = buffer.readBytes(length: IdempotencyKey.Fingerprint.digestBytes)
+        guard buffer.readableBytes == 0 else { return nil }
+        (self.index, self.checksum, self.decision) = (index, checksum, decision)
     }
 }
 

@@ -9,10 +9,32 @@ extension TransactionEvaluation {
         _ transaction: Transaction, _ along: TransactionReads?
     ) throws(StorageError) -> Decision {
         guard let key = transaction.idempotencyKey else { return try decide(transaction, along) }
+        let decision = try once(key) { evaluation throws(StorageError) in
+            var decision = try evaluation.decide(transaction, along)
+            if let rest = key.fingerprint?.continuation, !rest.isEmpty, decision.deletions.count == 1 {
+                decision.deletions[0].next = decision.deletions[0].next ?? rest
+            }
+            return decision
+        }
+        guard decision.firstRun != 0 else { return decision }
+        // Read results are not stored, so a replay omits them.
+        let reads: Int? =
+            switch decision.outcome {
+            case .then: along?.then.count
+            case .otherwise: along?.otherwise.count
+            default: nil
+            }
+        results = [ReadAlong](repeating: .omitted, count: reads ?? 0)
+        return decision
+    }
+
+    /// Runs `write` and stores its decision, unless the key is known or cannot be remembered.
+    mutating func once(
+        _ key: IdempotencyKey, _ write: (inout TransactionEvaluation) throws(StorageError) -> Decision
+    ) throws(StorageError) -> Decision {
         if let stored = try storedRecord(ClusterRecord.firstRun(key.bytes).key) {
-            guard let first = FirstRun(stored) else { preconditionFailure("records are checked before they get here") }
-            guard first.digest == key.digest else { return Decision(.keyReused) }
-            return repeated(first, along)
+            guard let first = FirstRun(stored) else { throw .damagedRecord("an idempotency key") }
+            return first.replay(for: key)
         }
         var memory = try idempotencyMemory()
         guard key.since == 0 || key.since >= memory.forgotten else { return Decision(.keyForgotten) }
@@ -23,10 +45,10 @@ extension TransactionEvaluation {
             guard !forgotten.isEmpty else { return Decision(.tooManyKeys) }
         }
         // From here on the outcome is remembered, even if the transaction is rejected.
-        let decision = try decide(transaction, along)
+        let decision = try write(&self)
         for record in forgotten { set(record, nil) }
         let remembered = RememberedKey(key.bytes, time: time, end: time + UInt64(key.memory.milliseconds))
-        set(.firstRun(key.bytes), FirstRun(index: index, digest: key.digest, decision).bytes)
+        set(.firstRun(key.bytes), FirstRun(index: index, key, decision).bytes)
         set(.idempotencyKey(index), remembered.bytes)
         if memory.count == 0 {
             (memory.oldest, memory.end) = (time, remembered.end)
@@ -34,20 +56,6 @@ extension TransactionEvaluation {
         }
         memory.count += 1
         keep(memory)
-        return decision
-    }
-
-    /// Replays the first run's decision. Read results are not stored, so they are omitted.
-    private mutating func repeated(_ first: FirstRun, _ along: TransactionReads?) -> Decision {
-        var decision = first.decision
-        decision.firstRun = first.index
-        let reads: Int? =
-            switch decision.outcome {
-            case .then: along?.then.count
-            case .otherwise: along?.otherwise.count
-            default: nil
-            }
-        results = [ReadAlong](repeating: .omitted, count: reads ?? 0)
         return decision
     }
 
@@ -70,7 +78,7 @@ extension TransactionEvaluation {
         let oldest = try storedRecords(from: first, atMost: limit + 1) { $0[0] == first[0] }
         for (place, record) in oldest.enumerated() {
             guard let key = RememberedKey(record.value), case .idempotencyKey(let index) = ClusterRecord(record.key)
-            else { preconditionFailure("records are checked before they get here") }
+            else { throw .damagedRecord("an idempotency key") }
             (memory.oldest, memory.end) = (key.time, key.end)
             guard place < limit, mayGo(key) else { break }
             forgotten += [.idempotencyKey(index), .firstRun(key.key)]
@@ -82,9 +90,7 @@ extension TransactionEvaluation {
 
     private mutating func idempotencyMemory() throws(StorageError) -> IdempotencyMemory {
         guard let stored = try storedRecord(ClusterRecord.idempotencyMemory.key) else { return IdempotencyMemory() }
-        guard let memory = IdempotencyMemory(stored) else {
-            preconditionFailure("records are checked before they get here")
-        }
+        guard let memory = IdempotencyMemory(stored) else { throw .damagedRecord("the idempotency keys") }
         return memory
     }
 

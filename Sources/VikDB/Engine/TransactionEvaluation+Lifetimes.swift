@@ -18,9 +18,7 @@ extension TransactionEvaluation {
         let stored: [UInt8]?
         if let written = records[key] { stored = written } else { stored = try storedRecord(key) }
         guard let stored else { return nil }
-        guard let record = LeaseRecord(stored) else {
-            preconditionFailure("records are checked before they get here")
-        }
+        guard let record = LeaseRecord(stored) else { throw .damagedRecord("lease \(id)") }
         return record
     }
 
@@ -67,7 +65,9 @@ extension TransactionEvaluation {
 
     private mutating func add(_ key: [UInt8], to id: LogIndex) throws(StorageError) -> LeaseRefusal? {
         guard var lease = try lease(id) else { return LeaseRefusal(outcome: .leaseOver, lease: id) }
-        if lease.keys >= LeaseRecord.maxKeys, lease.mayCountKeys(at: index) { try countKeys(of: id, &lease) }
+        // One count costs no more than a range delete, so every entry may have one.
+        let mayCount = level >= .cleanup && counted.isEmpty || lease.mayCountKeys(at: index)
+        if lease.keys >= LeaseRecord.maxKeys, mayCount { try countKeys(of: id, &lease) }
         guard lease.keys < LeaseRecord.maxKeys else { return LeaseRefusal(outcome: .leaseFull, lease: id) }
         lease.keys += 1
         set(.lease(id), lease.bytes)
@@ -154,6 +154,30 @@ extension TransactionEvaluation {
             if try find(key, bytes: 0)?.ending == .withLease(id) { living.append(key) } else { others.append(key) }
         }
         return (living, others)
+    }
+
+    // MARK: Cleanup
+
+    /// Removes the stale records in the entry's ranges.
+    ///
+    /// - Returns: how many there were.
+    mutating func clean(_ entry: CleanupEntry) throws(StorageError) -> Int {
+        var (left, removed) = (CleanupEntry.maxRecords, 0)
+        for range in entry.ranges where left > 0 {
+            let stored = try storedRecords(from: range.first, atMost: left) { key in
+                range.last.withUnsafeBytes { InternalKey.compareUserKeys(key, $0) <= 0 }
+            }
+            left -= stored.count
+            // Ranges may overlap, and no key may be subtracted from its lease twice.
+            for record in stored where records[record.key] == nil {
+                guard let (key, ending) = ClusterRecord(record.key)?.attachment,
+                    try find(key, bytes: 0)?.ending != ending
+                else { continue }
+                try unlist(key, ending)
+                removed += 1
+            }
+        }
+        return removed
     }
 
     // MARK: Time

@@ -57,7 +57,7 @@ package struct VisibleCursor: ~Copyable {
     package mutating func seek(_ space: KeySpace, _ key: UnsafeRawBufferPointer) throws(StorageError) {
         let target = SearchKey(space, key, bound: bound)
         try merge.seek(target.bytes)
-        isReversed = false
+        (isReversed, isPaused, skipped) = (false, false, 0)
         seen = UnsafeRawBufferPointer(start: stemStorage, count: 0)
         try settle()
     }

@@ -123,6 +123,9 @@ struct ClientRequest {
     /// client sent elsewhere. Even a leader forwards pending requests if it resumes after another node was elected.
     var isForLeader: Bool { context.mayBeForwarded }
 
+    /// Whether the write was sent again although an earlier attempt may still take effect.
+    var hasOpenAttempt: Bool { context.lost != nil }
+
     /// The response to a body that is larger than ``terms(_:isReserved:isLocal:)`` allows.
     var bodyFailure: HTTPFailure { endpoint.body?(context.limits).failure ?? .bodyWithoutUse }
 
@@ -145,6 +148,7 @@ struct ClientRequest {
     /// - Returns: nil if a follow-up request was sent to the node.
     /// - Throws: the response, if it is not a 200.
     mutating func response(to outcome: Reply.Outcome) throws(HTTPFailure) -> Response? {
+        if case .written(_, .decided(let decision, _)) = outcome { try context.accept(decision) }
         switch outcome {
         case .notApplied(let refusal) where context.repeatWrite(after: refusal): return nil
         case .notApplied(let refusal): throw context.failure(of: refusal)

@@ -94,6 +94,9 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
         feed = ChangeFeed(eventLoop: eventLoop, service: service, options)
     }
 
+    /// The event loop's clock, which a simulation controls.
+    private var nanoseconds: UInt64 { eventLoop.now.uptimeNanoseconds }
+
     /// Whether this serves `-admin-addr`.
     var isAdmin: Bool { options.adminAccess == .everyone }
 
@@ -124,13 +127,13 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
     }
 
     package func deliver(_ replies: [Reply]) {
-        let delivery = MonotonicClock.nanoseconds
+        let delivery = nanoseconds
         eventLoop.execute { [self] in complete(replies[...], since: delivery) }
     }
 
     /// Sends responses in the order of the replies. When the time budget runs out, defers the rest to the next round.
     private func complete(_ replies: ArraySlice<Reply>, since delivery: UInt64) {
-        let (start, before) = (MonotonicClock.nanoseconds, busyNanoseconds)
+        let (start, before) = (nanoseconds, busyNanoseconds)
         var writes = 0
         for (position, reply) in zip(replies.indices, replies) {
             guard busyNanoseconds < Self.maxBusyNanoseconds else {
@@ -142,10 +145,10 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
             if case .written = reply.outcome {
                 writes += 1
             } else {
-                busyNanoseconds = before + MonotonicClock.nanoseconds - start
+                busyNanoseconds = before + nanoseconds - start
             }
         }
-        let end = MonotonicClock.nanoseconds
+        let end = nanoseconds
         busyNanoseconds = before + end - start
         if writes > 0 { service.observeAnswers(writes, nanoseconds: end - delivery) }
         readWaitingPages()
@@ -172,6 +175,11 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
 
     /// The node's status as reported to clients (invariant 36).
     var status: NodeStatus { service.status.told }
+
+    /// What the loop holds for its clients.
+    package var usage: (connections: Int, bytes: Int, feed: FeedUsage) {
+        (connectionCount, bodies.total + answers.total, feed.usage)
+    }
 
     /// Adds the handlers of a client's connection.
     package func accept(_ channel: any Channel) throws {
@@ -207,7 +215,6 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
     func remove(slot: Int) {
         eventLoop.preconditionInEventLoop()
         voidToken(slot: slot)
-        feed.remove(slot)
         answers.remove(slot)
         if let seat = slots[slot].seat { budget.release(seat) }
         slots[slot].seat = nil
@@ -237,8 +244,11 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
 
     /// Retries a write after a pause, unless the client has left by then, as it may if the node was suspended.
     ///
-    /// - Returns: false if there is no room to hold the write until then.
-    func repeatWrite(_ proposal: Proposal, slot: Int, in pause: TimeAmount) -> Bool {
+    /// - Parameter firstSentAt: the tick of the first attempt, whose deadline applies.
+    /// - Returns: false if there is no time left, or no room to hold the write.
+    func repeatWrite(_ proposal: Proposal, slot: Int, in pause: TimeAmount, firstSentAt: UInt64) -> Bool {
+        let left = options.commitTimeout - Self.tick * (now - firstSentAt)
+        guard left > pause else { return false }
         guard proposal.bytes < GatewayOptions.countedBodyBytes || collect(proposal.bytes, slot: slot) else {
             return false
         }
@@ -248,6 +258,9 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
             releaseBody(slot: slot)
             if slots[slot].connection?.hasGivenUp == false {
                 service.write(proposal, for: Caller(self, token: token))
+                eventLoop.assumeIsolated().scheduleTask(in: left - pause) { [self] in
+                    complete(Reply(token: token, outcome: .unknown(.timedOut)))
+                }
             } else {
                 complete(Reply(token: token, outcome: .notApplied(.notLeader(leader: nil))))
             }
@@ -256,16 +269,19 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
     }
 
     func read(_ query: Query, _ options: ReadOptions, slot: Int) {
-        let isPage =
-            switch query {
-            case .range, .pinned, .decide, .stream, .lease, .leases: true
-            case .get, .stateHash, .changes: false
-            }
+        switch query {
+        case .range, .pinned, .decide, .stream, .lease, .leases, .listing: readInTurn(query, options, slot: slot)
+        case .get, .stateHash, .changes: service.read(query, options, for: nextCaller(slot: slot))
+        }
+    }
+
+    /// Reads something that may be large, once the ``PageQueue`` admits it.
+    func readInTurn(_ query: Query, _ options: ReadOptions, slot: Int) {
         let token = nextToken(slot: slot)
-        if isPage, !pages.admit(token, of: source(of: slot)) {
-            slots[slot].page = (query, options)
-        } else {
+        if pages.admit(token, of: source(of: slot)) {
             service.read(query, options, for: Caller(self, token: token))
+        } else {
+            slots[slot].page = (query, options)
         }
     }
 
@@ -307,8 +323,9 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
 
     private func nextCaller(slot: Int) -> Caller { Caller(self, token: nextToken(slot: slot)) }
 
-    /// Drops any future reply to the request in progress on `slot`, and cancels its pending retry.
+    /// Drops any future reply to the request in progress on `slot`, and cancels its pending retry or watch.
     func voidToken(slot: Int) {
+        feed.remove(slot)
         slots[slot].generation += 1
         slots[slot].page = nil
         releaseBody(slot: slot)
@@ -358,10 +375,10 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
             let replies = heldReplies
             heldReplies = []
             for (replies, delivery) in replies { complete(replies, since: delivery) }
-            let start = MonotonicClock.nanoseconds
+            let start = nanoseconds
             for _ in 0..<min(turns.count, Self.maxTurns) {
                 turns.removeFirst().takeTurn()
-                if MonotonicClock.nanoseconds - start >= Self.maxBusyNanoseconds { break }
+                if nanoseconds - start >= Self.maxBusyNanoseconds { break }
             }
             service.handOver()
             isRoundDue = false
@@ -372,7 +389,7 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
     /// Closes each connection after its next response, and idle connections after a short delay.
     ///
     /// - Returns: succeeds once the last connection is closed.
-    func stop() -> EventLoopFuture<Void> {
+    package func stop() -> EventLoopFuture<Void> {
         eventLoop.preconditionInEventLoop()
         if let drained { return drained.futureResult }
         let drained = eventLoop.makePromise(of: Void.self)

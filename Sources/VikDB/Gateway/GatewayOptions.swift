@@ -25,7 +25,9 @@ package struct GatewayOptions: Sendable, Equatable {
     /// How long the node may take to reply to a request. This exceeds the node's own request timeout, so it fires only
     /// if the node hangs. A late reply is discarded.
     package var answerTimeout = TimeAmount.seconds(60)
-    /// The same for requests that read everything.
+    /// How long a write may wait for a leader and then for its commit. A write that is sent again keeps this deadline.
+    package var commitTimeout = TimeAmount.seconds(60)
+    /// The same as ``answerTimeout``, for requests that read everything.
     package var longAnswerTimeout = TimeAmount.hours(1)
     /// How long a client may leave responses unread while the channel's buffer is full, unless it keeps reading at
     /// ``minTransferRate``.

@@ -423,6 +423,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     private func answer(_ failure: HTTPFailure) {
         var failure = failure
         if failure.outcome == nil, request?.endpoint.isWrite ?? isRefusedWrite { failure.outcome = .notApplied }
+        if request?.hasOpenAttempt == true { failure.outcome = .unknown }
         answer(.failed(failure), closes: failure.closes, because: failure.message)
     }
 

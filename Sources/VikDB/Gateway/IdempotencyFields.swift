@@ -43,23 +43,29 @@ struct IdempotencyFields: Equatable {
 
     /// The same write, marked with the key, if there is one.
     ///
-    /// - Parameter request: the client's original request, if the transaction covers only part of it.
+    /// - Parameter whole: the client's request and where it continues, if the transaction covers only its beginning.
     /// - Throws: a 400 if a field is malformed, a 413 if the write has no room for the key.
     func marking(
-        _ proposal: Proposal, for request: Transaction?, _ limits: GatewayLimits
+        _ proposal: Proposal, partOf whole: (request: Transaction, continuation: [UInt8])?, _ limits: GatewayLimits
     ) throws(HTTPFailure) -> Proposal {
         if let malformation { throw .malformed(malformation) }
-        guard let key else { return proposal }
+        guard let bytes = key else { return proposal }
         var marked = proposal
-        let transaction =
-            proposal.kind == .command ? Transaction.encoded(proposal.payload) : proposal.payload
-        marked.kind = .transaction
-        marked.payload = IdempotencyKey(
-            key, for: request?.encoded() ?? transaction, since: since, limits.idempotencyMemory
-        ).marking(transaction)
-        guard marked.payload.readableBytes <= WireLimits.maxEntryPayloadBytes else {
+        if proposal.kind == .command {
+            (marked.kind, marked.payload) = (.transaction, Transaction.encoded(proposal.payload))
+        }
+        // No lease command is also a valid transaction, so their digests differ too.
+        let request = whole?.request.encoded() ?? marked.payload
+        var key = IdempotencyKey(bytes, for: request, since: since, limits.idempotencyMemory)
+        key.fingerprint = IdempotencyKey.Fingerprint(
+            digest: request.withUnsafeReadableBytes { SHA256.digest(of: $0) }, continuation: whole?.continuation ?? [])
+        let room = WireLimits.maxEntryPayloadBytes - marked.payload.readableBytes
+        // A write that fills its entry to the last 34 bytes is still accepted.
+        if key.encodedBytes > room { key.fingerprint = nil }
+        guard key.encodedBytes <= room else {
             throw .tooLarge("with \"Idempotency-Key\" the request is too large", limits.batch)
         }
+        marked.payload = key.marking(marked.payload)
         return marked
     }
 }

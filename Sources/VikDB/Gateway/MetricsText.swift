@@ -32,6 +32,12 @@ struct MetricsText {
         transactions(metrics)
         counter(
             "vikdb_ended_keys_total", "Keys that expired or whose lease ended.", metrics.work.endedKeys)
+        counter(
+            "vikdb_stale_records_removed_total", "Expiry records removed after their keys were deleted or overwritten.",
+            metrics.work.staleRecords)
+        counter(
+            "vikdb_throttled_writes_total", "Writes with a TTL that were delayed because expiry was overdue.",
+            metrics.throttledWrites)
         gauge(
             "vikdb_end_delay_seconds", "How late this leader detected the most recently expired keys and leases.",
             milliseconds: metrics.endsLateMilliseconds)

@@ -190,25 +190,7 @@ package struct RangeRequest: Equatable {
     }
 }
 
-/// The keys from `start` up to but excluding `end`; an empty `end` means no upper bound.
-struct KeyRange: Equatable {
-    var start: [UInt8] = []
-    var end: [UInt8] = []
-
-    init(start: [UInt8], end: [UInt8]) {
-        self.start = start
-        self.end = end
-    }
-
-    /// The keys that begin with `prefix`.
-    init(prefix: [UInt8]) {
-        start = prefix
-        // The first key beyond the prefix. Trailing 0xFF bytes cannot be incremented, so they are dropped.
-        end = prefix
-        while end.last == 0xFF { end.removeLast() }
-        if !end.isEmpty { end[end.count - 1] += 1 }
-    }
-
+extension KeyRange {
     /// - Parameter name: the range's name in error messages.
     /// - Throws: a 400 if a prefix is combined with another bound.
     init(start: [UInt8]?, end: [UInt8]?, prefix: [UInt8]?, _ name: String = "the range") throws(HTTPFailure) {

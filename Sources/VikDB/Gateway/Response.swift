@@ -35,7 +35,7 @@ struct Response {
     var version: LogIndex?
     /// The cluster's level, for clients that check it before they write.
     var level: Level?
-    /// The key's expiry, for a raw-value response.
+    /// The expiry of the key that was read.
     var ending: Ending?
     var content = Content.json
     var extent = Extent.whole
@@ -83,17 +83,11 @@ struct Response {
             prepend(
                 "Content-Type: \(document.mediaType)\r\nX-Content-Type-Options: nosniff\r\n"
                     + "Referrer-Policy: no-referrer\r\nContent-Security-Policy: \(Self.pagePolicy)\r\n")
-        case .bytes(let index):
-            switch ending {
-            case .after(let milliseconds):
-                prepend("Vik-Expires-In: \(Seconds.roundedUp(milliseconds: milliseconds))\r\n")
-            case .withLease(let lease): prepend("Vik-Lease: \(lease)\r\n")
-            case .at, nil: break
-            }
+        case .bytes:
             // A value may be a web page, which must not run with this server's origin.
             prepend(
                 "Content-Type: application/octet-stream\r\nX-Content-Type-Options: nosniff\r\n"
-                    + "Content-Security-Policy: default-src 'none'; sandbox\r\nVik-Index: \(index)\r\n")
+                    + "Content-Security-Policy: default-src 'none'; sandbox\r\n")
         case .changes(let isEvents):
             prepend("X-Accel-Buffering: no\r\n")
             prepend(isEvents ? "Content-Type: text/event-stream\r\n" : "Content-Type: application/x-ndjson\r\n")
@@ -102,6 +96,16 @@ struct Response {
                 "Content-Type: application/octet-stream\r\nX-Content-Type-Options: nosniff\r\n"
                     + "Vik-Index: \(index)\r\n")
         }
+    }
+
+    /// A 304 has these fields too, so that a cache updates the ones that it has stored.
+    private mutating func prependKeyFields(readAt index: LogIndex?) {
+        switch ending {
+        case .after(let milliseconds): prepend("Vik-Expires-In: \(Seconds.roundedUp(milliseconds: milliseconds))\r\n")
+        case .withLease(let lease): prepend("Vik-Lease: \(lease)\r\n")
+        case .at, nil: break
+        }
+        if let index { prepend("Vik-Index: \(index)\r\n") }
     }
 
     init(_ status: HTTPStatus, bodyCapacity: Int = 128, location: String? = nil) {
@@ -156,7 +160,14 @@ struct Response {
         case .close: prepend("Connection: close\r\n")
         }
         switch content {
-        case .bytes, .changes: prepend(common.rawBytes)
+        case .bytes(let index):
+            prepend(common.rawBytes)
+            prependKeyFields(readAt: index)
+        case .json where ending != nil:
+            // A 304 cannot update `expires_in` in a stored body.
+            if case .after = ending { prepend(common.unstoredBytes) } else { prepend(common.bytes) }
+            prependKeyFields(readAt: nil)
+        case .changes: prepend(common.rawBytes)
         case .json, .text, .document, .backup: prepend(common.bytes)
         }
         if status.hasBody { prependContentType() }
@@ -168,7 +179,7 @@ struct Response {
     /// Lets pages from `origin` read the response and, for a 204, send the preflighted request.
     private mutating func allow(_ origin: String) {
         // Few responses have these fields, so they are not part of `headRoom`.
-        let room = 448 + origin.utf8.count
+        let room = 480 + origin.utf8.count
         var moved = ByteBufferAllocator().buffer(capacity: room + body.writerIndex)
         moved.moveWriterIndex(to: room + body.readerIndex)
         moved.moveReaderIndex(to: moved.writerIndex)
@@ -178,7 +189,7 @@ struct Response {
             prepend("Access-Control-Max-Age: 600\r\n")
             prepend(
                 "Access-Control-Allow-Headers: Content-Type, If-Match, If-None-Match, Idempotency-Key, "
-                    + "Idempotency-Since\r\n")
+                    + "Idempotency-Since, Last-Event-ID\r\n")
             prepend("Access-Control-Allow-Methods: GET, HEAD, PUT, POST, DELETE\r\n")
         }
         prepend("\r\nAccess-Control-Expose-Headers: ETag, Vik-Index, Vik-Expires-In, Vik-Lease\r\nVary: Origin\r\n")
@@ -243,6 +254,8 @@ struct CommonFields {
     private(set) var bytes: [UInt8] = []
     /// The variant for raw values, which also forbids proxies to transform the body.
     private(set) var rawBytes: [UInt8] = []
+    /// The variant for responses that caches must not keep.
+    private(set) var unstoredBytes: [UInt8] = []
     private var second = Int.min
 
     init() {
@@ -256,5 +269,6 @@ struct CommonFields {
         let date = "Date: \(HTTPDate.text(now))\r\n"
         bytes = Array("Cache-Control: no-cache\r\n\(date)".utf8)
         rawBytes = Array("Cache-Control: no-cache, no-transform\r\n\(date)".utf8)
+        unstoredBytes = Array("Cache-Control: no-store\r\n\(date)".utf8)
     }
 }

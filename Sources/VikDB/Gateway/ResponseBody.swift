@@ -34,6 +34,7 @@ extension Response {
     static func value(_ value: StoredValue, index: LogIndex) -> Response {
         var response = Response(.ok, bodyCapacity: 96 + Base64.encodedCount(value.bytes.count))
         response.version = value.version
+        response.ending = value.ending
         response.write(#"{"success":true,"value":""#)
         Base64.encode(value.bytes.span, into: &response.body)
         response.write(#"","version":"#)
@@ -57,9 +58,10 @@ extension Response {
     /// The client already has this version.
     ///
     /// - Parameter content: the content that a 200 would have had.
-    static func notModified(version: LogIndex, _ content: Content) -> Response {
+    static func notModified(_ value: StoredValue, _ content: Content) -> Response {
         var response = Response(.notModified)
-        response.version = version
+        response.version = value.version
+        response.ending = value.ending
         response.content = content
         return response
     }
@@ -104,7 +106,7 @@ extension Response {
         response.write(#"{"success":true,"id":"#)
         response.write(changes.id)
         response.write(#","cluster":""#)
-        response.body.writeString(ChangeLines.text(ofCluster: cluster))
+        response.body.writeString(WatchPlace.text(ofCluster: cluster))
         response.write(#"","events":["#)
         response.body.writeImmutableBuffer(changes.lines)
         response.write("]}")
@@ -277,16 +279,16 @@ extension Response {
             switch item {
             case .get:
                 response.write(#"{"op":"get","#)
-                response.writeFields(of: reads.removeFirst())
+                response.writeFields(of: reads.popFirst() ?? .omitted)
             case .put(let returnsPrevious), .delete(let returnsPrevious):
                 response.write(item.isPut ? #"{"op":"put""# : #"{"op":"delete""#)
                 guard returnsPrevious else { break }
                 response.write(#","previous":{"#)
-                response.writeFields(of: reads.removeFirst())
+                response.writeFields(of: reads.popFirst() ?? .omitted)
                 response.write("}")
             case .deleteRange:
                 response.write(#"{"op":"delete_range","deleted":"#)
-                response.write(UInt64(deletions.removeFirst().count))
+                response.write(UInt64(deletions.popFirst()?.count ?? 0))
             }
             response.write("}")
         }

@@ -71,6 +71,14 @@ extension HTTPFailure {
             outcome: .notApplied)
     }
 
+    static var idempotencyKeyReused: HTTPFailure {
+        HTTPFailure(
+            .idempotencyKeyReused,
+            "the \"Idempotency-Key\" belongs to another request, so nothing was changed; use a new key for each "
+                + "request that is not a retry",
+            outcome: .notApplied)
+    }
+
     static func leaseNotFound(_ lease: LogIndex) -> HTTPFailure {
         HTTPFailure(
             .leaseNotFound, "there is no lease \(lease), or it has ended, so nothing was changed", outcome: .notApplied)
@@ -88,12 +96,7 @@ extension HTTPFailure {
                 "lease \(decision.lease) cannot hold more keys, the limit is \(WireLimits.maxOperationsPerCommand) "
                     + "(fixed); use another lease",
                 outcome: .notApplied)
-        case .keyReused:
-            HTTPFailure(
-                .idempotencyKeyReused,
-                "the \"Idempotency-Key\" belongs to another request, so nothing was changed; use a new key for each "
-                    + "request that is not a retry",
-                outcome: .notApplied)
+        case .keyReused: idempotencyKeyReused
         case .keyForgotten:
             HTTPFailure(
                 .idempotencyKeyForgotten,

@@ -101,8 +101,19 @@ extension FileDump {
                 case .renew(let leases): out(start + "renew leases \(leases.map(String.init).joined(separator: ", "))")
                 case .end(let lease): out(start + "end lease \(lease)")
                 }
+                if let key = try LeaseCommand.idempotencyKey(in: entry.payload) {
+                    out("    once, idempotency key \(quoted(key.bytes))")
+                }
             } catch {
                 out(start + "unreadable lease command: \(error)")
+            }
+        case .cleanup:
+            do throws(WireError) {
+                let ranges = try CleanupEntry(from: entry.payload).ranges
+                out(start + "remove stale records from \(count(ranges.count, "range"))")
+                for range in ranges { out("    \(quoted(range.first)) through \(quoted(range.last))") }
+            } catch {
+                out(start + "unreadable cleanup entry: \(error)")
             }
         }
     }

@@ -36,7 +36,9 @@ package enum NodeInput: Sendable {
     /// The apply lane applied a run of entries.
     case applied(AppliedRun)
     /// The read lane looked up the next expiry deadlines for the leader of this term.
-    case deadlines(ListedDeadlines, in: Term)
+    case deadlines(DeadlineScan, in: Term)
+    /// The read lane looked for stale records.
+    case staleRecords(StaleRecordScan)
     /// The read lane fetched old entries for a follower.
     case fetched([Entry], for: MemberID)
     /// A job made progress with a snapshot that this node sends or receives.

@@ -28,6 +28,9 @@ package struct NodeOptions: Sendable {
     package var maxDirectBytes = 8 << 10
     /// Bytes of entries applied per second while the engine asks for a slowdown.
     package var slowedBytesPerSecond = 16 << 20
+    /// The maximum number of deadlines that one entry expires, or of records that it cleans up. Other writes wait while
+    /// it is applied.
+    package var maxRecordsPerEntry = WireLimits.maxOperationsPerCommand
     /// The maximum number of gets that one job of the read lane answers.
     package var maxReadsPerJob = 64
     /// How long the view of a paginated range stays pinned after the most recent page was read: one minute.

@@ -33,6 +33,7 @@ extension NodeShell {
             return replies.append(.notApplied(refusal), to: caller)
         }
         status.metrics.forwardedWrites += 1
+        let proposal = proposal.lowered(to: level)
         var reads = proposal.reads
         if let wanted = reads?.maxBytes { reads?.maxBytes = min(wanted, forwarded.readAlongBytes) }
         let deadline = now + UInt64(options.requestWaitTicks)

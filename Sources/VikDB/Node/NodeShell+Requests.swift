@@ -15,6 +15,7 @@ extension NodeShell {
             if proposal.renewsLeases { time.interrupt() }
             return replies.append(.notApplied(refusal), to: caller)
         }
+        guard !throttles(proposal, caller) else { return }
         writes.admit(proposal, caller, deadline: now + UInt64(options.leaderWaitTicks))
     }
 
@@ -22,9 +23,10 @@ extension NodeShell {
         if phase != .running { return .notReady(Self.stopping) }
         if core.isRemoved { return .notReady(Self.removed) }
         if !core.isLeader, let leader = leaderHello, !awaitsLeader(proposal) {
-            return .notLeader(leader: leader.apiAddress)
+            return refusal(atFollower: proposal, leader: leader.apiAddress)
         }
-        if !level.allows(proposal) { return .notEnabled }
+        // Until its log has a configuration, a node does not know the level.
+        if core.configuration != nil, !level.allows(proposal) { return .notEnabled }
         if disk.isFull, !(proposal.needsNoSpace && disk.hasRoomForDeletes(isEngineStalled: lanes.engine.isStalled)) {
             return .diskFull
         }
@@ -37,6 +39,11 @@ extension NodeShell {
         }
         if isEngineBehind { return .engineBehind }
         return nil
+    }
+
+    /// Why a follower can do nothing with a write. Once it has caught up, it knows the level as well as the leader.
+    private func refusal(atFollower proposal: Proposal, leader: APIAddress) -> Refusal {
+        catchingUp.isOver && !level.allows(proposal) ? .notEnabled : .notLeader(leader: leader)
     }
 
     /// Whether the apply lag is too high to admit another entry of this kind. A few requests can cause a lot of work,
@@ -64,8 +71,8 @@ extension NodeShell {
         guard writes.hasAdmitted else { return }
         if core.isLeader, !core.isTransferringLeadership {
             // Since these writes were admitted, the entry that raised the level may have been lost in a leader change.
-            if writes.neededLevel > level { writes.refuse(above: level, &replies) }
-            if writes.neededLevel >= .lifetimes { sayTime() }
+            if writes.neededLevel > level { writes.lower(to: level, &replies) }
+            if writes.neededLevel >= .lifetimes { proposeClockEntry() }
             writes.propose(to: &core, deadline: now + UInt64(options.requestWaitTicks), &replies)
         } else if !core.isLeader, let leader = leaderHello {
             for write in writes.takeAdmitted() {
@@ -75,7 +82,7 @@ extension NodeShell {
                     writes.admit(write.proposal, write.caller, deadline: write.deadline)
                 } else {
                     replies.append(
-                        .notApplied(.notLeader(leader: leader.apiAddress)), to: write.caller)
+                        .notApplied(refusal(atFollower: write.proposal, leader: leader.apiAddress)), to: write.caller)
                 }
             }
         } else {
@@ -138,6 +145,8 @@ extension NodeShell {
     func finishApplying(_ run: AppliedRun) {
         let first = applied + 1
         apply.end(run)
+        // A backlog is worked off without waiting for ticks.
+        if first...applied ~= self.time.pendingEntry || first...applied ~= cleanup.pendingEntry { isTimeDue = true }
         let time = MonotonicClock.nanoseconds
         while let write = writes.popApplied(through: applied) {
             // The entry at this index may be another leader's.
@@ -215,7 +224,7 @@ extension NodeShell {
         case .stream(let step): return stream(step, batch[0].caller)
         default: break
         }
-        lanes.run(.read) { [lanes, pins, now, board = status.board] () throws(StorageError) in
+        lanes.run(.read) { [lanes, pins, listings, now, board = status.board] () throws(StorageError) in
             let view = lanes.engine.view()
             var replies = ReplyBatch()
             for read in batch {
@@ -223,6 +232,9 @@ extension NodeShell {
                     switch read.query {
                     case .pinned(let pin, let range):
                         replies.append(try pins.answer(pin, range, lanes.engine, now: now), to: read.caller)
+                        continue
+                    case .listing(let query):
+                        replies.append(try listings.answer(query, current: view, now: now), to: read.caller)
                         continue
                     case .changes(let index, let maxBytes):
                         let batch =
@@ -349,6 +361,7 @@ extension NodeShell {
         writes.abandonProposed(after: 0, .stopping, &replies)
         forwarded.abandonAll(&replies)
         questions.abandonAll(&replies)
+        while let write = throttle.popExpired(at: .max) { replies.append(.notApplied(refusal), to: write.caller) }
         writes.refuseAdmitted(refusal, &replies)
         reads.refuseAll(refusal, &replies)
         _ = requests.answer(&replies) { _ in .unknown(.stopping) }
@@ -386,13 +399,8 @@ extension Proposal {
         case .lease:
             if case .grant = try? LeaseCommand(from: payload) { return false }
             return true
-        case .clock: return true
+        case .clock, .cleanup: return true
         case .noOp, .configuration: return false
         }
-    }
-
-    fileprivate var renewsLeases: Bool {
-        guard kind == .lease, case .renew = try? LeaseCommand(from: payload) else { return false }
-        return true
     }
 }

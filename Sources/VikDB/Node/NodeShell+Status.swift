@@ -52,8 +52,8 @@ extension NodeShell {
         }
         status.metrics.note(engine)
         prefetch.note(misses: engine.blockCache.misses)
-        status.metrics.pinnedStates = pins.count
-        status.metrics.waitingWrites = writes.count
+        status.metrics.pinnedStates = pins.count + listings.count
+        status.metrics.waitingWrites = writes.count + throttle.count
         status.metrics.waitingReads = reads.count
         status.metrics.unappliedEntries = core.commit - min(core.commit, applied)
         status.metrics.logWrittenBytes = lanes.log.writtenBytes

@@ -1,45 +1,103 @@
 import VikWire
 
-/// The leader's side of the cluster's clock.
+/// The leader's side of the cluster's clock: expiry, and the removal of stale records.
 extension NodeShell {
     private static let renewal = Proposal(LeaseCommand.renew([1]))
 
-    /// Called once per tick, after all renewals received so far have been proposed.
+    /// Called at each tick and whenever a scan or its entry has finished, after all renewals received so far have been
+    /// proposed.
     func keepTime() {
-        guard core.isLeader, level >= .lifetimes else { return }
-        let isServing =
-            core.leadsMajority && !core.isTransferringLeadership && refusalOfWrite(Self.renewal) == nil
-        countTime(isServing: isServing)
+        guard core.isLeader, level >= .lifetimes else { return cleanup.interrupt() }
+        let acceptsRenewals = !core.isTransferringLeadership && refusalOfWrite(Self.renewal) == nil
+        countTime(isServing: core.leadsMajority && acceptsRenewals)
         // Earlier leaders' clock entries must be applied first.
         guard phase == .running, core.termOfEntry(at: applied) == core.term else { return }
+        expire()
+        // A cleanup entry needs no more room in the log than a renewal.
+        if level >= .cleanup, acceptsRenewals { cleanUp() }
+    }
+
+    private func expire() {
         switch time.step(applied: applied, firstNew: lanes.engine.takeFirstNewDeadline()) {
-        case .look(let place):
-            let (served, term) = (time.served, core.term)
+        case .scan(let start):
+            let (served, term, limit) = (time.served, core.term, options.maxRecordsPerEntry)
             lanes.run(.read) { [engine = lanes.engine] () throws(StorageError) in
-                let listed = try engine.view().deadlines(
-                    from: place, after: served, in: term, limit: Timekeeper.maxEnds, maxBytes: Timekeeper.maxEndBytes)
-                return .deadlines(listed, in: term)
+                .deadlines(
+                    try DeadlineScan(engine.view(), from: start, after: served, in: term, limit: limit), in: term)
             }
-        case .say(let due): sayTime(due)
+        case .propose(let due): proposeClockEntry(expiring: due)
         case nil: break
         }
     }
 
-    func foundDeadlines(_ listed: ListedDeadlines, in term: Term) {
-        guard let late = time.found(listed, in: term) else { return }
-        status.metrics.endsLateMilliseconds = late
+    func finish(_ scan: DeadlineScan, in term: Term) {
+        guard time.finish(scan, in: term) else { return }
+        if !scan.due.isEmpty { status.metrics.endsLateMilliseconds = scan.lateness }
+        isTimeDue = true
     }
 
     /// Proposes a clock entry with the current time. Lifetimes in later entries count from that time.
-    func sayTime(_ due: [Deadline] = []) {
+    func proposeClockEntry(expiring due: [Deadline] = []) {
         countTime(isServing: nil)
         guard let (index, _) = core.propose([Proposal(ClockEntry(served: time.served, due: due))]) else { return }
-        time.hasSaid(ending: due.isEmpty ? nil : index)
+        time.proposed(at: index, expires: !due.isEmpty)
+        if !due.isEmpty { throttle.earn(for: due.count) }
+    }
+
+    /// Begins a leadership transfer. The successor continues from the last clock entry, so one is proposed first.
+    ///
+    /// - Returns: false if the core refuses the transfer.
+    func handOver(to target: MemberID? = nil) -> Bool {
+        if core.isLeader, time.hasUnloggedTime(in: core.term) { proposeClockEntry() }
+        return core.transferLeadership(to: target)
     }
 
     /// - Parameter isServing: nil if unchanged.
     private func countTime(isServing: Bool?) {
         let lost = time.count(to: clock(), in: core.term, isServing: isServing)
         status.metrics.clockStandstillNanoseconds += lost
+    }
+
+    // MARK: Throttling
+
+    /// - Returns: whether the write was delayed or rejected because expiry is overdue.
+    func throttles(_ proposal: Proposal, _ caller: Caller) -> Bool {
+        guard time.isOverdue, core.isLeader, case let keys = proposal.keysWithTTL, keys > 0 else { return false }
+        status.metrics.throttledWrites += 1
+        let deadline = now + UInt64(options.leaderWaitTicks)
+        let write = ExpiryThrottle.Write(proposal: proposal, caller: caller, keys: keys, deadline: deadline)
+        if throttle.count >= options.maxWaitingWrites || !throttle.delay(write) {
+            replies.append(.notApplied(.overloaded), to: caller)
+        }
+        return true
+    }
+
+    func releaseThrottledWrites() {
+        guard throttle.count > 0 else { return }
+        let isOverdue = time.isOverdue && core.isLeader && phase == .running
+        while let write = throttle.popAdmitted(isOverdue: isOverdue) {
+            writes.admit(write.proposal, write.caller, deadline: now + UInt64(options.leaderWaitTicks))
+        }
+        while let write = throttle.popExpired(at: now) { replies.append(.notApplied(.overloaded), to: write.caller) }
+    }
+
+    // MARK: Stale records
+
+    private func cleanUp() {
+        let writes = lanes.engine.clientWriteCount
+        switch cleanup.step(applied: applied, writes: writes, isDiskFull: disk.isFull, now: now) {
+        case .scan(let position):
+            lanes.run(.read) { [engine = lanes.engine, limit = options.maxRecordsPerEntry] () throws(StorageError) in
+                .staleRecords(try StaleRecordScan(engine.view(), from: position, limit: limit))
+            }
+        case .propose(let entry):
+            if let (index, _) = core.propose([Proposal(entry)]) { cleanup.proposed(at: index) }
+        case nil: break
+        }
+    }
+
+    func finish(_ scan: StaleRecordScan) {
+        cleanup.finish(scan, isDiskFull: disk.isFull, now: now)
+        isTimeDue = true
     }
 }

@@ -10,6 +10,7 @@ extension NodeShell {
         relocate()
         noteNewAddresses()
         dropPins()
+        dropListings()
         dropBackup()
         installation.retry()
         bootstrapIfPossible()
@@ -39,6 +40,15 @@ extension NodeShell {
         guard isShort || pins.needUpkeep else { return }
         lanes.run(.read) { [pins] () throws(StorageError) in
             pins.drop(unusedSince: oldest, isShort: isShort)
+            return nil
+        }
+    }
+
+    private func dropListings() {
+        guard listings.needUpkeep else { return }
+        let oldest = phase == .running ? now - min(now, UInt64(options.pinTicks)) : .max
+        lanes.run(.read) { [listings, engine = lanes.engine, isFull = disk.isFull, now] () throws(StorageError) in
+            listings.drop(unusedSince: oldest, isDiskFull: isFull, engine, now: now)
             return nil
         }
     }

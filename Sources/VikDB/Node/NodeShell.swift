@@ -35,13 +35,18 @@ package final class NodeShell {
     var questions: MemberQuestions
     /// Members to which the connection for entries, and for forwarded writes, is open.
     var openLinks: Set<MemberID> = []
-    let pins = PinnedViews()
+    let pins: PinnedViews
+    let listings = ListingViews()
     var backups: Backups
     var requests = MembershipRequests()
     var replies = ReplyBatch()
+
+    // Expiry.
     var time = Timekeeper()
-    /// A tick has passed since the last ``keepTime()``.
-    private var isTimeDue = false
+    var throttle = ExpiryThrottle()
+    var cleanup = CleanupSchedule()
+    /// Whether ``keepTime()`` may have something to do.
+    var isTimeDue = false
 
     // The cluster.
     var bootstrap: BootstrapAttempt
@@ -108,6 +113,7 @@ package final class NodeShell {
         stalls = StallMonitor(options)
         status = StatusReporter(board)
         backups = Backups(seed: random.next())
+        pins = PinnedViews(seed: random.next())
         bootstrapIfPossible()
         publish()
         publishSizes()
@@ -169,7 +175,8 @@ package final class NodeShell {
             core.logHasRoom()
             diskChanged()
         case .applied(let run): finishApplying(run)
-        case .deadlines(let listed, let term): foundDeadlines(listed, in: term)
+        case .deadlines(let scan, let term): finish(scan, in: term)
+        case .staleRecords(let scan): finish(scan)
         case .fetched(let entries, let member):
             // The log no longer has them, so the member needs a snapshot.
             if entries.isEmpty { core.discard(through: lanes.log.base.index) }
@@ -185,7 +192,7 @@ package final class NodeShell {
 
         case .repliedToForwarded(let member, let replies): reply(replies, toForwardedBy: member)
         case .repliedToQuestions(let member, let replies): reply(replies, toQuestionsBy: member)
-        case .transferLeadership: _ = core.transferLeadership()
+        case .transferLeadership: _ = handOver()
         case .failed(let error): fail(error)
         case .stop: if phase == .running { phase = .draining }
         case .closed: phase = .closed
@@ -197,6 +204,7 @@ package final class NodeShell {
         stopIfStoreIsLost()
         switch phase {
         case .running, .draining:
+            releaseThrottledWrites()
             propose()
             if isTimeDue { keepTime() }
             isTimeDue = false
@@ -243,6 +251,7 @@ package final class NodeShell {
         transferLeadershipIfDiskIsFull()
         writes.expire(at: now, &replies)
         reads.expire(at: now, &replies)
+        forwarded.follow(core.leader, at: now, options.raft)
         forwarded.expire(at: now, &replies)
         questions.expire(at: now, &replies)
         watchForStalls()

@@ -94,10 +94,7 @@ package struct CertificateFingerprint: Equatable, Sendable {
     package let bytes: [UInt8]
 
     package init(of certificate: [UInt8]) {
-        var digest = [UInt8](repeating: 0, count: Int(SHA256_DIGEST_LENGTH))
-        let isDone = EVP_Digest(certificate, certificate.count, &digest, nil, EVP_sha256(), nil)
-        precondition(isDone == 1, "OpenSSL hashes what is in memory")
-        bytes = digest
+        bytes = certificate.withUnsafeBytes { SHA256.digest(of: $0) }
     }
 }
 

@@ -22,6 +22,7 @@ package struct ClientAPI: Sendable {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: settings.httpThreads)
         var options = settings.gateway
         options.answerTimeout = settings.answerTimeout
+        options.commitTimeout = settings.commitTimeout
         options.adminAccess = settings.adminListen == nil ? .loopback : .nobody
         for address in [settings.apiListen, settings.adminListen].compactMap(\.self) {
             options.browserRules.addHost(of: "\(address)")

@@ -111,8 +111,11 @@ package struct NodeSettings: Sendable {
     }
 
     /// Longer than a request may wait in the node, first for a leader and then for a majority.
-    var answerTimeout: TimeAmount {
-        .milliseconds(Int64((node.leaderWaitTicks + node.requestWaitTicks) * node.tickMilliseconds)) + Self.answerMargin
+    var answerTimeout: TimeAmount { commitTimeout + Self.answerMargin }
+
+    /// How long a write may wait for a leader and then for its commit.
+    var commitTimeout: TimeAmount {
+        .milliseconds(Int64((node.leaderWaitTicks + node.requestWaitTicks) * node.tickMilliseconds))
     }
 
     private static let answerMargin = TimeAmount.seconds(2)

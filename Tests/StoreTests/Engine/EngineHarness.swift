@@ -22,7 +22,7 @@ struct Model {
     @discardableResult
     mutating func apply(_ entry: Entry) throws -> CommandResult? {
         switch entry.kind {
-        case .noOp: break
+        case .noOp, .cleanup: break
         case .configuration:
             configuration = StoredValue(bytes: Array(entry.payload.readableBytesView), version: entry.index)
         case .command:
@@ -32,7 +32,12 @@ struct Model {
         case .transaction:
             return .decided(cluster.apply(try Transaction(from: entry.payload), at: entry.index), [])
         case .clock: _ = cluster.apply(try ClockEntry(from: entry.payload), in: entry.term)
-        case .lease: return .leased(cluster.apply(try LeaseCommand(from: entry.payload), at: entry.index).0)
+        case .lease:
+            let command = try LeaseCommand(from: entry.payload)
+            guard let key = try LeaseCommand.idempotencyKey(in: entry.payload) else {
+                return .leased(cluster.apply(command, at: entry.index).0)
+            }
+            return .decided(cluster.once(key, at: entry.index) { Decision($0.apply(command, at: entry.index).0) }, [])
         }
         return nil
     }

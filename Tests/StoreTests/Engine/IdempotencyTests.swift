@@ -35,9 +35,7 @@ import VikWire
 
         /// Advances the leader's clock to `milliseconds` and expires everything that is due.
         func wait(until milliseconds: UInt64) throws {
-            let due = try engine.view().deadlines(
-                from: ListedDeadlines.start, after: milliseconds, in: 1, limit: 1_000, maxBytes: 1 << 20
-            ).due
+            let due = try DeadlineScan(engine.view(), from: .init(), after: milliseconds, in: 1, limit: 1_000).due
             _ = try apply(.clock, ClockEntry(served: milliseconds, due: due).encoded())
         }
 
@@ -53,6 +51,62 @@ import VikWire
         #expect(try store.value == "b")
         #expect(try store.put("c", "first") == Decision(.keyReused))
         #expect(try store.value == "b")
+    }
+
+    /// A put and a range delete whose encodings have the same length and CRC-32.
+    private static let colliding = [
+        Transaction(then: [.put(key: Array("config/color".utf8), value: [0x7d, 0xbb, 0x7f, 0x04])]),
+        Transaction(then: [.deleteRange(start: Array("tasks/a".utf8), end: Array("tasks/b".utf8), limit: nil)]),
+    ]
+
+    private static func marked(_ transaction: Transaction, at level: Level, continuation: [UInt8] = []) -> ByteBuffer {
+        let key = IdempotencyKey("key", fingerprinting: transaction.encoded(), continuation: continuation)
+        return Proposal(.transaction, key.marking(transaction.encoded())).lowered(to: level).payload
+    }
+
+    @Test func requestsWithTheSameChecksumAreToldApart() throws {
+        let checksums = Self.colliding.map { IdempotencyKey([1], for: $0.encoded()).checksum }
+        try #require(checksums[0] == checksums[1])
+        let store = try Store()
+        #expect(
+            try store.apply(.transaction, Self.marked(Self.colliding[0], at: .cleanup)) == .decided(.init(.then), []))
+        let second = try store.apply(.transaction, Self.marked(Self.colliding[1], at: .cleanup))
+        #expect(second == .decided(Decision(.keyReused), []))
+    }
+
+    @Test(arguments: [Level.idempotencyKeys, .cleanup], [Level.idempotencyKeys, .cleanup])
+    func aRetryIsReplayedAcrossAnUpgrade(first: Level, retry: Level) throws {
+        let store = try Store()
+        _ = try store.apply(.transaction, Self.marked(Self.colliding[0], at: first))
+        var replay = Decision(.then)
+        (replay.firstRun, replay.isExactReplay) = (1, first == .cleanup && retry == .cleanup)
+        #expect(try store.apply(.transaction, Self.marked(Self.colliding[0], at: retry)) == .decided(replay, []))
+    }
+
+    @Test func aReplayedRangeDeleteContinuesWhereItsOriginalDid() throws {
+        let store = try Store()
+        _ = try store.apply(.transaction, Self.marked(Self.colliding[1], at: .cleanup, continuation: [7]))
+        let replay = try store.apply(.transaction, Self.marked(Self.colliding[1], at: .cleanup, continuation: [9]))
+        guard case .decided(let decision, _)? = replay else { throw WireError.invalid("no decision") }
+        #expect(decision.firstRun == 1 && decision.deletions.map(\.next) == [[7]])
+    }
+
+    @Test func aRetriedGrantCreatesOneLease() throws {
+        let store = try Store()
+        let grant = LeaseCommand.grant(milliseconds: 5_000).encoded()
+        for _ in 0..<2 { _ = try store.apply(.lease, IdempotencyKey("key", fingerprinting: grant).marking(grant)) }
+        #expect(try ClusterModel(of: store.engine).leases.keys.sorted() == [1])
+    }
+
+    @Test(arguments: [(Level.idempotencyKeys, 5), (.cleanup, 6)] as [(Level, UInt32)])
+    func onlyADigestNeedsVersion6Tables(level: Level, version: UInt32) throws {
+        let disk = MemoryFileSystem()
+        let engine = try Engine.open(disk)
+        _ = try engine.apply([
+            Entry(index: 1, term: 1, kind: .transaction, payload: Self.marked(Self.colliding[0], at: level))
+        ])
+        try engine.flush()
+        #expect(try TableBytes(in: "/db", disk).version == version)
     }
 
     /// A plain write behaves the same with an idempotency key.

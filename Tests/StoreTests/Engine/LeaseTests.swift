@@ -13,7 +13,7 @@ import VikWire
     }
 
     /// Fills a lease to its key limit. Overwritten keys no longer count, but the lease is not notified of overwrites.
-    @Test func aLeaseHasAThousandKeys() throws {
+    @Test(arguments: [Level.idempotencyKeys, .cleanup]) func aLeaseHasAThousandKeys(level: Level) throws {
         let engine = try Engine.open()
         var index: LogIndex = 0
         func apply(_ kind: EntryKind, _ payload: ByteBuffer) throws -> CommandResult? {
@@ -27,6 +27,10 @@ import VikWire
             return decision.outcome
         }
         _ = try apply(.lease, LeaseCommand.grant(milliseconds: 60_000).encoded())
+        let member = Member(id: MemberID(rawValue: 1), store: .zero, address: "a:1", nodeName: "a")
+        _ = try apply(
+            .configuration,
+            Configuration(clusterID: ClusterID(high: 1, low: 1), members: [member], level: level).encoded())
         #expect(try outcome(0..<999) == .then)
         // Keys that are already attached are not counted twice.
         #expect(try outcome(0..<999) == .then)
@@ -35,9 +39,11 @@ import VikWire
         #expect(try outcome(999..<1_000) == .then)
         #expect(try outcome(1_000..<1_001) == .leaseFull)
         for number in 0..<5 { _ = try apply(.command, Command.put(key: Self.key(number), value: [1])) }
-        // Recounting costs reads, so it happens only occasionally.
-        #expect(try outcome(1_000..<1_001) == .leaseFull)
-        for _ in 0..<1_000 { _ = try apply(.noOp, ByteBuffer()) }
+        if level < .cleanup {
+            // Entries of earlier levels recount only occasionally.
+            #expect(try outcome(1_000..<1_001) == .leaseFull)
+            for _ in 0..<1_000 { _ = try apply(.noOp, ByteBuffer()) }
+        }
         #expect(try outcome(1_000..<1_005) == .then)
         #expect(try apply(.lease, LeaseCommand.end(1).encoded()) == .leased(.ended(keys: 1_000)))
         #expect(try engine.view().items().count == 5)

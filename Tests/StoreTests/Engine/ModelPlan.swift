@@ -180,7 +180,8 @@ struct ModelPlan {
     }
 
     private mutating func appendEntry() throws {
-        switch Int.random(in: 0..<34, using: &random) {
+        switch Int.random(in: 0..<35, using: &random) {
+        case 34: try log.append(CleanupEntry.everything.encoded(), kind: .cleanup)
         case 30..<32:
             let entry = ClockEntry.random(on: log.model.cluster, in: log.term, &random)
             try log.append(entry.encoded(), kind: .clock)

@@ -7,7 +7,7 @@ import VikWire
 
 /// Writes fixtures in the current formats after a format has changed. It is not part of a normal test run.
 ///
-///     VIK_NEW_FIXTURES=store-log1-tables5-manifest1 swift test --filter FixtureWriting
+///     VIK_NEW_FIXTURES=store-log1-tables6-manifest1 swift test --filter FixtureWriting
 ///
 /// Existing fixtures are never overwritten.
 struct FixtureWriting {
@@ -318,14 +318,22 @@ final class StoreMaker {
         case 4 where index % 20 == 4: Proposal(LeaseCommand.random(on: model, &random))
         case 6: Proposal(ClockEntry.random(on: model, in: term, &random))
         case 8 where index % 20 == 8: Proposal(LeaseCommand.grant(milliseconds: 1_000 * index))
+        case 8: once(LeaseCommand.grant(milliseconds: 1_000 * index), index)
+        case 9 where index % 20 == 19: Proposal(CleanupEntry.everything)
         default: Proposal(.command, command(index))
         }
     }
 
     private static func once(_ command: ByteBuffer, _ index: LogIndex) -> Proposal {
         let transaction = Transaction.encoded(command)
-        let key = IdempotencyKey(Array("command \(index % 30)".utf8), for: transaction)
-        return Proposal(.transaction, key.marking(transaction))
+        let key = IdempotencyKey("command \(index % 30)", fingerprinting: transaction)
+        // Some are written as before an upgrade.
+        return Proposal(.transaction, key.marking(transaction)).lowered(
+            to: index % 20 == 1 ? .idempotencyKeys : .newest)
+    }
+
+    private static func once(_ command: LeaseCommand, _ index: LogIndex) -> Proposal {
+        Proposal(.lease, IdempotencyKey("lease \(index)", fingerprinting: command.encoded()).marking(command.encoded()))
     }
 
     /// Its condition holds for every other index. Some delete a range.

@@ -2,6 +2,7 @@ import Foundation
 import Testing
 import VikDB
 import VikTestSupport
+import VikWire
 
 /// `Idempotency-Key` and `Idempotency-Since`.
 @Suite(.serialized, .ownThreads) struct GatewayIdempotencyTests {
@@ -35,6 +36,53 @@ import VikTestSupport
             }
             #expect(gateway.service.contents == contents && gateway.service.writes == writes + 2)
             #expect(try send("order-8").json["replayed"] == nil)
+        }
+    }
+
+    /// Below level 5 the cluster compares only checksums, so it may replay the result of another request.
+    @Test func aReplayThatDoesNotFitTheRequestGets422() async throws {
+        try await Self.run { gateway, client in
+            var ofPut = Decision(.then)
+            ofPut.firstRun = 2
+            gateway.service.hold()
+            let body = #"{"then":[{"op":"delete_range","prefix":"YQ=="}]}"#
+            client.send(
+                "POST /kv/txn HTTP/1.1\r\nHost: x\r\nIdempotency-Key: a\r\nContent-Length: \(body.utf8.count)\r\n\r\n\(body)"
+            )
+            // The range is scanned before the transaction is proposed.
+            #expect(await GatewayHarness.eventually { gateway.service.heldCount == 1 })
+            gateway.service.dictated = .written(version: 3, result: .decided(ofPut, []))
+            gateway.service.release()
+            let answer = try #require(client.response())
+            #expect(answer.status == 422 && answer.json["replayed"] == nil, "\(answer.text)")
+        }
+    }
+
+    @Test(arguments: [1, 2, 3]) func aReplayedRangeDeleteHasTheOriginalContinuation(limit: Int) async throws {
+        try await Self.run { gateway, client in
+            gateway.service.fill([Array("a1".utf8): [1], Array("a2".utf8): [2]])
+            let target = "/kv/range?prefix=a&limit=\(limit)"
+            let first = try #require(client.request("DELETE", target, headers: ["Idempotency-Key: a"]))
+            #expect(client.request("PUT", "/raw/a0", "later")?.status == 200)
+            let replay = try #require(client.request("DELETE", target, headers: ["Idempotency-Key: a"]))
+            #expect(replay.text == first.text.dropLast() + #","replayed":true}"#)
+        }
+    }
+
+    @Test(arguments: [
+        ("POST /lease/renew", Reply.Outcome.notApplied(.diskFull)),
+        ("PUT /raw/a", .written(version: 3, result: .decided(Decision(.tooManyKeys), []))),
+    ]) func aRejectedResendHasAnUnknownOutcome(request: String, rejection: Reply.Outcome) async throws {
+        try await Self.run { gateway, client in
+            gateway.service.dictated = .unknown(.leadershipLost)
+            gateway.service.hold()
+            client.send(
+                "\(request) HTTP/1.1\r\nHost: x\r\nContent-Length: 11\r\nIdempotency-Key: b\r\n\r\n{\"ids\":[7]}")
+            #expect(await GatewayHarness.eventually { gateway.service.heldCount == 1 })
+            gateway.service.dictated = rejection
+            gateway.service.release()
+            let answer = try #require(client.response())
+            #expect(answer.outcome == "unknown", "\(answer.text)")
         }
     }
 

@@ -158,7 +158,7 @@ final class ScriptedService: KeyValueService {
             case .stateHash: return .answered(.stateHash(0x0123_4567_89AB_CDEF), index: state.index)
             case .stream(let step): return state.backUp(step)
             // It has no log.
-            case .changes, .lease, .leases: return .notAnswered(.overloaded)
+            case .changes, .listing, .lease, .leases: return .notAnswered(.overloaded)
             case .decide(let transaction, let along):
                 var model = ClusterModel()
                 model.values = state.values

@@ -83,6 +83,26 @@ import VikWire
         #expect(node.outcome(of: next) == nil && Self.sent(by: node).count == 1)
     }
 
+    @Test func aWriteStopsWaitingForADeposedLeader() throws {
+        var options = ShellHarness.impatient
+        options.requestWaitTicks = 500
+        let node = try Self.follower(options)
+        var resendable = Self.put()
+        resendable.mayBeResent = true
+        let (early, late) = (node.propose(resendable), node.propose(Self.put()))
+        node.run()
+        func follow(for ticks: Int) {
+            for _ in 0..<ticks {
+                node.step(.heartbeat(Heartbeat(term: 2, commit: 1, round: 0)), from: 3)
+                node.tick()
+            }
+        }
+        follow(for: 2 * options.raft.heartbeatTicks + 1)
+        #expect(node.outcome(of: early)?.isLeadershipLost == true && node.outcome(of: late) == nil)
+        follow(for: options.raft.electionTicks.upperBound)
+        #expect(node.outcome(of: late)?.isLeadershipLost == true)
+    }
+
     /// More bytes than that would fill the connection's queue, and break it for the log too.
     @Test func onlySoManyBytesAreUnderWay() throws {
         let node = try Self.follower()
@@ -206,4 +226,8 @@ import VikWire
         }
         #expect(reads == [.value(nil), .value(StoredValue(bytes: [2], version: version))])
     }
+}
+
+extension Reply.Outcome {
+    fileprivate var isLeadershipLost: Bool { if case .unknown(.leadershipLost) = self { true } else { false } }
 }

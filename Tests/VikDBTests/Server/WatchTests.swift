@@ -133,6 +133,20 @@ import VikWire
         }
     }
 
+    @Test func aFleetGetsItsInitialStateAtOnce() throws {
+        try withNode { node in
+            // Several pages, so that each listing needs a pinned state.
+            let value = String(repeating: "v", count: 3_000)
+            for number in 0..<30 { try node.put("\(number % 3)/\(number)", value) }
+            let watches = (0..<40).map { _ in node.watch("?prefix=0/&prefix=1/&prefix=2/&initial=true") }
+            for watch in watches.reversed() {
+                _ = try watch.begin()
+                let lines = watch.lines(32)
+                #expect(lines[1...30].allSatisfy { $0.utf8.count > 4_000 } && lines[31].contains("synced"))
+            }
+        }
+    }
+
     /// More watchers than are served in one turn; all of them receive every change.
     @Test func manyHearTheSame() throws {
         try withNode { node in
@@ -187,7 +201,7 @@ import VikWire
             let watch = node.watch(
                 "?initial=true", headers: ["Accept: text/event-stream", "Last-Event-ID: \(id)@00000000000000ff"])
             _ = watch.head()
-            #expect(watch.lines(3)[2] == #"data: {"type":"reset"}"#)
+            #expect(watch.lines(4)[2...] == ["id: 0@0000000000000000", #"data: {"type":"reset"}"#])
         }
     }
 

@@ -133,9 +133,12 @@ struct SafetyOracle {
         }
         let entry = known.entry
         committed.append(entry)
-        let before = model.newest
+        let level = Proposal(entry.kind, entry.payload).level
+        if level > configuration?.level ?? .first { throw Violation("entry \(index) needs level \(level)") }
+        // Only clock entries look back, and a copy would cost every other entry as much as the whole state.
+        let before = entry.kind == .clock ? model.newest : ClusterModel()
         switch entry.kind {
-        case .noOp: break
+        case .noOp, .cleanup: break
         case .command: try model.apply(entry.payload, at: index)
         case .transaction: try model.decide(entry.payload, at: index)
         case .clock: try model.advance(entry.payload, in: term, at: index)

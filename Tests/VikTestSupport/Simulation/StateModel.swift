@@ -28,7 +28,8 @@ struct StateModel {
     /// A cluster that starts with existing data.
     init(_ model: ClusterModel, at index: LogIndex) {
         times = [(index, model.time)]
-        adopt(model, at: index)
+        newest = model
+        adopt(model.values.keys, at: index)
     }
 
     mutating func apply(_ command: ByteBuffer, at index: LogIndex) throws(Violation) {
@@ -50,10 +51,15 @@ struct StateModel {
         } catch {
             throw Violation("committed transaction \(index) does not decode: \(error)")
         }
-        var model = newest
-        let decision = model.apply(transaction, at: index)
+        let decision = newest.apply(transaction, at: index)
         decisions[index] = decision
-        adopt(model, at: index)
+        let named = (transaction.then + transaction.otherwise).compactMap { operation -> [UInt8]? in
+            switch operation {
+            case .put(let key, _, _), .delete(let key): key
+            case .deleteRange: nil
+            }
+        }
+        adopt(named + decision.deletions.flatMap(\.keys), at: index)
         guard let key = transaction.idempotencyKey, key.since != 0, decision.firstRun == 0,
             [.then, .otherwise, .refused, .leaseOver, .leaseFull].contains(decision.outcome)
         else { return }
@@ -66,30 +72,36 @@ struct StateModel {
         guard let clock = try? ClockEntry(from: payload) else {
             throw Violation("committed clock entry \(index) does not decode")
         }
-        var model = newest
-        let ended = model.apply(clock, in: term)
+        let ended = newest.apply(clock, in: term)
         ends[index] = ended.expired.map { ($0, .expired) } + ended.leased.map { ($0, .lease) }
-        adopt(model, at: index)
-        times.append((index, model.time))
+        adopt(ended.expired + ended.leased, at: index)
+        times.append((index, newest.time))
     }
 
     mutating func carryOut(_ payload: ByteBuffer, at index: LogIndex) throws(Violation) {
         guard let command = try? LeaseCommand(from: payload) else {
             throw Violation("committed lease command \(index) does not decode")
         }
-        var model = newest
-        let (outcome, ended) = model.apply(command, at: index)
-        leaseOutcomes[index] = outcome
-        ends[index] = ended.map { ($0, .lease) }
-        adopt(model, at: index)
+        var result: (outcome: LeaseOutcome, ended: [[UInt8]])?
+        if let key = try? LeaseCommand.idempotencyKey(in: payload) {
+            decisions[index] = newest.once(key, at: index) { model in
+                result = model.apply(command, at: index)
+                return Decision(result!.outcome)
+            }
+        } else {
+            result = newest.apply(command, at: index)
+        }
+        leaseOutcomes[index] = result?.outcome
+        ends[index] = (result?.ended ?? []).map { ($0, .lease) }
+        adopt(result?.ended ?? [], at: index)
     }
 
-    private mutating func adopt(_ model: ClusterModel, at index: LogIndex) {
-        let touched = Set(newest.values.keys).union(model.values.keys).filter {
-            newest.values[$0] != model.values[$0]
+    /// Records the versions that these keys have in ``newest``.
+    private mutating func adopt(_ keys: some Sequence<[UInt8]>, at index: LogIndex) {
+        for key in keys {
+            let (name, value) = (String(decoding: key, as: UTF8.self), newest.values[key])
+            if versions[name]?.last?.value != value { write(name, value, at: index) }
         }
-        for key in touched { write(String(decoding: key, as: UTF8.self), model.values[key], at: index) }
-        newest = model
     }
 
     private mutating func write(_ key: String, _ value: StoredValue?, at index: LogIndex) {

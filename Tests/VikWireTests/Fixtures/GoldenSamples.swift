@@ -1,4 +1,5 @@
 import NIOCore
+import VikTestSupport
 import VikWire
 
 /// The values behind the frames in `Tests/Fixtures/protocol-1`. Every field is explicit, so that a changed default has
@@ -150,7 +151,7 @@ enum GoldenSamples {
             ("configuration", .configuration(configuration)),
             ("configuration-alone", .configuration(alone)),
             ("configuration-fifteen", .configuration(fifteen)),
-        ] + messages + ofVersion2 + questions + ofVersion3 + ofVersion4
+        ] + messages + ofVersion2 + questions + ofVersion3 + ofVersion4 + ofVersion5
 
     private static let ofVersion2: [(name: String, value: GoldenValue)] = {
         let key = Array("key1".utf8)
@@ -284,6 +285,31 @@ enum GoldenSamples {
             ("forwarded-reply-repeated", reply(repeated)), ("forwarded-reply-key-reused", reply(Decision(.keyReused))),
             ("forwarded-reply-key-forgotten", reply(Decision(.keyForgotten))),
             ("forwarded-reply-too-many-keys", reply(Decision(.tooManyKeys))),
+        ]
+    }()
+
+    private static let ofVersion5: [(name: String, value: GoldenValue)] = {
+        func entry(_ kind: EntryKind, _ payload: ByteBuffer) -> GoldenValue {
+            .entry(Entry(index: 1_003, term: 7, kind: kind, payload: payload))
+        }
+        func marked(_ payload: ByteBuffer, continuation: String = "") -> ByteBuffer {
+            var key = IdempotencyKey("order 7", fingerprinting: payload, continuation: Array(continuation.utf8))
+            (key.memory.milliseconds, key.memory.maxKeys, key.memory.leastMilliseconds) = (86_400_000, 5_000, 600_000)
+            return key.marking(payload)
+        }
+        let deletion = Transaction(then: [.deleteRange(start: Array("a".utf8), end: Array("b".utf8), limit: 10)])
+        let cleanup = CleanupEntry([.init(first: [0x64, 1], last: [0x64, 1]), .init(first: [0x6b], last: [0x6b, 9])])
+        var replay = Decision(.then, deletions: [Decision.Deletion(count: 10, next: Array("b".utf8))])
+        (replay.firstRun, replay.isExactReplay) = (1_001, true)
+        return [
+            ("entry-fingerprint", entry(.transaction, marked(deletion.encoded(), continuation: "b"))),
+            ("entry-lease-once", entry(.lease, marked(LeaseCommand.grant(milliseconds: 30_000).encoded()))),
+            ("entry-cleanup", entry(.cleanup, cleanup.encoded())),
+            ("configuration-level-5", .configuration(configuration.raising(to: .cleanup))),
+            (
+                "forwarded-reply-exact-replay",
+                .message(.forwardedReply(ForwardedReply(id: transfer, outcome: .decided(1_003, replay, []))))
+            ),
         ]
     }()
 

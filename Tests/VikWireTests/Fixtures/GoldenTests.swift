@@ -17,7 +17,7 @@ struct GoldenTests {
 
     /// Each version's file holds the values added in that version.
     private static let golden = [
-        "protocol-1", "protocol-2", "protocol-2-questions", "protocol-3", "protocol-4",
+        "protocol-1", "protocol-2", "protocol-2-questions", "protocol-3", "protocol-4", "protocol-5",
     ].flatMap(GoldenFile.read)
 
     @Test func theFileHasAllOfThem() {
@@ -45,11 +45,10 @@ struct GoldenTests {
 
     /// Removes fields that earlier descriptions lack, if they carry no information.
     private static func withoutLaterFields(_ description: String) -> String {
-        [", lease: 0", ", ending: nil", ", firstRun: 0", ", idempotencyKey: nil", ", isBlind: false"].reduce(
-            description
-        ) {
-            $0.replacing($1, with: "")
-        }
+        let fields = [
+            "lease: 0", "ending: nil", "firstRun: 0", "idempotencyKey: nil", "isBlind: false", "isExactReplay: false",
+        ]
+        return fields.reduce(description) { $0.replacing(", " + $1, with: "") }
     }
 
     @Test(arguments: GoldenSamples.all.map(\.name))

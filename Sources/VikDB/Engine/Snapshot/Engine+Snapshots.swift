@@ -65,7 +65,8 @@ extension Engine {
             let memtable = Memtable(capacity: options.memtableMaxBytes)
             writer = Writer(
                 memtable: memtable, applied: position, sealedIndex: position.index, appliedBytes: writer.appliedBytes,
-                gaps: KeyGaps(minSteps: options.minGapSteps), endedKeys: writer.endedKeys)
+                gaps: KeyGaps(minSteps: options.minGapSteps), endedKeys: writer.endedKeys,
+                clientWrites: writer.clientWrites, staleRecords: writer.staleRecords)
             let previous = published.withLock { published in
                 let previous = published.state
                 published.state = ReadState(active: memtable, sealed: [], version: version)

@@ -42,7 +42,9 @@ struct TableFooter: Equatable {
     /// The version of tables with expiring keys, or with the records that support them.
     static let versionWithLifetimes: UInt32 = 4
     /// The version of tables with idempotency key records.
-    static let version: UInt32 = 5
+    static let versionWithIdempotencyKeys: UInt32 = 5
+    /// The version of tables in which such records have a SHA-256 digest.
+    static let version: UInt32 = 6
     private static let checksummedBytes = 48
     static let magic: UInt64 = 0x5649_4b54_4142_4c45
 

@@ -76,10 +76,11 @@ final class TableWriter {
         } else if key[0] == KeySpace.effects.rawValue {
             version = max(version, TableFooter.versionWithHeads)
         } else if key[0] == KeySpace.system.rawValue {
-            switch ClusterRecord.level(ofKey: key) {
+            switch ClusterRecord.level(ofKey: key, value) {
             case .first, .transactions: break
             case .lifetimes: version = max(version, TableFooter.versionWithLifetimes)
-            case .idempotencyKeys: version = TableFooter.version
+            case .idempotencyKeys: version = max(version, TableFooter.versionWithIdempotencyKeys)
+            case .cleanup: version = TableFooter.version
             }
         }
     }

@@ -109,7 +109,7 @@ struct GetHandler: RequestHandler {
         to changes: WatchAnswer, _ context: inout RequestContext
     ) throws(HTTPFailure) -> Response? {
         wait = 0
-        context.read(.get(key: key), ReadOptions(.stale, minIndex: changes.id))
+        context.readInTurn(.get(key: key), ReadOptions(.stale, minIndex: changes.id))
         return nil
     }
 
@@ -128,11 +128,11 @@ struct GetHandler: RequestHandler {
         case .whole: return isRaw ? .raw(found, index: index) : .value(found, index: index)
         case .notModified where wait > 0:
             var request = WatchRequest()
-            (request.filter.keys, request.filter.isKeysOnly, request.filter.format) = ([key], true, .elements)
+            (request.filter, request.isKeysOnly, request.format) = (WatchFilter(keys: [key]), true, .elements)
             (request.since, request.wait, request.isHint) = (index, Int(wait), true)
             try context.watch(request)
             return nil
-        case .notModified: return .notModified(version: found.version, isRaw ? .bytes(index) : .json)
+        case .notModified: return .notModified(found, isRaw ? .bytes(index) : .json)
         case .failed: throw context.preconditions.failure(at: found.version)
         }
     }

@@ -76,11 +76,11 @@ struct LeaseHandler: RequestHandler {
     }
 
     func answer(to outcome: Reply.Outcome, _ context: inout RequestContext) throws(HTTPFailure) -> Response? {
-        guard case .written(let version, .leased(let outcome)) = outcome, let command else {
+        guard case .written(let version, let result) = outcome, let command else {
             preconditionFailure("the node replied to another kind of request")
         }
         var response = Response(.ok)
-        switch (outcome, command) {
+        switch (try Self.outcome(in: result, of: command), command) {
         case (.granted, .grant(let milliseconds)):
             response.write(#"{"success":true,"id":"#)
             response.write(version)
@@ -90,7 +90,8 @@ struct LeaseHandler: RequestHandler {
             response.write(seconds: milliseconds / Self.renewalPart)
         case (.renewed(let milliseconds, let gone), .renew(let leases)):
             response.write(#"{"success":true,"renewed":"#)
-            response.write(leases.filter { !gone.contains($0) })
+            let isGone = Set(gone).contains
+            response.write(leases.filter { !isGone($0) })
             response.write(#","gone":"#)
             response.write(gone)
             if milliseconds > 0 {
@@ -107,6 +108,18 @@ struct LeaseHandler: RequestHandler {
         }
         response.write("}")
         return response
+    }
+
+    /// - Throws: the response if the command's idempotency key was rejected.
+    private static func outcome(in result: CommandResult, of command: LeaseCommand) throws(HTTPFailure) -> LeaseOutcome
+    {
+        switch result {
+        case .leased(let outcome): return outcome
+        case .decided(let decision, _):
+            if let outcome = decision.outcome(of: command) { return outcome }
+            throw HTTPFailure.refusal(decision) ?? .idempotencyKeyReused
+        case .applied: preconditionFailure("the node replied to another kind of request")
+        }
     }
 
     /// The TTL is divided by this to give the renewal interval, which leaves the client time to retry.

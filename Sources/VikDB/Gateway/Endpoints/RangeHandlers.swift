@@ -50,6 +50,8 @@ struct RangeDeletionHandler: RequestHandler {
     private var rest: [UInt8]?
     /// The first key currently in the range.
     private var first: [UInt8]?
+    /// Whether the scan ended early, among too many deleted keys.
+    private var isScanCut = false
 
     init(_ range: RangeRequest) {
         self.range = range
@@ -71,19 +73,27 @@ struct RangeDeletionHandler: RequestHandler {
         case .answered(.page(let page), _):
             rest = page.next
             first = page.items.first?.key ?? page.next
+            isScanCut = page.next != nil && page.count < range.deletionLimit
             func deletion(before end: [UInt8]) -> Transaction {
                 Transaction(then: [.deleteRange(start: range.start, end: end, limit: range.deletionLimit)])
             }
-            try context.write(Proposal(deletion(before: rest ?? range.end)), for: deletion(before: range.end))
+            try context.write(
+                Proposal(deletion(before: rest ?? range.end)), partOf: (deletion(before: range.end), rest ?? []))
             return nil
         case .written(let version, .decided(let decision, _)):
             if let refusal = HTTPFailure.refusal(decision) { throw refusal }
             guard let deletion = decision.deletions.first else { throw .tooManyDeletedKeys }
-            // The point where the original request stopped is not recorded, so a replay resumes at the first remaining
-            // key.
-            let rest = decision.firstRun == 0 ? rest : first
-            return .rangeDeleted(count: deletion.count, next: deletion.next ?? rest, of: range, version: version)
+            let next = deletion.next ?? continuation(after: deletion, of: decision)
+            return .rangeDeleted(count: deletion.count, next: next, of: range, version: version)
         default: preconditionFailure("the node replied to another kind of request")
         }
+    }
+
+    /// Where the range continues if the entry deleted every key that it covered.
+    private func continuation(after deletion: Decision.Deletion, of decision: Decision) -> [UInt8]? {
+        guard decision.firstRun != 0 else { return rest }
+        // Below level 5 the original's end is not recorded. If it may have stopped early, resume at the first key.
+        let mayHaveStopped = !decision.isExactReplay && (deletion.count == range.deletionLimit || isScanCut)
+        return mayHaveStopped ? first : nil
     }
 }

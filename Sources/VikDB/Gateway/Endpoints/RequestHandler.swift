@@ -71,7 +71,10 @@ protocol RequestHost: AnyObject {
     var auditLog: AuditLog? { get }
 
     func write(_ proposal: Proposal, slot: Int)
-    func repeatWrite(_ proposal: Proposal, slot: Int, in pause: TimeAmount) -> Bool
+    /// The current time, in ticks.
+    var now: UInt64 { get }
+    func repeatWrite(_ proposal: Proposal, slot: Int, in pause: TimeAmount, firstSentAt: UInt64) -> Bool
+    func readInTurn(_ query: Query, _ options: ReadOptions, slot: Int)
     func read(_ query: Query, _ options: ReadOptions, slot: Int)
     func administer(_ request: AdminRequest, passesOn: Bool, slot: Int)
     func ask(_ subject: MemberQuestion.Subject, of nodeName: String, slot: Int)
@@ -97,10 +100,11 @@ struct RequestContext {
     private let isNeverRedirected: Bool
     /// Where replies go.
     var slot: Int?
-    /// The proposal, if it may be retried, and the retries so far. Retries last at most about 1.5 seconds.
-    private var proposed: (proposal: Proposal, repetitions: Int)?
-    /// Why the outcome of an earlier attempt is unknown.
-    private var lost: UnknownReason?
+    /// The proposal, if it may be retried, the retries so far, and the tick of the first attempt.
+    private var proposed: (proposal: Proposal, repetitions: Int, since: UInt64)?
+    /// Why the outcome of an earlier attempt is unknown. That attempt may still take effect, so from then on no
+    /// rejection may be reported as `not_applied`.
+    private(set) var lost: UnknownReason?
 
     private static let maxRepetitions = 5
     private static let firstPause = TimeAmount.milliseconds(50)
@@ -138,6 +142,11 @@ struct RequestContext {
         host.read(query, options, slot: replySlot)
     }
 
+    /// Reads a value that many clients may want at the same moment, a few of them at a time.
+    func readInTurn(_ query: Query, _ options: ReadOptions) {
+        host.readInTurn(query, options, slot: replySlot)
+    }
+
     func administer(_ request: AdminRequest) {
         host.administer(request, passesOn: mayBeForwarded, slot: replySlot)
     }
@@ -160,15 +169,37 @@ struct RequestContext {
         try write(Proposal(.transaction, Transaction.encoded(if: conditions, command, lifetime)))
     }
 
-    /// - Parameter request: the client's original request, if the proposal also depends on other state.
+    /// - Parameter whole: the client's request and where it continues, if the proposal covers only its beginning.
     /// - Throws: an error response if the idempotency key is malformed or makes the entry too large.
-    mutating func write(_ proposal: Proposal, for request: Transaction? = nil) throws(HTTPFailure) {
+    mutating func write(
+        _ proposal: Proposal, partOf whole: (request: Transaction, continuation: [UInt8])? = nil
+    ) throws(HTTPFailure) {
         var proposal = proposal
-        // Renewing or ending a lease twice is harmless.
-        if isIdempotent, proposal.kind != .lease { proposal = try idempotency.marking(proposal, for: request, limits) }
+        if proposal.renewsLeases {
+            // Every renewal must take effect, so it ignores an idempotency key. Twice is harmless.
+            proposal.mayBeResent = true
+        } else if isIdempotent {
+            proposal = try idempotency.marking(proposal, partOf: whole, limits)
+            proposal.mayBeResent = proposal.kind != .lease || host.service.status.level >= .cleanup
+        }
         proposal.mayBeForwarded = mayBeForwarded
-        if mayBeForwarded || isIdempotent { proposed = (proposal, 0) }
+        if mayBeForwarded || isIdempotent { proposed = (proposal, 0, host.now) }
         host.write(proposal, slot: replySlot)
+    }
+
+    /// Checks the result of a write.
+    ///
+    /// - Throws: a 422 if it is a replay that this request cannot have produced. Without fingerprints, the cluster can
+    ///   mistake one request for another.
+    mutating func accept(_ decision: Decision) throws(HTTPFailure) {
+        guard let proposal = proposed?.proposal else { return }
+        if decision.firstRun != 0, let transaction = try? Transaction(from: proposal.payload),
+            !decision.fits(transaction)
+        {
+            throw .idempotencyKeyReused
+        }
+        // The result is stored now, so an earlier attempt that is still on its way can only replay it.
+        if !decision.outcome.rejectsKey { lost = nil }
     }
 
     /// Forwards a write again after the leader has changed or there was no room to forward a large value. The write was
@@ -186,10 +217,10 @@ struct RequestContext {
         return repeatWrite()
     }
 
-    /// Retries a write whose outcome is unknown. Its idempotency key prevents it from taking effect twice.
+    /// Retries a write whose outcome is unknown, if it is a renewal or has an idempotency key.
     mutating func repeatWrite(after reason: UnknownReason) -> Bool {
-        guard reason == .leadershipLost || reason == .connectionLost, let proposal = proposed?.proposal,
-            proposal.level >= .idempotencyKeys, repeatWrite()
+        guard reason == .leadershipLost || reason == .connectionLost, proposed?.proposal.mayBeResent == true,
+            repeatWrite()
         else { return false }
         lost = reason
         return true
@@ -197,18 +228,16 @@ struct RequestContext {
 
     /// Retries with exponential backoff.
     private mutating func repeatWrite() -> Bool {
-        guard let (proposal, repetitions) = proposed, repetitions < Self.maxRepetitions else { return false }
-        proposed = (proposal, repetitions + 1)
-        return host.repeatWrite(proposal, slot: replySlot, in: Self.firstPause * (1 << repetitions))
+        guard let (proposal, repetitions, since) = proposed, repetitions < Self.maxRepetitions else { return false }
+        proposed = (proposal, repetitions + 1, since)
+        return host.repeatWrite(proposal, slot: replySlot, in: Self.firstPause * (1 << repetitions), firstSentAt: since)
     }
 
     /// The response to a rejected write, allowing for an earlier attempt that may still take effect.
     func failure(of refusal: Refusal) -> HTTPFailure {
-        var failure = HTTPFailure.write(refused: refusal, redirect: redirection)
-        guard let lost else { return failure }
-        guard failure.location != nil else { return .write(unknown: lost) }
-        failure.outcome = .unknown
-        return failure
+        let failure = HTTPFailure.write(refused: refusal, redirect: redirection)
+        guard let lost, failure.location == nil else { return failure }
+        return .write(unknown: lost)
     }
 
     // MARK: Redirecting the client

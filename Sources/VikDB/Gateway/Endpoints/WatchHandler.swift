@@ -10,10 +10,14 @@ struct WatchHandler: RequestHandler {
     }
 
     mutating func serve(_ body: ByteBuffer, _ context: inout RequestContext) throws(HTTPFailure) -> Response? {
-        let events = ChangeLines.Format.events(cluster: context.host.status.clusterToken)
-        request.filter.format = request.wait != nil ? .elements : context.acceptsEvents ? events : .objects
+        request.format = request.wait != nil ? .elements : context.acceptsEvents ? .events : .objects
         // A reconnecting browser resends its original request.
-        if let place = context.lastEventID.flatMap({ WatchPlace($0) }) { request.goOn(after: place) }
+        if let id = context.lastEventID, !id.isEmpty {
+            guard let place = WatchPlace(id) else {
+                throw .malformed("header \"Last-Event-ID\" is not an \"id\" from a watch stream")
+            }
+            request.goOn(after: place)
+        }
         try context.watch(request)
         return nil
     }
@@ -24,7 +28,7 @@ struct WatchHandler: RequestHandler {
 
     func head(at index: LogIndex) -> Response {
         var head = Response(.ok, bodyCapacity: 0)
-        head.content = .changes(isEvents: request.filter.format.isEvents)
+        head.content = .changes(isEvents: request.format == .events)
         return head
     }
 }

@@ -1,407 +1,430 @@
 import NIOCore
 import VikWire
 
-/// Delivers changes to the watchers on one event loop. Bound to that loop.
+/// Serves the watchers of one event loop. Bound to that loop.
 ///
-/// Watchers that are up to date share one reader, which asks the node for the entries after its position; the node
-/// replies as soon as there are any. A slow or resuming watcher reads the log from its own position until it has caught
-/// up. A slow client therefore delays no other, and no queue grows.
+/// Two readers share the log among them. The *tail* reader follows new entries, and wakes the idle watchers that the
+/// ``FilterIndex`` finds. The *history* reader serves those that are further behind than the ``WindowCache`` reaches.
+/// Either reads on only after each of its watchers has rendered one part, so nothing piles up. A slow client just falls
+/// behind.
+///
+/// All work goes through one queue, which yields to the loop's sockets whenever it has used up its budget.
 final class ChangeFeed {
-    private enum Purpose {
-        /// New entries for all watchers that are up to date.
-        case news
-        /// Whether the node is behind.
-        case confirmation
-        /// Whether the node has a watcher's starting position.
-        case beginning(Watcher)
-        /// A read for a single watcher.
-        case own(Watcher)
+    private enum Job {
+        case start(Subscription, at: LogIndex?)
+        case page(Subscription, ListingPage, at: LogIndex)
+        case changes(Subscription, ChangeWindow)
+        case progress(Subscription)
+        case end(Subscription, WatchEnd, HTTPFailure?)
+        case unindex(id: UInt64, WatchFilter)
+        /// Wake the watchers of a window's changes, from this position on.
+        case match(ChangeWindow, from: Int, woken: Int)
+        /// The reader's watchers have had their turn.
+        case resumeTail(after: TimeAmount)
+        case resumeHistory
     }
 
-    private static let newsBytes = 1 << 20
-    private static let ownBytes = 256 << 10
-    /// The maximum number of concurrent reads for single watchers.
-    private static let maxReaders = 8
-    /// The longest batching delay while the loop has a lot to write.
-    private static let maxPause = TimeAmount.milliseconds(50)
-    /// The batching delay while changes match no watcher on this loop.
+    private enum Read {
+        case start(Subscription)
+        case page(Subscription)
+        case tail(after: LogIndex)
+        case history(after: LogIndex)
+        /// Whether the node is behind.
+        case confirmation
+    }
+
+    /// Work is counted in estimated nanoseconds, so that a turn does not depend on a clock. A rendered byte costs one.
+    private enum Cost {
+        static let turn = 1_000_000
+        static let job = 100
+        static let send = 8_000
+        static let comparison = 25
+        static let indexTerm = 300
+    }
+
+    /// The maximum number of pages that the node reads at once, so that other reads get their turn.
+    private static let maxPageReads = 4
+    /// The tail reader lets entries accumulate: briefly if they match no watcher, or for a time per woken watcher.
     private static let idlePause = TimeAmount.milliseconds(4)
+    private static let pausePerWatcher = TimeAmount.microseconds(16)
+    private static let pauses = TimeAmount.milliseconds(2)...TimeAmount.milliseconds(50)
     /// In ticks of 100 ms: how often the node must confirm that it is not behind, how long confirmation may keep
     /// failing, how long a stream may be silent, and how often to check that a silent client is still connected.
     private static let confirmationTicks: UInt64 = 40
     private static let maxDoubtTicks: UInt64 = 300
     private static let quietTicks: UInt64 = 50
     private static let presenceTicks: UInt64 = 50
+    /// Likewise: how often and how long to retry a page that the node has no room for, and how long to cache a window.
+    private static let retryTicks: UInt64 = 3
+    private static let maxRetryTicks: UInt64 = 100
+    private static let cacheTicks: UInt64 = 20
 
     private let eventLoop: any EventLoop
     private let service: any KeyValueService
-    private let limits: GatewayLimits
     private var sink: FeedSink?
+    private var reads: [UInt64: Read] = [:]
+    /// The last token of a read, or id in the index.
+    private var lastID: UInt64 = 0
     private var now: UInt64 = 0
     private var isClosed = false
 
-    /// Keyed by connection slot.
-    private var watchers: [Int: Watcher] = [:]
-    /// Long polls: watchers that expect a single response by a deadline.
-    private var polls: [Int: Watcher] = [:]
+    /// By connection slot.
+    private var subscriptions: [Subscription?] = []
     private var places: Quota<Int>
-    private var index = FilterIndex()
-    /// Pending requests to the node, by token.
-    private var asked: [UInt64: Purpose] = [:]
-    private var lastToken: UInt64 = 0
+    private var index = FilterIndex<Subscription>()
+    private var memory: WatchMemory
+    private var cache: WindowCache
 
-    /// The shared reader's position; nil if no watcher follows it.
-    private var position: LogIndex?
-    /// Whether new entries are being read, delivered or batched.
-    private var isReadingNews = false
-    /// The position at which the pending read of new entries starts.
-    private var newsStart: LogIndex = 0
-    /// A batch that arrived while earlier lines were still unsent.
-    private var heldNews: ChangeBatch??
+    private var jobs = CircularBuffer<Job>()
+    /// Whether jobs are running, or the next turn is scheduled.
+    private var isBusy = false
+    /// The work since the feed last yielded to the loop.
+    private var work = 0
+    private var longestTurn = 0
+
+    /// Where the tail reader continues, and how far idle watchers are known to lack nothing. Nil without watchers.
+    private var tail: (position: LogIndex, matched: LogIndex)?
+    private var isTailBusy = false
     /// The last entry that the node is known to have applied.
     private var latest: LogIndex = 0
-    /// Watchers that are ahead of the shared reader.
-    private var ahead: [Watcher] = []
-    /// Watchers queued for a read of their own.
-    private var waiting = CircularBuffer<Watcher>()
-    private var readers = 0
-    /// Lines deferred to a later turn.
-    private var outbox = CircularBuffer<(watcher: Watcher, lines: ByteBuffer)>()
-    private var isOutboxDue = false
-    private static let maxSends = 128
-
-    private var isConfirming = false
-    private var confirmedAt: UInt64 = 0
-    /// The index at which the node last confirmed that it was not behind.
-    private var confirmed: LogIndex = 0
-    /// Whether idle watchers are due a progress line.
-    private var owesProgress = false
+    private var history = (waiting: [(subscription: Subscription, position: LogIndex)](), isBusy: false)
+    private var pages = (waiting: CircularBuffer<Subscription>(), deferred: [Subscription](), reading: 0)
+    /// When and at which index the node last confirmed that it was not behind, and whether idle watchers are due a
+    /// progress line for that.
+    private var confirmation = (tick: UInt64(0), index: LogIndex(0), isPending: false, isUnreported: false)
 
     init(eventLoop: any EventLoop, service: any KeyValueService, _ options: GatewayOptions) {
         self.eventLoop = eventLoop
         self.service = service
-        limits = options.limits
         // Leave connections for other requests.
         places = Quota(limit: max(1, options.maxConnections / 4 * 3))
+        memory = WatchMemory(limit: options.maxUnsentBytes, maxWatchers: places.limit)
+        cache = WindowCache(maxBytes: memory.cacheBytes)
     }
 
     /// Whether the connection at `slot` has a watcher.
-    func has(_ slot: Int) -> Bool { watchers[slot] != nil }
+    func has(_ slot: Int) -> Bool { slot < subscriptions.count && subscriptions[slot] != nil }
+
+    var usage: FeedUsage {
+        FeedUsage(
+            watchers: places.total, bytes: cache.bytes + memory.unsentBytes,
+            items: index.count + jobs.count + history.waiting.count + pages.waiting.count + pages.deferred.count,
+            longestTurn: longestTurn)
+    }
 
     // MARK: Clients
 
     /// - Parameters:
     ///   - slot: the connection's slot.
     ///   - source: the client's address.
-    /// - Throws: a 410 if the request resumes from another cluster's position, a 429 if its address has too many
-    ///   watchers.
+    /// - Throws: a 429 if the address has too many watchers.
     func add(
         _ request: WatchRequest, for connection: any WatcherConnection, slot: Int, of source: SourceAddress
     ) throws(HTTPFailure) {
         guard !isClosed else { throw .tryAgain(.notReady, "the node is stopping") }
-        let cluster = service.status.clusterToken
-        // A node that has not joined yet does not know its cluster.
-        let isElsewhere = cluster != 0 && request.cluster ?? cluster != cluster
-        guard !isElsewhere || request.wantsState else { throw .changesGone }
+        if places.total == 0 { confirmation.tick = now }
         guard let displaced = places.take(1, for: slot, of: source) else {
             throw .tryAgain(.overloaded, "too many watchers")
         }
-        for slot in displaced { watchers[slot].map { end($0, .unavailable) } }
-
-        let watcher = Watcher(request, connection, slot: slot)
-        if watchers.isEmpty { confirmedAt = now }
-        watchers[slot] = watcher
+        for slot in displaced { subscriptions[slot].map { end($0, .unavailable) } }
+        let subscription = Subscription(request, connection, slot: slot, now: now)
+        while subscriptions.count <= slot { subscriptions.append(nil) }
+        subscriptions[slot] = subscription
         service.observeWatchers(1)
-        if let wait = request.wait {
-            watcher.deadline = now + UInt64(wait) * 10
-            polls[slot] = watcher
-        }
-        if request.wantsState, request.since == nil || isElsewhere { return list(watcher) }
-        // One entry is enough to check that the position exists.
-        ask(.changes(after: request.since, maxBytes: 1), .linearizable, .beginning(watcher))
+        serve(subscription)
     }
 
     /// Removes a watcher whose connection has closed or has received its response.
     func remove(_ slot: Int) {
-        guard let watcher = watchers.removeValue(forKey: slot) else { return }
-        watcher.isOver = true
-        polls[slot] = nil
+        guard has(slot), let subscription = subscriptions[slot].take() else { return }
+        if case .socket(let bytes) = subscription.wait { memory.unsentBytes -= bytes }
+        subscription.wait = .over
         places.remove(slot)
-        index.remove(watcher)
         service.observeWatchers(-1)
-        // Pending requests keep their own reference to the sink.
-        if watchers.isEmpty { (position, sink) = (nil, nil) }
+        // Pending reads keep their own reference to the sink.
+        if places.total == 0 { (tail, sink) = (nil, nil) }
+        guard let id = subscription.indexID else { return }
+        jobs.append(.unindex(id: id, subscription.watcher.request.filter))
+        // The caller may be in the middle of serving another connection.
+        if !isBusy { scheduleTurn() }
     }
 
-    /// Called when the kernel has accepted the lines sent to this watcher.
+    /// Called when the kernel has taken the part sent to this watcher.
     func isReady(_ slot: Int) {
-        guard let watcher = watchers[slot] else { return }
-        watcher.isTaking = false
-        switch watcher.stage {
-        case .beginning: break
-        case .listing: list(watcher)
-        case .following: follow(watcher)
+        guard has(slot), let subscription = subscriptions[slot], case .socket(let bytes) = subscription.wait else {
+            return
+        }
+        memory.unsentBytes -= bytes
+        serve(subscription)
+        run()
+    }
+
+    /// Ends all watches at shutdown.
+    func close() {
+        isClosed = true
+        for case let subscription? in subscriptions { end(subscription, .closing) }
+    }
+
+    /// Gets a watcher what it needs next.
+    private func serve(_ subscription: Subscription) {
+        subscription.wait = .service
+        switch subscription.watcher.need(partBytes: memory.partBytes) {
+        case .start(let position): read(.changes(after: position, maxBytes: 0), .linearizable, .start(subscription))
+        case .page: pages.waiting.append(subscription)
+        case .changes(let position):
+            if subscription.indexID == nil { addToIndex(subscription) }
+            let tail = self.tail ?? (max(position, latest), max(position, latest))
+            self.tail = tail
+            if position >= tail.position, subscription.watcher.isBetweenLines {
+                subscription.wait = .changes
+            } else if let window = cache.window(after: position, at: now) {
+                jobs.append(.changes(subscription, window))
+            } else {
+                history.waiting.append((subscription, position))
+            }
         }
     }
 
-    /// Ends all watches at shutdown. Clients get random retry delays, so that they do not all hit another node at once.
-    func close() {
-        isClosed = true
-        for watcher in Array(watchers.values) { end(watcher, .closing) }
+    private func addToIndex(_ subscription: Subscription) {
+        lastID += 1
+        subscription.indexID = lastID
+        index.insert(subscription, id: lastID, subscription.watcher.request.filter)
+        work += subscription.watcher.request.filter.ranges.count * Cost.indexTerm
     }
 
-    // MARK: Asking the node
+    /// Takes a watcher out of its idle state, in which its position is implied.
+    private func wake(_ subscription: Subscription) {
+        guard subscription.isIdle else { return }
+        subscription.watcher.skip(through: tail?.matched ?? 0)
+        subscription.wait = .service
+    }
 
-    private func ask(_ query: Query, _ options: ReadOptions, _ purpose: Purpose) {
+    private func perform(_ action: Watcher.Action, for subscription: Subscription) {
+        if action != .none { work += Cost.send }
+        switch action {
+        case .none: serve(subscription)
+        case .send(let part):
+            work += part.readableBytes
+            memory.unsentBytes += part.readableBytes
+            (subscription.wait, subscription.activeAt) = (.socket(part.readableBytes), now)
+            subscription.connection.send(part, isLast: false)
+        case .finish(let part):
+            remove(subscription.slot)
+            subscription.connection.send(part, isLast: true)
+        case .answer(let answer):
+            work += answer.lines.readableBytes
+            subscription.connection.end(.success(answer))
+        case .reject(let failure): subscription.connection.end(.failure(failure))
+        case .abort:
+            remove(subscription.slot)
+            subscription.connection.close()
+        }
+    }
+
+    private func end(_ subscription: Subscription, _ reason: WatchEnd, _ failure: HTTPFailure? = nil) {
+        guard !subscription.isOver else { return }
+        wake(subscription)
+        // Scattered, so that the clients do not all arrive at another node at once.
+        let pause = 100 + Int((UInt64(subscription.slot) + now) &* 1_237 % 1_901)
+        perform(subscription.watcher.end(reason, pause: pause, failure: failure), for: subscription)
+    }
+
+    // MARK: Jobs
+
+    /// Runs jobs until the budget is used up, and starts the reads that they call for.
+    private func run() {
+        guard !isBusy else { return }
+        isBusy = true
+        while work < Cost.turn, let job = jobs.popFirst() {
+            work += Cost.job
+            run(job)
+        }
+        (isBusy, longestTurn) = (false, max(longestTurn, work))
+        if !jobs.isEmpty { scheduleTurn() }
+        readTail()
+        readHistory()
+        readPages()
+        service.handOver()
+    }
+
+    private func scheduleTurn() {
+        isBusy = true
+        // The loop polls its sockets only when no task is due.
+        eventLoop.assumeIsolated().scheduleTask(in: .microseconds(50)) { [self] in
+            (isBusy, work) = (false, 0)
+            run()
+        }
+    }
+
+    private func run(_ job: Job) {
+        switch job {
+        case .start(let subscription, let position):
+            guard !subscription.isOver else { return }
+            perform(subscription.watcher.start(at: position, inCluster: service.status.clusterToken), for: subscription)
+        case .page(let subscription, let page, let index):
+            pages.reading -= 1
+            if !subscription.isOver { perform(subscription.watcher.render(page, at: index), for: subscription) }
+        case .changes(let subscription, let window):
+            guard !subscription.isOver else { return }
+            var comparisons = 0
+            var action = subscription.watcher.render(window, partBytes: memory.partBytes, comparisons: &comparisons)
+            work += comparisons * Cost.comparison
+            // The watcher may have to pass a long stretch of the log without a match.
+            if action == .none, isQuiet(subscription), window.through <= confirmation.index {
+                action = subscription.watcher.reportProgress()
+            }
+            perform(action, for: subscription)
+        case .progress(let subscription):
+            guard subscription.isIdle || !subscription.isOver && subscription.watcher.isPoll else { return }
+            wake(subscription)
+            perform(subscription.watcher.reportProgress(), for: subscription)
+        case .end(let subscription, let reason, let failure): end(subscription, reason, failure)
+        case .unindex(let id, let filter):
+            index.remove(id: id, filter)
+            work += filter.ranges.count * Cost.indexTerm
+        case .match(let window, let first, let woken): match(window, from: first, woken: woken)
+        case .resumeTail(let pause) where pause < Self.pauses.lowerBound: isTailBusy = false
+        case .resumeTail(let pause):
+            eventLoop.assumeIsolated().scheduleTask(in: min(pause, Self.pauses.upperBound)) { [self] in
+                isTailBusy = false
+                run()
+            }
+        case .resumeHistory: history.isBusy = false
+        }
+    }
+
+    private func isQuiet(_ subscription: Subscription) -> Bool {
+        !subscription.watcher.isPoll && now >= subscription.activeAt + Self.quietTicks
+    }
+
+    /// Wakes the idle watchers that may want one of the window's changes.
+    private func match(_ window: ChangeWindow, from first: Int, woken: Int) {
+        var woken = woken
+        for position in first..<window.changes.count {
+            guard work < Cost.turn else { return jobs.prepend(.match(window, from: position, woken: woken)) }
+            let key = window.changes[position].key
+            let steps = key.withUnsafeReadableBytes { key in
+                index.visit(matching: key) { subscription in
+                    guard subscription.isIdle else { return }
+                    wake(subscription)
+                    jobs.append(.changes(subscription, window))
+                    woken += 1
+                }
+            }
+            work += key.readableBytes + steps * Cost.comparison
+        }
+        if tail?.position == window.through { tail?.matched = window.through }
+        let pause = woken == 0 ? Self.idlePause : Self.pausePerWatcher * woken
+        jobs.append(.resumeTail(after: window.through < latest ? .zero : pause))
+        reportConfirmation()
+    }
+
+    // MARK: Reading
+
+    private func read(_ query: Query, _ options: ReadOptions, _ read: Read) {
         let sink =
             self.sink
             ?? FeedSink { [eventLoop, bound = NIOLoopBound(self, eventLoop: eventLoop)] replies in
-                eventLoop.execute { for reply in replies { bound.value.receive(reply) } }
+                eventLoop.execute {
+                    for reply in replies { bound.value.receive(reply) }
+                    bound.value.run()
+                }
             }
         self.sink = sink
-        lastToken += 1
-        asked[lastToken] = purpose
-        service.read(query, options, for: Caller(sink, token: lastToken))
+        lastID += 1
+        reads[lastID] = read
+        service.read(query, options, for: Caller(sink, token: lastID))
+    }
+
+    /// Stale reads are enough here and below: every node applies the same entries, and each watcher's start was
+    /// linearizable.
+    private func readTail() {
+        guard !isTailBusy, let position = tail?.position else { return }
+        isTailBusy = true
+        let options = ReadOptions(.stale, minIndex: position + 1)
+        read(.changes(after: position, maxBytes: memory.windowBytes), options, .tail(after: position))
+    }
+
+    private func readHistory() {
+        guard !history.isBusy, !history.waiting.isEmpty else { return }
+        history.waiting.removeAll { $0.subscription.isOver }
+        guard let position = history.waiting.first?.position else { return }
+        history.isBusy = true
+        read(.changes(after: position, maxBytes: memory.windowBytes), .stale, .history(after: position))
+    }
+
+    private func readPages() {
+        while pages.reading < Self.maxPageReads, let subscription = pages.waiting.popFirst() {
+            guard !subscription.isOver, case .page(let query) = subscription.watcher.need(partBytes: memory.partBytes)
+            else { continue }
+            pages.reading += 1
+            read(.listing(query), .stale, .page(subscription))
+        }
     }
 
     private func receive(_ reply: Reply) {
-        guard let purpose = asked.removeValue(forKey: reply.token) else { return }
-        if case .answered(.changes, let index) = reply.outcome { latest = max(latest, index) }
-        if case .own = purpose { readers -= 1 }
-        switch (purpose, reply.outcome) {
-        case (.news, .answered(.changes(let batch), _)):
-            if outbox.isEmpty { pass(batch) } else { heldNews = .some(batch) }
-        case (.news, _):
-            isReadingNews = false
-            // Nothing has changed for a while, or the node is not serving.
-            if case .notAnswered(.behind) = reply.outcome { readNews() }
-        case (.confirmation, .answered(.changes(let batch?), _)):
-            isConfirming = false
-            (confirmedAt, confirmed, owesProgress) = (now, batch.through, true)
-            reassure()
-        case (.confirmation, _): isConfirming = false
-        case (.beginning(let watcher), .answered(.changes(let batch), _)): begin(watcher, batch)
-        case (.own(let watcher), .answered(.changes(let batch), _)): advance(watcher, batch)
-        case (.own(let watcher), .answered(.page(let page), let index)): continueListing(watcher, page, of: index)
-        case (.beginning(let watcher), .notAnswered(let refusal)), (.own(let watcher), .notAnswered(let refusal)):
-            end(watcher, .unavailable, .read(refused: refusal, mayBeStale: false))
-        case (.beginning, _), (.own, _): preconditionFailure("the node replied to another kind of request")
-        }
-        readNext()
-        service.handOver()
-    }
-
-    // MARK: The shared reader
-
-    private func readNews() {
-        guard let position, !isReadingNews, outbox.isEmpty else { return }
-        isReadingNews = true
-        newsStart = position
-        // A stale read is enough: every node applies entries in the same order.
-        ask(
-            .changes(after: position, maxBytes: Self.newsBytes), ReadOptions(.stale, minIndex: position + 1), .news)
-    }
-
-    private func pass(_ batch: ChangeBatch?) {
-        let start = MonotonicClock.nanoseconds
-        var least = TimeAmount.zero
-        if let batch {
-            if !tell(batch) { least = Self.idlePause }
-        } else {
-            // A snapshot has replaced the log. Each watcher's own read will show that it cannot resume.
-            for watcher in watchers.values where watcher.position == nil {
-                watcher.position = position
-                waiting.append(watcher)
-            }
-            position = nil
-        }
-        let further = ahead
-        ahead = []
-        for watcher in further { follow(watcher) }
-        // Writing to many watchers is slow. Pausing lets entries accumulate and go out in one batch.
-        let pause = min(max(.nanoseconds(Int64(MonotonicClock.nanoseconds - start) * 2), least), Self.maxPause)
-        guard pause > .milliseconds(2) else {
-            isReadingNews = false
-            return readNews()
-        }
-        eventLoop.assumeIsolated().scheduleTask(in: pause) { [self] in
-            isReadingNews = false
-            readNews()
-            service.handOver()
-        }
-    }
-
-    /// - Returns: false if the new entries matched no watcher.
-    private func tell(_ batch: ChangeBatch) -> Bool {
-        // All watchers may have left, and others joined, since the read was issued.
-        guard let position, newsStart <= position, batch.through > position else { return true }
-        var batch = batch
-        batch.entries.removeAll { $0.index <= position }
-        self.position = batch.through
-        let news = index.lines(of: batch)
-        for (group, lines) in news {
-            for watcher in Array(group.watchers.values) where watcher.position == nil {
-                watcher.position = batch.through
-                send(lines, to: watcher, at: batch.through)
-            }
-        }
-        if owesProgress { reassure() }
-        return !news.isEmpty
-    }
-
-    // MARK: Watcher lifecycle
-
-    private func begin(_ watcher: Watcher, _ batch: ChangeBatch?) {
-        guard !watcher.isOver else { return }
-        guard let batch else { return watcher.request.wantsState ? list(watcher) : end(watcher, .gone) }
-        let start = watcher.request.since ?? batch.through
-        watcher.stage = .following
-        watcher.position = start
-        index.add(watcher)
-        guard watcher.request.wait == nil else { return follow(watcher) }
-        var lines = ChangeLines(watcher.filter.format)
-        lines.created(at: start, cluster: service.status.clusterToken, isResumable: true)
-        send(lines.bytes, to: watcher, at: start)
-    }
-
-    /// Moves a watcher whose lines have been sent towards the shared reader's position.
-    private func follow(_ watcher: Watcher) {
-        guard !watcher.isOver, !watcher.isTaking, let place = watcher.position else { return }
-        let position = self.position ?? max(place, latest)
-        self.position = position
-        if place == position {
-            watcher.position = nil
-            readNews()
-        } else if place > position {
-            ahead.append(watcher)
-            readNews()
-        } else {
-            waiting.append(watcher)
-            readNext()
-        }
-    }
-
-    private func readNext() {
-        while readers < Self.maxReaders, let watcher = waiting.popFirst() {
-            guard !watcher.isOver else { continue }
-            readers += 1
-            if case .listing(let ranges, let pin) = watcher.stage {
-                readState(ranges, pin, for: watcher)
+        guard let read = reads.removeValue(forKey: reply.token) else { return }
+        var refusal = Refusal.overloaded
+        if case .notAnswered(let reason) = reply.outcome { refusal = reason }
+        if case .answered(_, let index) = reply.outcome { latest = max(latest, index) }
+        switch (read, reply.outcome) {
+        case (.start(let subscription), .answered(.changes(let batch), _)):
+            jobs.append(.start(subscription, at: batch?.through))
+        case (.start(let subscription), _):
+            jobs.append(.end(subscription, .unavailable, .read(refused: refusal, mayBeStale: false)))
+        case (.page(let subscription), .answered(.listing(let page), let index)):
+            jobs.append(.page(subscription, page, at: index))
+        case (.page(let subscription), _):
+            pages.reading -= 1
+            if refusal == .tooManyPins || refusal == .overloaded, now < subscription.activeAt + Self.maxRetryTicks {
+                pages.deferred.append(subscription)
             } else {
-                ask(.changes(after: watcher.position, maxBytes: Self.ownBytes), .stale, .own(watcher))
+                jobs.append(
+                    .end(subscription, .unavailable, .tryAgain(.notReady, "the node cannot list the state now")))
             }
+        case (.tail(let start), .answered(.changes(let batch), _)): receiveTail(batch, after: start)
+        case (.tail, _):
+            // Either nothing has changed for a while, or the node is not serving.
+            jobs.append(.resumeTail(after: refusal == .behind ? .zero : Self.pauses.upperBound))
+        case (.history(let start), .answered(.changes(let batch), _)): receiveHistory(batch, after: start, or: .gone)
+        case (.history(let start), _): receiveHistory(nil, after: start, or: .unavailable)
+        case (.confirmation, .answered(.changes(let batch?), _)):
+            confirmation = (now, batch.through, isPending: false, isUnreported: true)
+            reportConfirmation()
+        case (.confirmation, _): confirmation.isPending = false
         }
     }
 
-    /// Delivers the result of a watcher's own read.
-    private func advance(_ watcher: Watcher, _ batch: ChangeBatch?) {
-        guard !watcher.isOver else { return }
-        guard let batch else { return end(watcher, .gone) }
-        var lines = ChangeLines(watcher.filter.format)
-        for entry in batch.entries {
-            let changes = entry.changes.filter { watcher.filter.includes($0.key) }
-            guard !changes.isEmpty else { continue }
-            lines.changes(changes, at: entry.index, isKeysOnly: watcher.filter.isKeysOnly)
+    private func receiveTail(_ batch: ChangeBatch?, after start: LogIndex) {
+        // All watchers may have left, and others joined, since the read was issued.
+        guard let position = tail?.position, batch.map({ $0.through > position }) ?? (start == position) else {
+            return jobs.append(.resumeTail(after: .zero))
         }
-        watcher.position = batch.through
-        // The watcher may have to read a long stretch of the log without a match.
-        let isQuiet = watcher.request.wait == nil && now >= watcher.lastLineAt + Self.quietTicks
-        if lines.isEmpty, isQuiet, batch.through <= confirmed { lines.progress(at: batch.through) }
-        if lines.isEmpty { follow(watcher) } else { send(lines.bytes, to: watcher, at: batch.through) }
+        guard let batch else {
+            // A snapshot has replaced the log. The history reader will tell which watchers cannot continue.
+            let idle = subscriptions.compactMap { $0?.isIdle == true ? $0 : nil }
+            for subscription in idle { wake(subscription) }
+            tail = (latest, latest)
+            for subscription in idle { serve(subscription) }
+            return jobs.append(.resumeTail(after: Self.idlePause))
+        }
+        let window = ChangeWindow(batch, after: start)
+        cache.insert(window, at: now)
+        tail?.position = window.through
+        index.beginRound()
+        jobs.append(.match(window, from: 0, woken: 0))
     }
 
-    private func send(_ lines: ByteBuffer, to watcher: Watcher, at id: LogIndex) {
-        watcher.lastLineAt = now
-        guard watcher.request.wait == nil else {
-            return watcher.connection.end(.success(WatchAnswer(id: id, lines: lines)))
+    /// - Parameter reason: why the watchers at `start` end if there is no batch.
+    private func receiveHistory(_ batch: ChangeBatch?, after start: LogIndex, or reason: WatchEnd) {
+        let window = batch.map { ChangeWindow($0, after: start) }
+        if let window { cache.insert(window, at: now) }
+        history.waiting.removeAll { subscription, position in
+            guard position == start || window?.continues(position) == true else { return false }
+            jobs.append(window.map { .changes(subscription, $0) } ?? .end(subscription, reason, nil))
+            return true
         }
-        watcher.hasBegun = true
-        watcher.isTaking = true
-        outbox.append((watcher, lines))
-        if !isOutboxDue { empty() }
-    }
-
-    /// Sends a limited number of writes and defers the rest, so that thousands of watchers do not block the loop.
-    private func empty() {
-        isOutboxDue = true
-        for _ in 0..<Self.maxSends {
-            guard let (watcher, lines) = outbox.popFirst() else { break }
-            if !watcher.isOver { watcher.connection.send(lines, isLast: false) }
-        }
-        isOutboxDue = !outbox.isEmpty
-        if isOutboxDue {
-            eventLoop.assumeIsolated().scheduleTask(in: .microseconds(50)) { [self] in empty() }
-        } else if let batch = heldNews {
-            heldNews = nil
-            pass(batch)
-        } else {
-            readNews()
-        }
-        service.handOver()
-    }
-
-    /// - Parameter failure: the error response for a client whose stream has not begun.
-    private func end(_ watcher: Watcher, _ reason: WatchEnd, _ failure: HTTPFailure? = nil) {
-        guard !watcher.isOver else { return }
-        let request = watcher.request
-        // A browser would never reconnect after an error response.
-        let mayBegin = request.filter.format.isEvents && reason != .gone
-        guard request.wait == nil, watcher.hasBegun || mayBegin else {
-            if reason == .gone, request.isHint {
-                return watcher.connection.end(.success(WatchAnswer(id: 0, lines: ByteBuffer())))
-            }
-            let why = reason == .closing ? "the node is stopping" : "the node cannot tell what has changed"
-            let other = HTTPFailure.tryAgain(.notReady, why)
-            return watcher.connection.end(.failure(failure ?? (reason == .gone ? .changesGone : other)))
-        }
-        // A client must not resume after lines that were never sent, or in the middle of the initial state.
-        let hasAll = if case .following = watcher.stage { !watcher.isTaking } else { false }
-        var lines = ChangeLines(watcher.filter.format)
-        lines.end(reason, at: hasAll ? watcher.position ?? position : nil, pause: .random(in: 100...2_000))
-        remove(watcher.slot)
-        watcher.connection.send(lines.bytes, isLast: true)
-    }
-
-    // MARK: Initial state
-
-    /// Requests the next page of the initial state. All pages come from one consistent view.
-    private func list(_ watcher: Watcher) {
-        guard !watcher.isOver else { return }
-        if case .beginning = watcher.stage { watcher.stage = .listing(watcher.filter.ranges, pin: nil) }
-        if case .listing(let ranges, _) = watcher.stage, ranges.isEmpty {
-            var lines = ChangeLines(watcher.filter.format)
-            lines.synced(at: watcher.position ?? 0)
-            watcher.stage = .following
-            index.add(watcher)
-            return send(lines.bytes, to: watcher, at: watcher.position ?? 0)
-        }
-        waiting.append(watcher)
-        readNext()
-    }
-
-    private func readState(_ ranges: [KeyRange], _ pin: UInt64?, for watcher: Watcher) {
-        let query = RangeQuery(
-            start: ranges[0].start, end: ranges[0].end, limit: limits.defaultRangeLimit, maxBytes: Self.ownBytes,
-            content: watcher.filter.isKeysOnly ? .keys : .keysAndValues)
-        if let pin {
-            ask(.pinned(.kept(pin), query), .stale, .own(watcher))
-        } else {
-            ask(.pinned(ranges.count > 1 ? .newForMore : .new, query), .linearizable, .own(watcher))
-        }
-    }
-
-    private func continueListing(_ watcher: Watcher, _ page: RangePage, of id: LogIndex) {
-        guard !watcher.isOver, case .listing(var ranges, let pin) = watcher.stage else { return }
-        var lines = ChangeLines(watcher.filter.format)
-        if pin == nil {
-            lines.created(at: id, cluster: service.status.clusterToken, isResumable: false)
-            lines.reset()
-            watcher.position = id
-        }
-        if let next = page.next { ranges[0].start = next } else { ranges.removeFirst() }
-        watcher.stage = .listing(ranges, pin: page.pin ?? pin)
-        for item in page.items { lines.item(item, isKeysOnly: watcher.filter.isKeysOnly) }
-        if lines.isEmpty { list(watcher) } else { send(lines.bytes, to: watcher, at: id) }
+        jobs.append(.resumeHistory)
     }
 
     // MARK: Time
@@ -409,46 +432,38 @@ final class ChangeFeed {
     /// Every 100 ms.
     func tick() {
         now += 1
-        guard !watchers.isEmpty else { return }
-        for watcher in Array(polls.values) where !watcher.isOver {
-            // Every entry up to `id` has been checked.
-            if now >= watcher.deadline, case .following = watcher.stage, let id = watcher.position ?? position {
-                watcher.connection.end(.success(WatchAnswer(id: id, lines: ByteBuffer())))
-            } else if now >= watcher.deadline {
-                end(watcher, .unavailable)
-            } else if (now + UInt64(watcher.slot)) % Self.presenceTicks == 0, watcher.connection.hasGivenUp {
-                end(watcher, .unavailable)
-            }
+        cache.evict(unusedSince: now - min(now, Self.cacheTicks))
+        if now % Self.retryTicks == 0 {
+            pages.waiting.append(contentsOf: pages.deferred)
+            pages.deferred = []
         }
-        readNews()
-        if now >= confirmedAt + Self.maxDoubtTicks {
-            for watcher in Array(watchers.values) { end(watcher, .unavailable) }
-            confirmedAt = now
-        } else if !isConfirming, now >= confirmedAt + Self.confirmationTicks {
-            isConfirming = true
-            ask(.changes(after: nil, maxBytes: 0), .linearizable, .confirmation)
-        }
-        service.handOver()
+        if places.total > 0 { checkWatchers() }
+        run()
     }
 
-    /// Sends a progress line to idle watchers once the shared reader has reached the confirmed index.
-    private func reassure() {
-        guard let position, position >= confirmed else { return }
-        owesProgress = false
-        var written: [ChangeLines.Format: ByteBuffer] = [:]
-        for watcher in Array(watchers.values)
-        where watcher.position == nil && watcher.request.wait == nil && now >= watcher.lastLineAt + Self.quietTicks {
-            let format = watcher.filter.format
-            let lines =
-                written[format]
-                ?? {
-                    var lines = ChangeLines(format)
-                    lines.progress(at: position)
-                    written[format] = lines.bytes
-                    return lines.bytes
-                }()
-            watcher.position = position
-            send(lines, to: watcher, at: position)
+    private func checkWatchers() {
+        let isInDoubt = now >= confirmation.tick + Self.maxDoubtTicks
+        for case let subscription? in subscriptions where isInDoubt || subscription.deadline < .max {
+            let isChecked = (now + UInt64(subscription.slot)) % Self.presenceTicks == 0
+            if isInDoubt || isChecked && subscription.connection.hasGivenUp {
+                jobs.append(.end(subscription, .unavailable, nil))
+            } else if now >= subscription.deadline {
+                subscription.deadline = .max
+                jobs.append(.progress(subscription))
+            }
+        }
+        if isInDoubt { confirmation.tick = now }
+        guard !confirmation.isPending, now >= confirmation.tick + Self.confirmationTicks else { return }
+        confirmation.isPending = true
+        read(.changes(after: nil, maxBytes: 0), .linearizable, .confirmation)
+    }
+
+    /// Sends a progress line to quiet watchers once the tail reader has reached the confirmed index.
+    private func reportConfirmation() {
+        guard confirmation.isUnreported, let tail, tail.matched >= confirmation.index else { return }
+        confirmation.isUnreported = false
+        for case let subscription? in subscriptions where subscription.isIdle && isQuiet(subscription) {
+            jobs.append(.progress(subscription))
         }
     }
 }
@@ -462,12 +477,4 @@ private final class FeedSink: ReplySink {
     }
 
     func deliver(_ replies: [Reply]) { deliverAll(replies) }
-}
-
-extension HTTPFailure {
-    /// The error response for a client whose position is no longer in the log.
-    static let changesGone = HTTPFailure(
-        .gone,
-        "cannot resume from this id: it is older than the node's log, or from another cluster or a state that was "
-            + "replaced; read the state again, or add initial=true")
 }

@@ -1,36 +1,19 @@
 import NIOCore
 import VikWire
 
-/// Selects a watcher's changes and their format. Watchers with equal filters share encoded lines.
-struct WatchFilter: Hashable {
-    /// The prefixes to match. If both this and ``keys`` are empty, all keys match.
-    var prefixes: [[UInt8]] = []
-    var keys: [[UInt8]] = []
-    var isKeysOnly = false
-    var format = ChangeLines.Format.objects
-
-    func includes(_ key: ByteBuffer) -> Bool {
-        if prefixes.isEmpty, keys.isEmpty { return true }
-        let bytes = key.readableBytesView
-        return keys.contains { bytes.elementsEqual($0) } || prefixes.contains { bytes.starts(with: $0) }
-    }
-
-    /// The matching keys as disjoint ranges.
-    var ranges: [KeyRange] {
-        if prefixes.isEmpty, keys.isEmpty { return [KeyRange(prefix: [])] }
-        let widest = prefixes.filter { prefix in
-            !prefixes.contains { $0.count < prefix.count && prefix.starts(with: $0) }
-        }
-        let alone = keys.filter { key in !widest.contains { key.starts(with: $0) } }
-        let ranges = Set(widest).map { KeyRange(prefix: $0) } + Set(alone).map { KeyRange(start: $0, end: $0 + [0]) }
-        return ranges.sorted { $0.start.lexicographicallyPrecedes($1.start) }
-    }
-}
-
 /// A resume position: the last entry seen, optionally with its cluster, as in `57@8c1d0b7b2f4e9a60`.
 struct WatchPlace {
     let id: LogIndex
     var cluster: UInt64?
+
+    /// A position that no cluster has, so that a client that resumes from it gets the whole state.
+    static let nowhere: StaticString = "0@0000000000000000"
+
+    /// See ``NodeStatus/clusterToken``.
+    static func text(ofCluster token: UInt64) -> String {
+        let digits = String(token, radix: 16)
+        return String(repeating: "0", count: 16 - digits.count) + digits
+    }
 
     /// Returns nil if no node could have issued `text`.
     init?(_ text: String) {
@@ -46,8 +29,10 @@ struct WatchPlace {
 }
 
 /// The parameters of a watch.
-struct WatchRequest {
+package struct WatchRequest {
     var filter = WatchFilter()
+    var isKeysOnly = false
+    package var format = WatchFormat.objects
     /// The last entry that the client has seen; nil to start now.
     var since: LogIndex?
     /// The cluster of that entry, if the client gave one.
@@ -68,7 +53,7 @@ struct WatchRequest {
     /// Reads the query of `GET /kv/watch`.
     ///
     /// - Throws: a 400 for a parameter that is malformed or unknown, a 413 for a key that is too long.
-    init(query: Span<UInt8>) throws(HTTPFailure) {
+    package init(query: Span<UInt8>) throws(HTTPFailure) {
         var parameters = QueryParameters(Self.names, repeatable: ["prefix", "key"])
         var (isBase64, hasBarePlus) = (false, false)
         var (prefixes, keys): ([[UInt8]], [[UInt8]]) = ([], [])
@@ -83,7 +68,7 @@ struct WatchRequest {
                 }
                 goOn(after: place)
             case "initial": wantsState = try parameter.flag()
-            case "keys_only": filter.isKeysOnly = try parameter.flag()
+            case "keys_only": isKeysOnly = try parameter.flag()
             case "wait": wait = try Self.seconds(parameter)
             case "cluster":
                 guard let token = UInt64(String(decoding: parameter.value, as: UTF8.self), radix: 16) else {
@@ -100,8 +85,8 @@ struct WatchRequest {
         if hasBarePlus, !isBase64 {
             throw .malformed("a \"+\" in a key may stand for a space or for itself: write %20 or %2B")
         }
-        filter.prefixes = try Self.decoded(prefixes, "prefix", isBase64)
-        filter.keys = try Self.decoded(keys, "key", isBase64)
+        filter = WatchFilter(
+            prefixes: try Self.decoded(prefixes, "prefix", isBase64), keys: try Self.decoded(keys, "key", isBase64))
         if wait != nil, wantsState {
             throw .malformed(
                 "\"initial\" and \"wait\" cannot be combined: read the state with GET /kv/range, then wait")

@@ -5,17 +5,26 @@ import VikWire
 extension NodeLanes {
     /// The changes made by the applied entries after `index`. May block.
     ///
-    /// - Parameter maxBytes: an approximate limit; at least one entry is read.
+    /// - Parameter maxBytes: limits the entries read and, separately, the changes that they expand to, since a small
+    ///   entry can delete a thousand keys. Either may be exceeded by one entry. With 0, nothing is read.
     /// - Returns: nil if the log no longer has the entries, or the node has not reached `index`.
     func changes(after index: LogIndex, maxBytes: Int) throws(StorageError) -> ChangeBatch? {
         let view = engine.view()
         guard index < view.index else { return index == view.index ? ChangeBatch(through: index) : nil }
-        let entries = try log.read(from: index + 1, through: view.index, maxBytes: maxBytes)
-        guard let last = entries.last else { return nil }
-        var batch = ChangeBatch(through: last.index)
-        for entry in entries {
-            let changes = try engine.changes(of: entry, view)
-            if !changes.isEmpty { batch.entries.append(ChangeBatch.Entry(index: entry.index, changes: changes)) }
+        var batch = ChangeBatch(through: index)
+        if maxBytes > 0 {
+            let last = min(view.index, index + LogIndex(maxBytes / Change.overhead) + 1)
+            let entries = try log.read(from: index + 1, through: last, maxBytes: maxBytes)
+            guard !entries.isEmpty else { return nil }
+            var expanded = 0
+            for entry in entries {
+                guard expanded < maxBytes else { break }
+                let changes = try engine.changes(of: entry, view)
+                if !changes.isEmpty { batch.entries.append(ChangeBatch.Entry(index: entry.index, changes: changes)) }
+                expanded += changes.reduce(0) { $0 + $1.bytes }
+                batch.through = entry.index
+            }
+            batch.bytes = expanded + entries.reduce(0) { $0 + $1.bytes.readableBytes }
         }
         // A transaction's effects are discarded with its entry, which may have happened in the meantime. Also, a
         // snapshot installation may have replaced the tables but not yet the log, whose tail was never committed.

@@ -7,8 +7,10 @@ struct ForwardedWrites {
     private struct Waiting {
         let leader: MemberID
         let proposal: Proposal
-        let deadline: UInt64
+        var deadline: UInt64
         let caller: Caller
+        /// Why the outcome is unknown if the deadline passes.
+        var reason = UnknownReason.timedOut
     }
 
     /// The maximum bytes of writes awaiting a reply. They share the log's connection, whose per-member queue is larger
@@ -21,6 +23,8 @@ struct ForwardedWrites {
     private var readers = 0
     /// Starts at a random number, so that no reply to an earlier process of this node matches.
     private var lastID: UInt64
+    /// The last leader that this node knew.
+    private var leader: MemberID?
     private var sinks: [MemberID: MemberSink] = [:]
 
     init(firstID: UInt64) {
@@ -44,6 +48,8 @@ struct ForwardedWrites {
         _ proposal: Proposal, to leader: MemberID, deadline: UInt64, _ caller: Caller
     ) -> UInt64 {
         lastID &+= 1
+        // The earlier leader may be back by the next tick, and this write must then be noticed.
+        if self.leader != leader { self.leader = nil }
         bytes += proposal.bytes
         if proposal.reads != nil { readers += 1 }
         waiting[lastID] = Waiting(leader: leader, proposal: proposal, deadline: deadline, caller: caller)
@@ -64,25 +70,39 @@ struct ForwardedWrites {
         return violation
     }
 
+    /// Shortens the wait for a deposed leader, which may be frozen with its connections open. One that is running
+    /// replies within moments. So a write that the gateway can resend waits for two heartbeats, and any other for an
+    /// election timeout, as does one whose read results a replay would omit.
+    mutating func follow(_ leader: MemberID?, at now: UInt64, _ options: RaftOptions) {
+        guard let leader, leader != self.leader else { return }
+        self.leader = leader
+        for (id, write) in waiting where write.leader != leader {
+            let isCheap = write.proposal.mayBeResent && write.proposal.reads == nil
+            let grace = isCheap ? 2 * options.heartbeatTicks : options.electionTicks.upperBound
+            waiting[id]?.deadline = min(write.deadline, now + UInt64(grace))
+            waiting[id]?.reason = .leadershipLost
+        }
+    }
+
     /// Abandons the writes forwarded to `leader`, because the connection broke.
     mutating func abandon(at leader: MemberID, _ replies: inout ReplyBatch) {
-        abandon(.connectionLost, &replies) { $0.leader == leader }
+        abandon(&replies) { $0.leader == leader ? .connectionLost : nil }
     }
 
     mutating func expire(at now: UInt64, _ replies: inout ReplyBatch) {
-        abandon(.timedOut, &replies) { $0.deadline <= now }
+        abandon(&replies) { $0.deadline <= now ? $0.reason : nil }
     }
 
     mutating func abandonAll(_ replies: inout ReplyBatch) {
-        abandon(.stopping, &replies) { _ in true }
+        abandon(&replies) { _ in .stopping }
     }
 
-    private mutating func abandon(
-        _ reason: UnknownReason, _ replies: inout ReplyBatch, where isOver: (Waiting) -> Bool
-    ) {
+    /// Replies in the order of the writes, so that simulations are deterministic.
+    private mutating func abandon(_ replies: inout ReplyBatch, because reason: (Waiting) -> UnknownReason?) {
         guard !waiting.isEmpty else { return }
-        for (id, write) in waiting where isOver(write) {
-            replies.append(.unknown(reason), to: write.caller)
+        let abandoned = waiting.compactMap { id, write in reason(write).map { (id: id, write.caller, $0) } }
+        for (id, caller, reason) in abandoned.sorted(by: { $0.id < $1.id }) {
+            replies.append(.unknown(reason), to: caller)
             remove(id)
         }
     }
@@ -117,15 +137,16 @@ extension Proposal {
             default: false
             }
         case .decided(_, let decision, let results):
+            if kind == .lease { return level == .cleanup && results.isEmpty }
             guard kind == .transaction, let transaction = try? Transaction(from: payload) else { return false }
-            let (operations, reads) =
+            let reads =
                 switch decision.outcome {
-                case .then: (transaction.then, reads?.then ?? [])
-                case .otherwise: (transaction.otherwise, reads?.otherwise ?? [])
-                case .refused, .leaseOver, .leaseFull, .keyReused, .keyForgotten, .tooManyKeys: ([], [])
+                case .then: reads?.then.count ?? 0
+                case .otherwise: reads?.otherwise.count ?? 0
+                case .refused, .leaseOver, .leaseFull, .keyReused, .keyForgotten, .tooManyKeys: 0
                 }
-            let deletedRanges = operations.count { if case .deleteRange = $0 { true } else { false } }
-            return decision.deletions.count == deletedRanges && results.count == reads.count
+            // A correct leader replays the result of another request whose checksum is the same.
+            return (decision.firstRun != 0 || decision.fits(transaction)) && results.count == reads
         }
     }
 }

@@ -19,6 +19,8 @@ final class PinnedViews: Sendable {
         var takesNone = false
         /// A job that calls ``fit(into:)`` is under way.
         var isFitting = false
+        /// For ids, so that a later process of this node does not mistake one for its own.
+        var random: SplitMix64
     }
 
     /// The maximum number of pinned views.
@@ -26,7 +28,11 @@ final class PinnedViews: Sendable {
     /// A view that has not been read for this many ticks (10 seconds) can be evicted for a new one.
     private static let idleTicks: UInt64 = 1_000
 
-    private let state = Mutex(State())
+    private let state: Mutex<State>
+
+    init(seed: UInt64) {
+        state = Mutex(State(random: SplitMix64(seed: seed)))
+    }
 
     /// Runs a query, and pins its view for further pages.
     ///
@@ -34,9 +40,7 @@ final class PinnedViews: Sendable {
     func answer(
         _ pin: Pin, _ range: RangeQuery, _ engine: Engine, now: UInt64
     ) throws(StorageError) -> Reply.Outcome {
-        guard case .kept(let id) = pin else {
-            return try answerFirst(range, engine.view(), isKept: pin == .newForMore, now: now)
-        }
+        guard case .kept(let id) = pin else { return try answerFirst(range, engine.view(), now: now) }
         guard let view = state.withLock({ $0.pinned[id]?.view }) else { return .notAnswered(.gone) }
         var page = try view.page(range)
         let isKept = state.withLock { state in
@@ -51,15 +55,11 @@ final class PinnedViews: Sendable {
     }
 
     /// The view is pinned only if there are more pages.
-    ///
-    /// - Parameter isKept: whether to pin it anyway, for the pages of other ranges.
-    private func answerFirst(
-        _ range: RangeQuery, _ view: EngineView, isKept: Bool, now: UInt64
-    ) throws(StorageError) -> Reply.Outcome {
+    private func answerFirst(_ range: RangeQuery, _ view: EngineView, now: UInt64) throws(StorageError) -> Reply.Outcome
+    {
         var page = try view.page(range)
-        if isKept || page.next != nil {
-            // Random, so that a later process of this node does not mistake the id for one of its own.
-            let id = UInt64.random(in: 1 ... .max)
+        if page.next != nil {
+            let id = state.withLock { UInt64.random(in: 1 ... .max, using: &$0.random) }
             guard keep(view, as: id, now: now) else { return .notAnswered(.tooManyPins) }
             page.pin = id
         }

@@ -71,13 +71,14 @@ struct WriteQueue {
         proposals.removeFirst(count)
     }
 
-    /// Rejects the admitted writes that need a level higher than `level`.
-    mutating func refuse(above level: Level, _ replies: inout ReplyBatch) {
+    /// Adapts the admitted writes to `level`, and rejects those that need a higher one.
+    mutating func lower(to level: Level, _ replies: inout ReplyBatch) {
         for write in takeAdmitted() {
-            if !level.allows(write.proposal) {
+            let proposal = write.proposal.lowered(to: level)
+            if proposal.level > level {
                 replies.append(.notApplied(.notEnabled), to: write.caller)
             } else {
-                admit(write.proposal, write.caller, deadline: write.deadline)
+                admit(proposal, write.caller, deadline: write.deadline)
             }
         }
     }

@@ -54,7 +54,7 @@ package struct NodeMetrics: Sendable, Equatable {
     package var transactions: [Decision.Outcome: UInt64] = [:]
     package var repeatedTransactions: UInt64 = 0
     package var forwardedWrites: UInt64 = 0
-    /// Views pinned for paginated range reads.
+    /// Views pinned for paginated range reads and for watchers' initial states.
     package var pinnedStates = 0
     /// The number of watchers, and how many were disconnected because they stopped reading.
     package var watchers = 0
@@ -63,6 +63,8 @@ package struct NodeMetrics: Sendable, Equatable {
     /// paused during its leadership.
     package var endsLateMilliseconds: UInt64 = 0
     package var clockStandstillNanoseconds: UInt64 = 0
+    /// Writes with a TTL that were delayed because expiry was overdue.
+    package var throttledWrites: UInt64 = 0
     /// Idempotency keys that the cluster remembers, and the age of the oldest one.
     package var idempotencyKeys: UInt64 = 0
     package var idempotencyMilliseconds: UInt64 = 0

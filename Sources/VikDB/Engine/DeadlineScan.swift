@@ -1,0 +1,129 @@
+import VikWire
+
+/// One step of a leader's search for due deadlines. Its work is bounded, however many are due or were removed.
+package struct DeadlineScan: Sendable {
+    /// Where a scan starts, as keys of the system space.
+    package struct Start: Sendable {
+        /// No deadline is listed before this.
+        var all = ClusterRecord.deadlines()
+        /// No lease's deadline is listed before this either.
+        var leases = ClusterRecord.deadlines()
+
+        package init() {}
+
+        /// Allows for a new deadline at `time`.
+        mutating func rewind(to time: UInt64) {
+            let key = ClusterRecord.deadlines(from: time)
+            if key.precedes(all) { all = key }
+            if key.precedes(leases) { leases = key }
+        }
+    }
+
+    /// The maximum size of the due keys, the tombstones that a scan steps over, and the seeks in search of leases.
+    private static let maxBytes = 256 << 10
+    private static let maxSkipped = 20_000
+    private static let maxSeeks = 1_000
+
+    /// The clock of the state that was scanned.
+    package let clock: ClusterClock
+    package private(set) var due: [Deadline] = []
+    /// Whether more may be due.
+    package private(set) var isCut = false
+    /// How many milliseconds ago the oldest of ``due`` passed.
+    package private(set) var lateness: UInt64 = 0
+    /// Lower bounds for the first deadline that is not due, and for the first such of a key or a lease.
+    private(set) var next = UInt64.max
+    private(set) var nextExpiry = UInt64.max
+    /// The start of the next scan. It revisits ``due``, because an entry may leave some of them for later.
+    package private(set) var start: Start
+
+    /// Finds up to `limit` deadlines that are due once the leader of `term` has served for `served` milliseconds.
+    package init(
+        _ view: EngineView, from start: Start, after served: UInt64, in term: Term, limit: Int
+    ) throws(StorageError) {
+        clock = try view.clock()
+        self.start = start
+        let now = clock.time(after: served, in: term)
+        let stop = try findOldest(view, before: now, limit: limit)
+        self.start.all = due.first.map { ClusterRecord.deadline($0).key } ?? stop
+        lateness = due.first.map { now - $0.time } ?? 0
+        guard isCut else { return }
+        // Leases guard locks, so they overtake the backlog. Half of the entry remains for that.
+        if self.start.leases.precedes(stop) { self.start.leases = stop }
+        let leases = try findLeases(view, before: now, limit: (limit + 1) / 2)
+        if due.count + leases.count > limit {
+            // Leases among the oldest are behind `start.leases`, so they must not be the ones to make room.
+            let oldest = due.filter(\.isOfLease) + due.filter { !$0.isOfLease }
+            due = Array(oldest.prefix(limit - leases.count))
+        }
+        due = leases + due
+    }
+
+    /// - Returns: the key at which the due deadlines that it found end.
+    private mutating func findOldest(_ view: EngineView, before now: UInt64, limit: Int) throws(StorageError) -> [UInt8]
+    {
+        var cursor = view.cursor(pausingAfter: Self.maxSkipped)
+        try cursor.seek(.system, start.all)
+        var bytes = 0
+        var stop: [UInt8]?
+        while let deadline = cursor.deadline {
+            if deadline.time >= now {
+                stop = stop ?? [UInt8](cursor.userKey)
+                next = min(next, deadline.time)
+                guard !cursor.isPaused, deadline.subject == .idempotencyKeys else {
+                    nextExpiry = deadline.time
+                    break
+                }
+            } else if cursor.isPaused || due.count == limit || bytes >= Self.maxBytes {
+                isCut = true
+                return [UInt8](cursor.userKey)
+            } else {
+                due.append(deadline)
+                bytes += cursor.userKey.count
+            }
+            try cursor.next()
+        }
+        return stop ?? ClusterRecord.deadlinesEnd
+    }
+
+    /// Within one millisecond the leases follow the keys, so one seek skips any number of those.
+    private mutating func findLeases(
+        _ view: EngineView, before now: UInt64, limit: Int
+    ) throws(StorageError) -> [Deadline] {
+        var leases: [Deadline] = []
+        var cursor = view.cursor(pausingAfter: 1)
+        var position = start.leases
+        for _ in 0..<Self.maxSeeks where leases.count < limit {
+            try cursor.seek(.system, position)
+            guard let deadline = cursor.deadline, deadline.time < now else { break }
+            switch deadline.subject {
+            case .key: position = ClusterRecord.deadline(Deadline(deadline.time, .lease(0))).key
+            case .idempotencyKeys: position = ClusterRecord.deadlines(from: deadline.time + 1)
+            case .lease where cursor.isPaused: position = [UInt8](cursor.userKey)
+            case .lease:
+                leases.append(deadline)
+                position = [UInt8](cursor.userKey) + [0]
+            }
+        }
+        start.leases = leases.first.map { ClusterRecord.deadline($0).key } ?? position
+        return leases
+    }
+}
+
+extension Deadline {
+    fileprivate var isOfLease: Bool { if case .lease = subject { true } else { false } }
+}
+
+extension VisibleCursor {
+    /// The deadline at which the cursor stands or has paused; nil once it has left the list.
+    fileprivate var deadline: Deadline? {
+        guard case .deadline(let deadline)? = record else { return nil }
+        return deadline
+    }
+
+    /// The cluster record at which the cursor stands or has paused, if any.
+    var record: ClusterRecord? {
+        guard isValid || isPaused, stem[0] == KeySpace.system.rawValue else { return nil }
+        return ClusterRecord(key: userKey)
+    }
+}

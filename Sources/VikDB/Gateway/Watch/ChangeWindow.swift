@@ -1,0 +1,109 @@
+import Glibc
+import NIOCore
+import VikWire
+
+/// The changes of consecutive log entries, shared by all watchers that need them. Bound to one event loop.
+package final class ChangeWindow {
+    /// It covers the entries after `start`, up to and including `through`.
+    let start: LogIndex
+    let through: LogIndex
+    let bytes: Int
+    /// In log order, each with the index of its entry.
+    let changes: [Change]
+    let indexes: [LogIndex]
+    /// The positions in ``changes``, ordered by key.
+    private lazy var byKey: [Int] = changes.indices.sorted { left, right in
+        changes[right].key.withUnsafeReadableBytes { Self.precedes(changes[left].key, $0) }
+    }
+
+    package init(_ batch: ChangeBatch, after start: LogIndex) {
+        self.start = start
+        through = batch.through
+        bytes = batch.bytes
+        changes = batch.entries.flatMap(\.changes)
+        indexes = batch.entries.flatMap { repeatElement($0.index, count: $0.changes.count) }
+    }
+
+    /// Whether a watcher that has seen everything up to `position` continues in this window.
+    func continues(_ position: LogIndex) -> Bool { start <= position && position < through }
+
+    /// The position of the first change of an entry after `index`.
+    func firstChange(after index: LogIndex) -> Int { indexes.partitionPoint { $0 <= index } }
+
+    /// The positions, from `first` on, of the changes that `filter` wants. Searches whichever side is larger for the
+    /// items of the other.
+    ///
+    /// - Parameter comparisons: incremented by an estimate of the work.
+    func matches(_ filter: WatchFilter, from first: Int, comparisons: inout Int) -> [Int] {
+        let (ranges, count) = (filter.ranges, changes.count - first)
+        // Sorting pays only if the filter is much smaller than the window.
+        guard ranges.count * 16 < count, ranges.first != KeyRange(prefix: []) else {
+            comparisons += count * Self.depth(ranges.count)
+            return (first..<changes.count).filter { position in
+                let key = changes[position].key
+                let range = ranges.partitionPoint { !$0.end.isEmpty && !Self.precedes(key, $0.end) }
+                return range < ranges.count && !Self.precedes(key, ranges[range].start)
+            }
+        }
+        var matches: [Int] = []
+        for range in ranges {
+            let low = byKey.partitionPoint { Self.precedes(changes[$0].key, range.start) }
+            let high = byKey.partitionPoint { range.end.isEmpty || Self.precedes(changes[$0].key, range.end) }
+            matches += byKey[low..<high].lazy.filter { $0 >= first }
+            comparisons += 2 * Self.depth(changes.count) + high - low
+        }
+        return matches.sorted()
+    }
+
+    /// The steps of a binary search.
+    private static func depth(_ count: Int) -> Int { Int.bitWidth - count.leadingZeroBitCount }
+
+    private static func precedes(_ key: ByteBuffer, _ bound: [UInt8]) -> Bool {
+        bound.withUnsafeBytes { precedes(key, $0) }
+    }
+
+    private static func precedes(_ key: ByteBuffer, _ bound: UnsafeRawBufferPointer) -> Bool {
+        key.withUnsafeReadableBytes { key in
+            guard let left = key.baseAddress, let right = bound.baseAddress else { return key.count < bound.count }
+            let order = memcmp(left, right, min(key.count, bound.count))
+            return order == 0 ? key.count < bound.count : order < 0
+        }
+    }
+}
+
+/// The windows that were read most recently, for watchers whose sockets were busy then. A watcher never retains a
+/// window, so one that has stopped reading costs no memory here: it reads the log again when it continues.
+struct WindowCache {
+    private static let maxCount = 64
+
+    private let maxBytes: Int
+    /// The most recently used is last.
+    private var entries: [(window: ChangeWindow, usedAt: UInt64)] = []
+    private(set) var bytes = 0
+
+    /// - Parameter maxBytes: the newest window is kept even if it is larger.
+    init(maxBytes: Int) {
+        self.maxBytes = maxBytes
+    }
+
+    mutating func insert(_ window: ChangeWindow, at now: UInt64) {
+        entries.append((window, now))
+        bytes += window.bytes
+        while entries.count > Self.maxCount || bytes > maxBytes && entries.count > 1 { evictOldest() }
+    }
+
+    mutating func window(after position: LogIndex, at now: UInt64) -> ChangeWindow? {
+        guard let place = entries.lastIndex(where: { $0.window.continues(position) }) else { return nil }
+        let window = entries.remove(at: place).window
+        entries.append((window, now))
+        return window
+    }
+
+    mutating func evict(unusedSince tick: UInt64) {
+        while let oldest = entries.first, oldest.usedAt < tick { evictOldest() }
+    }
+
+    private mutating func evictOldest() {
+        bytes -= entries.removeFirst().window.bytes
+    }
+}

@@ -1,0 +1,142 @@
+import NIOCore
+import VikWire
+
+package enum WatchFormat: Sendable {
+    /// One object per line (NDJSON).
+    case objects
+    /// Server-Sent Events, whose `id:` a browser sends back when it reconnects.
+    case events
+    /// Elements of an array.
+    case elements
+}
+
+/// Encodes one part of a watch's response. Items and changes are written in pieces, so a part may end anywhere in them.
+struct WatchEncoder {
+    private let format: WatchFormat
+    private let cluster: UInt64
+    private(set) var bytes = ByteBuffer()
+
+    init(_ format: WatchFormat, cluster: UInt64) {
+        self.format = format
+        self.cluster = cluster
+    }
+
+    var count: Int { bytes.readableBytes }
+
+    /// - Parameter id: where a client can resume after this message; nil if it cannot.
+    private mutating func begin(_ start: StaticString, resumingAt id: LogIndex?) {
+        switch format {
+        case .objects: break
+        case .events:
+            if let id { bytes.writeString("id: \(id)@\(WatchPlace.text(ofCluster: cluster))\n") }
+            bytes.writeStaticString("data: ")
+        case .elements: if count > 0 { bytes.writeStaticString(",") }
+        }
+        bytes.writeStaticString(start)
+    }
+
+    private mutating func finish() {
+        switch format {
+        case .objects: bytes.writeStaticString("}\n")
+        case .events: bytes.writeStaticString("}\n\n")
+        case .elements: bytes.writeStaticString("}")
+        }
+    }
+
+    /// - Parameter isResumable: false while the state is still to come.
+    mutating func created(at id: LogIndex, isResumable: Bool) {
+        begin(#"{"type":"created","id":"#, resumingAt: isResumable ? id : nil)
+        bytes.writeString(#"\#(id),"cluster":"\#(WatchPlace.text(ofCluster: cluster))""#)
+        finish()
+    }
+
+    /// Tells the client to discard its state. A browser's last id goes with it. An empty id would not do, because the
+    /// `since` in the browser's URL would then apply again.
+    mutating func reset() {
+        if format == .events { bytes.writeString("id: \(WatchPlace.nowhere)\n") }
+        begin(#"{"type":"reset""#, resumingAt: nil)
+        finish()
+    }
+
+    mutating func synced(at id: LogIndex) {
+        begin(#"{"type":"synced","id":"#, resumingAt: id)
+        bytes.writeString(String(id))
+        finish()
+    }
+
+    mutating func progress(at id: LogIndex) {
+        begin(#"{"type":"progress","id":"#, resumingAt: id)
+        bytes.writeString(String(id))
+        finish()
+    }
+
+    /// Writes the last message of a stream.
+    ///
+    /// - Parameter pause: milliseconds to wait before reconnecting.
+    mutating func end(_ reason: WatchEnd, at id: LogIndex?, pause: Int) {
+        if format == .events { bytes.writeString("retry: \(pause)\n") }
+        begin(#"{"type":"end","code":"#, resumingAt: nil)
+        bytes.writeString(#""\#(reason.rawValue)""#)
+        if let id { bytes.writeString(#","id":\#(id)"#) }
+        bytes.writeString(#","retry_ms":\#(pause)"#)
+        finish()
+    }
+
+    // MARK: Items and changes
+
+    mutating func beginItem(_ key: Span<UInt8>, hasValue: Bool) {
+        begin(#"{"type":"item","key":""#, resumingAt: nil)
+        write(key, hasValue: hasValue)
+    }
+
+    mutating func finishItem(version: LogIndex) {
+        bytes.writeStaticString(#"","version":"#)
+        bytes.writeString(String(version))
+        finish()
+    }
+
+    mutating func beginEntry(_ id: LogIndex) {
+        begin(#"{"type":"change","id":"#, resumingAt: id)
+        bytes.writeString(String(id))
+        bytes.writeStaticString(#","changes":["#)
+    }
+
+    mutating func finishEntry() {
+        bytes.writeStaticString("]")
+        finish()
+    }
+
+    mutating func beginChange(_ change: Change, isFirst: Bool, hasValue: Bool) {
+        if !isFirst { bytes.writeStaticString(",") }
+        bytes.writeStaticString(change.value == nil ? #"{"op":"delete","key":""# : #"{"op":"put","key":""#)
+        write(change.key.readableBytesUInt8Span, hasValue: hasValue)
+    }
+
+    mutating func finishChange(_ change: Change) {
+        if change.value == nil {
+            bytes.writeStaticString(#"","reason":""#)
+            bytes.writeString(change.cause.rawValue)
+        }
+        bytes.writeStaticString(#""}"#)
+    }
+
+    /// - Parameter piece: a multiple of three bytes, unless the value ends with it.
+    mutating func value(_ piece: Span<UInt8>) {
+        Base64.encode(piece, into: &bytes)
+    }
+
+    private mutating func write(_ key: Span<UInt8>, hasValue: Bool) {
+        Base64.encode(key, into: &bytes)
+        if hasValue { bytes.writeStaticString(#"","value":""#) }
+    }
+}
+
+/// Why a node ends a stream of changes.
+package enum WatchEnd: String, Sendable {
+    /// The node no longer has the changes that the client needs next.
+    case gone
+    /// The node is stopping.
+    case closing
+    /// The node cannot tell whether it is behind.
+    case unavailable
+}

@@ -3,7 +3,7 @@
 export SWIFT ?= swift
 
 .PHONY: build run test lint api-check monitoring-check ui-check dist deb deb-check install-check \
-	upgrade-check coverage sanitize bench docs format clean
+	upgrade-check soak coverage sanitize bench docs format clean
 
 build:
 	@scripts/prerequisites.sh build
@@ -66,6 +66,12 @@ install-check: build
 upgrade-check:
 	@scripts/prerequisites.sh test
 	@scripts/upgrade-check.sh $(COMMIT)
+
+# The simulator on fresh seeds: make soak MINUTES=30. SEED=n replays one with its trace.
+MINUTES ?= 30
+soak:
+	@scripts/prerequisites.sh build
+	$(SWIFT) run -c release VikSoak $(if $(SEED),--replay $(SEED),--minutes $(MINUTES))
 
 coverage:
 	@scripts/prerequisites.sh test

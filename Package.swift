@@ -65,8 +65,10 @@ let package = Package(
             ],
             path: "Sources/vikbench", swiftSettings: strict),
         .target(
-            name: "VikTestSupport", dependencies: ["VikDB", "VikWire", nioCore, logging],
+            name: "VikTestSupport", dependencies: ["VikDB", "VikWire", nioCore, nioEmbedded, logging],
             path: "Tests/VikTestSupport", swiftSettings: strict),
+        .executableTarget(
+            name: "VikSoak", dependencies: ["VikTestSupport", arguments], path: "Tests/VikSoak", swiftSettings: strict),
         .executableTarget(name: "VikLint", path: "Tests/VikLint", swiftSettings: strict),
         .testTarget(
             name: "VikWireTests", dependencies: ["VikDB", "VikWire", "VikTestSupport", nioCore], swiftSettings: tests),

@@ -4,7 +4,8 @@ import Testing
 import VikTestSupport
 
 /// Runs an independent simulation for each of many seeds. `VIK_SEED=n` replays one with its trace, and
-/// `VIK_HISTORY=path` then saves its client history; `VIK_SIM_SEEDS=n` runs n seeds.
+/// `VIK_HISTORY=path` then saves its client history; `VIK_SIM_SEEDS=n` runs n seeds, and a fifth as many
+/// whose clients speak HTTP.
 @Suite(.serialized) struct RandomSeedsTests {
     private static func number(_ variable: String) -> UInt64? {
         getenv(variable).flatMap { UInt64(String(cString: $0)) }
@@ -32,7 +33,7 @@ import VikTestSupport
         }
         let count = Self.number("VIK_SIM_SEEDS") ?? 400
         var coverage = Coverage()
-        for seed in 1...count {
+        for seed in Array(1...count) + (1...max(1, count / 5)).map({ $0 | Simulation.httpSeeds }) {
             let simulation = Simulation.run(seed: seed)
             coverage.add(simulation.coverage)
             if let violation = simulation.violation { report(seed, violation) }
@@ -43,7 +44,9 @@ import VikTestSupport
         }
     }
 
-    @Test(arguments: [3, 8, 21] as [UInt64]) func aSeedIsOneRun(seed: UInt64) {
+    @Test(arguments: [3, 8, 21, 2 | Simulation.httpSeeds, 7 | Simulation.httpSeeds] as [UInt64]) func aSeedIsOneRun(
+        seed: UInt64
+    ) {
         let first = Simulation.run(seed: seed)
         let second = Simulation.run(seed: seed)
         #expect(first.traceHash == second.traceHash)

@@ -17,6 +17,7 @@ package final class SimulatedNode {
     /// While the process is paused, its events are queued in `kept`.
     var isPaused = false
     var kept: [() -> Void] = []
+    var pauseCount = 0
     /// Syncs take this many times as long.
     var slowness: UInt64 = 1
     var isRestartDue = false
@@ -118,6 +119,9 @@ final class SimulatedProcess {
     /// From its stored configuration, from `-cluster`, or from the response to its join request.
     private let firstPeers: [MemberID: String]
     let shell: NodeShell
+    let board: StatusBoard
+    /// Nil unless the run's clients speak HTTP.
+    var gateway: SimulatedGateway?
 
     var inputs: [NodeInput] = []
     var isTurnDue = false
@@ -158,9 +162,12 @@ final class SimulatedProcess {
             apiAddress: APIAddress("\(node.nodeName):8080"))
         let identity = NodeIdentity(
             identity, cluster: cluster, bootstrapWithout: bootstrapWithout, joined: joined)
+        var status = NodeStatus(isReplicated: true, nodeID: node.nodeName)
+        status.memberID = node.member
+        board = StatusBoard(status)
         shell = NodeShell(
             identity: identity, options: options, recovered: recovered, executor: executor, inbox: inbox,
-            peers: sender, board: StatusBoard(NodeStatus(isReplicated: true, nodeID: node.nodeName)),
+            peers: sender, board: board,
             logger: Logger(label: node.nodeName) { _ in SwiftLogNoOpLogHandler() }, seed: seed,
             clock: clock)
         shadow = LogShadow(recovered.state)

@@ -38,10 +38,13 @@ extension Simulation {
         case .stop:
             guard let process = node.process else { return }
             process.isStopping = true
-            at(process, after: 0) { [unowned self] in arrive(.stop, at: process) }
+            at(process, after: 0) { [unowned self] in
+                process.gateway?.stop()
+                arrive(.stop, at: process)
+            }
         case .pause:
             pause(node)
-            schedule(after: draw(20_000...1_500_000)) { [unowned self] in resume(node) }
+            schedule(after: draw(profile.pauseTime)) { [unowned self] in resume(node) }
         case .slowDisk:
             coverage[.slowDisks] += 1
             node.slowness = draw(10...100)

@@ -46,9 +46,10 @@ extension Simulation {
                 bootstrapWithout: oracle.committedIndex > 0
                     ? [] : profile.founders[node.position]?.without.map { nodes[$0].address } ?? [],
                 joined: joined(node, recovered),
-                peers: firstPeers(of: node, recovered), options: profile.nodeOptions, seed: random.next(),
+                peers: firstPeers(of: node, recovered), options: hostility.nodeOptions, seed: random.next(),
                 clock: makeClock())
             node.process = process
+            process.gateway = profile.http.map { SimulatedGateway(of: process, $0.gateway, in: self) }
             trace.note(
                 2, UInt64(node.position), process.shell.core.term, process.shell.core.lastIndex,
                 text:
@@ -172,6 +173,7 @@ extension Simulation {
         if !process.node.isFormer { staff() }
         for job in process.executor.submitted.takeAll() { scheduleJob(job, of: process) }
         takeReplies()
+        process.gateway?.wake()
         if let failure = process.shell.failure {
             if case .rolledBack = failure, process.node.rollback != nil {
                 noticeRollback(of: process, failure)
@@ -203,7 +205,7 @@ extension Simulation {
             case .read: draw(10...1_000)
             case .snapshot: draw(10...5_000)
             }
-        let longer = isFaulty && chance(1) ? draw(10_000...200_000) : 0
+        let longer = isFaulty && profile.hasSlowJobs && chance(1) ? draw(10_000...200_000) : 0
         var end = now + duration + longer
         if job.lane != .read {
             end = max(now, process.laneIsFreeAt[lane]) + duration + longer
@@ -225,6 +227,7 @@ extension Simulation {
         // A job may have submitted a follow-up job.
         for job in process.executor.submitted.takeAll() { scheduleJob(job, of: process) }
         takeReplies()
+        process.gateway?.wake()
         for input in process.inbox.posted.takeAll() {
             var delay = draw(0...200)
             if job.lane != .read {
@@ -275,6 +278,7 @@ extension Simulation {
         node.kept = []
         node.expectsFailure = false
         abandonRequests(at: process)
+        process.gateway.take()?.shutDown()
         for other in nodes {
             guard let peer = other.process, peer.connected[node.position] == process.number else { continue }
             if peer.snapshotLinks[node.position]?.target == process.number {
@@ -302,6 +306,7 @@ extension Simulation {
         coverage[.pauses] += 1
         trace.note(6, UInt64(node.position), text: "\(node.nodeName) is paused")
         node.isPaused = true
+        node.pauseCount += 1
     }
 
     package func resume(_ node: SimulatedNode) {

@@ -5,14 +5,18 @@ import VikWire
 /// client history.
 extension Simulation {
     /// Far longer than it takes to elect a leader and for the slowest node to catch up.
-    private static let livenessBound: UInt64 = 15_000_000
+    static let livenessBound: UInt64 = 15_000_000
+    /// The clients of seeds with this bit speak HTTP.
+    package static let httpSeeds: UInt64 = 1 << 32
 
     /// Runs the simulation for a seed. The results are in ``violation``, ``coverage`` and ``history``.
     package static func run(seed: UInt64, isPrinted: Bool = false) -> Simulation {
         CrashNote.running(seed)
         defer { CrashNote.running(nil) }
-        let simulation = Simulation(SimulationProfile(seed: seed), isPrinted: isPrinted)
-        simulation.runAll()
+        let speaksHTTP = seed & httpSeeds != 0
+        let simulation = Simulation(
+            speaksHTTP ? SimulationProfile(httpSeed: seed) : SimulationProfile(seed: seed), isPrinted: isPrinted)
+        if let http = simulation.profile.http { HTTPWorkload(http, in: simulation).run() } else { simulation.runAll() }
         return simulation
     }
 
@@ -100,7 +104,7 @@ extension Simulation {
         for node in chosen where node.process == nil { start(node) }
     }
 
-    private func isUp(_ node: SimulatedNode) -> Bool {
+    func isUp(_ node: SimulatedNode) -> Bool {
         node.process.map { !node.isPaused && !$0.isStopping } ?? false
     }
 
@@ -178,7 +182,7 @@ extension Simulation {
     }
 
     /// All nodes follow one leader, all entries are committed and applied everywhere, and every store is on record.
-    private var isSettled: Bool {
+    var isSettled: Bool {
         guard clients.pending.isEmpty, network.isThrough(at: now + 20_000), let leader = leaderPosition,
             let core = nodes[leader].process?.shell.core, core.commit == core.lastIndex
         else { return false }
@@ -212,7 +216,7 @@ extension Simulation {
             + "members \(core.configuration.map { "\($0.members.map { "\($0.nodeName) \($0.role)" })" } ?? "none")"
     }
 
-    private func checkStates() {
+    func checkStates() {
         let index = oracle.committedIndex
         let model = oracle.model.newest
         var hashes: [UInt64] = []

@@ -35,7 +35,7 @@ extension Simulation {
         return index < start || process.number != request.process || process.log.base.index > start
     }
 
-    private func changes(of entry: Entry) -> [Change] {
+    func changes(of entry: Entry) -> [Change] {
         if let ends = oracle.model.ends[entry.index] {
             return ends.map { Change(key: .init(bytes: $0.key), value: nil, cause: $0.cause) }
         }

@@ -11,6 +11,9 @@ package struct SimulationProfile: Sendable {
     package var faultyTime: UInt64 = 6_000_000
     package var faults: [Fault] = []
     package var faultPause: ClosedRange<UInt64> = 50_000...600_000
+    package var pauseTime: ClosedRange<UInt64> = 20_000...1_500_000
+    /// Whether a job occasionally takes up to 200 ms longer.
+    package var hasSlowJobs = true
     /// Faults begin only once the cluster is bootstrapped.
     package var isBootstrapCalm = true
     /// Founders that start late, or do not wait for others, by position.
@@ -36,7 +39,8 @@ package struct SimulationProfile: Sendable {
     package var isOrdered = true
     package var usesCodec = false
 
-    // The clients.
+    // The clients. With `http` they go through the gateway, and otherwise directly to the shell.
+    var http: HTTPProfile?
     package var clientCount = 6
     package var keyCount = 6
     package var thinkTime: ClosedRange<UInt64> = 0...40_000

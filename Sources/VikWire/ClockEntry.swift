@@ -45,11 +45,14 @@ package struct ClockEntry: Equatable, Sendable {
                 field: "deadlines", value: UInt64(count), limit: UInt64(WireLimits.maxOperationsPerCommand))
         }
         self.init(served: served)
+        due.reserveCapacity(Int(count))
         for _ in 0..<count {
-            guard let length: UInt16 = body.readInteger(), let bytes = body.readBytes(length: Int(length)) else {
+            guard let length: UInt16 = body.readInteger(), let bytes = body.readSlice(length: Int(length)) else {
                 throw .truncated("deadline")
             }
-            guard let deadline = Deadline(bytes) else { throw .invalid("a malformed deadline") }
+            guard let deadline = bytes.withUnsafeReadableBytes({ Deadline($0) }) else {
+                throw .invalid("a malformed deadline")
+            }
             due.append(deadline)
         }
         guard body.readableBytes == 0 else { throw .invalid("bytes after the last deadline") }
@@ -86,33 +89,44 @@ package struct Deadline: Hashable, Sendable {
 
     /// The encoding: time (8), kind (1: key, 2: lease, 3: idempotency keys), then the key or the lease id (8). Encoded
     /// deadlines sort by time.
-    package var bytes: [UInt8] {
-        let time = withUnsafeBytes(of: time.bigEndian) { Array($0) }
-        return switch subject {
-        case .key(let key): time + [Kind.key.rawValue] + key
-        case .lease(let lease): time + [Kind.lease.rawValue] + withUnsafeBytes(of: lease.bigEndian) { Array($0) }
-        case .idempotencyKeys: time + [Kind.idempotencyKeys.rawValue]
+    package var bytes: [UInt8] { bytes(after: []) }
+
+    /// The encoding behind `prefix`, in one allocation, because a million may expire at once.
+    package func bytes(after prefix: [UInt8]) -> [UInt8] {
+        var bytes: [UInt8] = []
+        func append(_ number: UInt64) { withUnsafeBytes(of: number.bigEndian) { bytes.append(contentsOf: $0) } }
+        func begin(_ kind: Kind, then count: Int) {
+            bytes.reserveCapacity(prefix.count + Self.headerBytes + count)
+            bytes.append(contentsOf: prefix)
+            append(time)
+            bytes.append(kind.rawValue)
         }
+        switch subject {
+        case .key(let key):
+            begin(.key, then: key.count)
+            bytes.append(contentsOf: key)
+        case .lease(let lease):
+            begin(.lease, then: 8)
+            append(lease)
+        case .idempotencyKeys: begin(.idempotencyKeys, then: 0)
+        }
+        return bytes
     }
 
     /// Returns nil if `bytes` is not a valid encoding.
-    package init?(_ bytes: some Collection<UInt8>) {
-        var buffer = ByteBuffer(bytes: bytes)
-        guard let (time, kind) = buffer.readMultipleIntegers(as: (UInt64, UInt8).self), time <= 2 * WireLimits.maxTime
-        else { return nil }
-        switch Kind(rawValue: kind) {
-        case .key:
-            guard 1...WireLimits.maxKeyBytes ~= buffer.readableBytes else { return nil }
-            self.init(time, .key(Array(buffer.readableBytesView)))
-        case .lease:
-            guard buffer.readableBytes == 8, let lease: LogIndex = buffer.readInteger(),
-                1...WireLimits.maxIndex ~= lease
-            else { return nil }
+    package init?(_ bytes: UnsafeRawBufferPointer) {
+        guard bytes.count >= Self.headerBytes else { return nil }
+        let time = bytes.loadUnaligned(as: UInt64.self).bigEndian
+        let rest = UnsafeRawBufferPointer(rebasing: bytes[Self.headerBytes...])
+        guard time <= 2 * WireLimits.maxTime else { return nil }
+        switch Kind(rawValue: bytes[Self.headerBytes - 1]) {
+        case .key where 1...WireLimits.maxKeyBytes ~= rest.count: self.init(time, .key([UInt8](rest)))
+        case .lease where rest.count == 8:
+            let lease = rest.loadUnaligned(as: LogIndex.self).bigEndian
+            guard 1...WireLimits.maxIndex ~= lease else { return nil }
             self.init(time, .lease(lease))
-        case .idempotencyKeys:
-            guard buffer.readableBytes == 0 else { return nil }
-            self.init(time, .idempotencyKeys)
-        case nil: return nil
+        case .idempotencyKeys where rest.isEmpty: self.init(time, .idempotencyKeys)
+        default: return nil
         }
     }
 }

@@ -42,7 +42,7 @@ package enum ClusterRecord: Equatable {
     var key: [UInt8] {
         switch self {
         case .configuration: Self.configurationKey
-        case .deadline(let deadline): [Tag.deadline.rawValue] + deadline.bytes
+        case .deadline(let deadline): deadline.bytes(after: [Tag.deadline.rawValue])
         case .leasedKey(let lease, let key): Self.key(.leasedKey, lease) + key
         case .lease(let lease): Self.key(.lease, lease)
         case .clock: [Tag.clock.rawValue]
@@ -60,19 +60,19 @@ package enum ClusterRecord: Equatable {
 
     /// Returns nil if this build knows no record with this key.
     package init?(key: UnsafeRawBufferPointer) {
-        var rest = ByteBuffer(bytes: key)
-        switch rest.readInteger().flatMap(Tag.init) {
+        func bytes(from offset: Int) -> UnsafeRawBufferPointer { UnsafeRawBufferPointer(rebasing: key[offset...]) }
+        var number: UInt64 { key.loadUnaligned(fromByteOffset: 1, as: UInt64.self).bigEndian }
+        switch key.first.flatMap(Tag.init) {
         case .configuration where key.elementsEqual(Self.configurationKey): self = .configuration
         case .clock where key.count == 1: self = .clock
         case .deadline:
-            guard let deadline = Deadline(rest.readableBytesView) else { return nil }
+            guard let deadline = Deadline(bytes(from: 1)) else { return nil }
             self = .deadline(deadline)
-        case .lease where key.count == 9: self = .lease(rest.readInteger()!)
+        case .lease where key.count == 9: self = .lease(number)
         case .leasedKey where 10...9 + WireLimits.maxKeyBytes ~= key.count:
-            self = .leasedKey(rest.readInteger()!, Array(rest.readableBytesView))
-        case .firstRun where 2...1 + IdempotencyKey.maxBytes ~= key.count:
-            self = .firstRun(Array(rest.readableBytesView))
-        case .idempotencyKey where key.count == 9: self = .idempotencyKey(rest.readInteger()!)
+            self = .leasedKey(number, [UInt8](bytes(from: 9)))
+        case .firstRun where 2...1 + IdempotencyKey.maxBytes ~= key.count: self = .firstRun([UInt8](bytes(from: 1)))
+        case .idempotencyKey where key.count == 9: self = .idempotencyKey(number)
         case .idempotencyMemory where key.count == 1: self = .idempotencyMemory
         default: return nil
         }

@@ -161,14 +161,23 @@ extension Engine {
     package func warm(_ entries: [Entry]) throws(StorageError) {
         let view = view()
         for entry in entries where entry.kind.readsState {
-            if entry.kind == .clock, let clock = try? ClockEntry(from: entry.payload) {
-                for case .key(let key) in clock.due.map(\.subject) { try view.warm(key, valueBytes: 0) }
-            }
+            if entry.kind == .clock, let clock = try? ClockEntry(from: entry.payload) { try warm(clock.due, view) }
             guard entry.kind == .transaction, let transaction = try? Transaction(from: entry.payload) else { continue }
             for condition in transaction.conditions {
                 try view.warm(condition.key, valueBytes: condition.test.neededBytes)
             }
             for case .put(let key, _, _) in transaction.then { try view.warm(key, valueBytes: 0) }
+        }
+    }
+
+    /// Keys that expire together were often written together, and share their blocks. A second lookup of each would
+    /// then cost more than it saves, so this stops once a sample is mostly cached.
+    private func warm(_ due: [Deadline], _ view: EngineView) throws(StorageError) {
+        let sample = 32
+        for start in stride(from: 0, to: due.count, by: sample) {
+            let misses = storage.blockCache.usage.misses
+            for case .key(let key) in due[start...].prefix(sample).map(\.subject) { try view.warm(key, valueBytes: 0) }
+            guard storage.blockCache.usage.misses - misses >= sample / 8 else { return }
         }
     }
 

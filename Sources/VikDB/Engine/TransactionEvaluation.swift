@@ -125,8 +125,14 @@ struct TransactionEvaluation {
         if !written.isEmpty {
             written[key] = writes.count - 1
         } else if writes.count > Self.fewWrites {
-            written = newestWrites
+            for (position, write) in writes.enumerated() { written[write.key] = position }
         }
+    }
+
+    mutating func reserveWrites(_ count: Int) {
+        guard count > Self.fewWrites else { return }
+        writes.reserveCapacity(count)
+        written.reserveCapacity(count)
     }
 
     private var newestWrites: [[UInt8]: Int] {

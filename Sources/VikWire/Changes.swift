@@ -44,7 +44,7 @@ package struct ChangeBatch: Equatable, Sendable {
     package var entries: [Entry]
     /// The index of the last entry examined.
     package var through: LogIndex
-    /// The memory that the batch retains: the log entries that were read, and the changes that they expand to.
+    /// Roughly the memory that the batch retains: the log entries that were read, or the changes that they expand to.
     package var bytes = 0
 
     package init(_ entries: [Entry] = [], through: LogIndex) {

@@ -9,6 +9,9 @@ package struct DeadlineScan: Sendable {
         /// No lease's deadline is listed before this either.
         var leases = ClusterRecord.deadlines()
 
+        /// The time on the cluster's clock at the previous scan.
+        var time: UInt64 = 0
+
         package init() {}
 
         /// Allows for a new deadline at `time`.
@@ -29,6 +32,8 @@ package struct DeadlineScan: Sendable {
     package private(set) var due: [Deadline] = []
     /// Whether more may be due.
     package private(set) var isCut = false
+    /// Whether more is due than one entry can expire: the scan was cut, or the last entry reached its limit of keys.
+    package private(set) var hasBacklog = false
     /// How many milliseconds ago the oldest of ``due`` passed.
     package private(set) var lateness: UInt64 = 0
     /// Lower bounds for the first deadline that is not due, and for the first such of a key or a lease.
@@ -47,16 +52,17 @@ package struct DeadlineScan: Sendable {
         let stop = try findOldest(view, before: now, limit: limit)
         self.start.all = due.first.map { ClusterRecord.deadline($0).key } ?? stop
         lateness = due.first.map { now - $0.time } ?? 0
-        guard isCut else { return }
-        // Leases guard locks, so they overtake the backlog. Half of the entry remains for that.
-        if self.start.leases.precedes(stop) { self.start.leases = stop }
-        let leases = try findLeases(view, before: now, limit: (limit + 1) / 2)
-        if due.count + leases.count > limit {
-            // Leases among the oldest are behind `start.leases`, so they must not be the ones to make room.
-            let oldest = due.filter(\.isOfLease) + due.filter { !$0.isOfLease }
-            due = Array(oldest.prefix(limit - leases.count))
+        hasBacklog = isCut || due.first.map { $0.time < start.time } == true
+        self.start.time = now
+        guard hasBacklog else { return }
+        // Leases guard locks, so they overtake the backlog, and those with few keys overtake those with many.
+        if isCut {
+            if self.start.leases.precedes(stop) { self.start.leases = stop }
+            due += try findLeases(view, before: now, limit: (limit + 1) / 2)
         }
-        due = leases + due
+        var sized: [(keys: UInt64, deadline: Deadline)] = []
+        for deadline in due { sized.append((try view.keyCount(ofLeaseWith: deadline) ?? .max, deadline)) }
+        due = sized.sorted { $0.keys < $1.keys }.prefix(limit).map(\.deadline)
     }
 
     /// - Returns: the key at which the due deadlines that it found end.
@@ -110,8 +116,12 @@ package struct DeadlineScan: Sendable {
     }
 }
 
-extension Deadline {
-    fileprivate var isOfLease: Bool { if case .lease = subject { true } else { false } }
+extension EngineView {
+    /// An upper bound; nil if the deadline is not a lease's.
+    fileprivate func keyCount(ofLeaseWith deadline: Deadline) throws(StorageError) -> UInt64? {
+        guard case .lease(let id) = deadline.subject else { return nil }
+        return try get(.system, ClusterRecord.lease(id).key).flatMap { LeaseRecord($0.bytes) }?.keys ?? 0
+    }
 }
 
 extension VisibleCursor {

@@ -168,12 +168,13 @@ extension TransactionEvaluation {
                 range.last.withUnsafeBytes { InternalKey.compareUserKeys(key, $0) <= 0 }
             }
             left -= stored.count
-            // Ranges may overlap, and no key may be subtracted from its lease twice.
+            // Ranges may overlap.
             for record in stored where records[record.key] == nil {
-                guard let (key, ending) = ClusterRecord(record.key)?.attachment,
+                guard let known = ClusterRecord(record.key), let (key, ending) = known.attachment,
                     try find(key, bytes: 0)?.ending != ending
                 else { continue }
-                try unlist(key, ending)
+                // The lease's count stays an upper bound: a recount may have subtracted this key already.
+                set(known, nil)
                 removed += 1
             }
         }
@@ -190,6 +191,7 @@ extension TransactionEvaluation {
         var (expired, leased): ([[UInt8]], [[UInt8]]) = ([], [])
         // A renewed lease changes three records: itself, its old deadline and its new one.
         records.reserveCapacity(3 * due.count + 1)
+        reserveWrites(due.count)
         // A lease may have many keys. Deadlines beyond the limit stay listed for the next entry.
         for deadline in due where deadline.time < time && expired.count + leased.count < level.maxDeletedKeys {
             switch deadline.subject {

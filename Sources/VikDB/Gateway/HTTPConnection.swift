@@ -256,7 +256,7 @@ final class HTTPConnection: ChannelDuplexHandler {
             guard let slot, let source else { return close() }
             switch source {
             case .node(let id): loop.read(.stream(.next(id)), .stale, slot: slot)
-            case .feed: loop.feed.isReady(slot)
+            case .feed: loop.feed.partWasSent(slot)
             }
         case .refuse(let reason): refuse(reason)
         case .linger: linger()

@@ -83,7 +83,7 @@ extension NodeShell {
             guard target.id != identity.member.id else { throw .impossible("\(target.nodeName) is the leader already") }
             guard target.role == .voter else { throw .impossible("\(target.nodeName) is not a voter") }
         }
-        guard handOver(to: target?.id) else {
+        guard beginTransfer(to: target?.id) else {
             throw .busy(target.map { "\($0.nodeName) is not responding" } ?? "no other voter is responding")
         }
     }

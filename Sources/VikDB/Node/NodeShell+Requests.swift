@@ -234,7 +234,7 @@ extension NodeShell {
                         replies.append(try pins.answer(pin, range, lanes.engine, now: now), to: read.caller)
                         continue
                     case .listing(let query):
-                        replies.append(try listings.answer(query, current: view, now: now), to: read.caller)
+                        replies.append(try listings.page(query, current: view, now: now), to: read.caller)
                         continue
                     case .changes(let index, let maxBytes):
                         let batch =

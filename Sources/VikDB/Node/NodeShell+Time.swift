@@ -13,7 +13,7 @@ extension NodeShell {
         // Earlier leaders' clock entries must be applied first.
         guard phase == .running, core.termOfEntry(at: applied) == core.term else { return }
         expire()
-        // A cleanup entry needs no more room in the log than a renewal.
+        // A cleanup entry needs no more space in the log than a renewal.
         if level >= .cleanup, acceptsRenewals { cleanUp() }
     }
 
@@ -47,8 +47,9 @@ extension NodeShell {
     /// Begins a leadership transfer. The successor continues from the last clock entry, so one is proposed first.
     ///
     /// - Returns: false if the core refuses the transfer.
-    func handOver(to target: MemberID? = nil) -> Bool {
-        if core.isLeader, time.hasUnloggedTime(in: core.term) { proposeClockEntry() }
+    func beginTransfer(to target: MemberID? = nil) -> Bool {
+        let hasSpace = disk.hasRoomForDeletes(isEngineStalled: false)
+        if core.isLeader, hasSpace, time.hasUnloggedTime(in: core.term) { proposeClockEntry() }
         return core.transferLeadership(to: target)
     }
 

@@ -163,11 +163,12 @@ extension NodeShell {
         }
         let roomy = core.progressOfPeers.filter { peer in
             peer.isDiskFull == false && peer.silence < patience && members.understands(.diskReports, peer.member)
+                && core.configuration?.member(peer.member)?.role == .voter
         }
-        // Try the members with the most complete logs first. The core refuses learners.
+        // Try the members with the most complete logs first.
         guard
             let target = roomy.sorted(by: { $0.match > $1.match }).first(where: {
-                core.transferLeadership(to: $0.member)
+                beginTransfer(to: $0.member)
             })
         else { return }
         disk.transferred(at: now)

@@ -192,7 +192,7 @@ package final class NodeShell {
 
         case .repliedToForwarded(let member, let replies): reply(replies, toForwardedBy: member)
         case .repliedToQuestions(let member, let replies): reply(replies, toQuestionsBy: member)
-        case .transferLeadership: _ = handOver()
+        case .transferLeadership: _ = beginTransfer()
         case .failed(let error): fail(error)
         case .stop: if phase == .running { phase = .draining }
         case .closed: phase = .closed

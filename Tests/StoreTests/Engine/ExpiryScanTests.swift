@@ -47,6 +47,30 @@ import VikWire
         #expect(scan.isCut && scan.lateness == 2_000)
     }
 
+    @Test func aLeaseWithFewKeysOvertakesLargeOnesThatAreLeftOver() throws {
+        let store = try Store()
+        for lease in 0..<3 {
+            try store.apply(Proposal(LeaseCommand.grant(milliseconds: 1_000)))
+            try store.put(lease * 1_000..<(lease + 1) * 1_000, .leased(store.engine.appliedIndex))
+        }
+        try store.apply(Proposal(LeaseCommand.grant(milliseconds: 2_000)))
+        let first = try DeadlineScan(store.engine.view(), from: .init(), after: 3_000, in: 1, limit: 100)
+        try store.apply(Proposal(ClockEntry(served: 3_000, due: first.due)))
+        let second = try DeadlineScan(store.engine.view(), from: first.start, after: 3_000, in: 1, limit: 100)
+        #expect(second.hasBacklog && second.due.map(\.subject) == [.lease(7), .lease(3), .lease(5)])
+    }
+
+    @Test func cleanupDoesNotLetALeaseExceedItsKeyLimit() throws {
+        let store = try Store()
+        try store.apply(Proposal(LeaseCommand.grant(milliseconds: 60_000)))
+        try store.put(0..<1_000, .leased(1))
+        let swap = Transaction(then: [.delete(key: Store.key(0)), .put(key: Store.key(1_000), value: [], .leased(1))])
+        try store.apply(Proposal(swap))
+        for entry in try store.findStale() { try store.apply(Proposal(entry)) }
+        try store.put(1_001..<1_002, .leased(1))
+        #expect(try store.engine.view().items().count == 1_000)
+    }
+
     @Test func successiveScansExpireEverythingThatIsDue() throws {
         let store = try Store()
         for round in 0..<30 {

@@ -52,6 +52,8 @@ struct RangeDeletionHandler: RequestHandler {
     private var first: [UInt8]?
     /// Whether the scan ended early, among too many deleted keys.
     private var isScanCut = false
+    /// The oldest version among the keys that the scan found.
+    private var oldestVersion = LogIndex.max
 
     init(_ range: RangeRequest) {
         self.range = range
@@ -73,6 +75,7 @@ struct RangeDeletionHandler: RequestHandler {
         case .answered(.page(let page), _):
             rest = page.next
             first = page.items.first?.key ?? page.next
+            oldestVersion = page.items.lazy.map(\.version).min() ?? .max
             isScanCut = page.next != nil && page.count < range.deletionLimit
             func deletion(before end: [UInt8]) -> Transaction {
                 Transaction(then: [.deleteRange(start: range.start, end: end, limit: range.deletionLimit)])
@@ -93,7 +96,7 @@ struct RangeDeletionHandler: RequestHandler {
     private func continuation(after deletion: Decision.Deletion, of decision: Decision) -> [UInt8]? {
         guard decision.firstRun != 0 else { return rest }
         // Below level 5 the original's end is not recorded. If it may have stopped early, resume at the first key.
-        let mayHaveStopped = !decision.isExactReplay && (deletion.count == range.deletionLimit || isScanCut)
-        return mayHaveStopped ? first : nil
+        let mayHaveStopped = deletion.count == range.deletionLimit || isScanCut || oldestVersion < decision.firstRun
+        return mayHaveStopped && !decision.isExactReplay ? first : nil
     }
 }

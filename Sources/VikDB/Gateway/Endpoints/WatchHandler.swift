@@ -12,12 +12,7 @@ struct WatchHandler: RequestHandler {
     mutating func serve(_ body: ByteBuffer, _ context: inout RequestContext) throws(HTTPFailure) -> Response? {
         request.format = request.wait != nil ? .elements : context.acceptsEvents ? .events : .objects
         // A reconnecting browser resends its original request.
-        if let id = context.lastEventID, !id.isEmpty {
-            guard let place = WatchPlace(id) else {
-                throw .malformed("header \"Last-Event-ID\" is not an \"id\" from a watch stream")
-            }
-            request.goOn(after: place)
-        }
+        if let place = context.lastEventID.flatMap({ WatchPlace($0) }) { request.goOn(after: place) }
         try context.watch(request)
         return nil
     }

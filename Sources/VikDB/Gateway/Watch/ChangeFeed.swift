@@ -54,10 +54,10 @@ final class ChangeFeed {
     private static let maxDoubtTicks: UInt64 = 300
     private static let quietTicks: UInt64 = 50
     private static let presenceTicks: UInt64 = 50
-    /// Likewise: how often and how long to retry a page that the node has no room for, and how long to cache a window.
+    /// Likewise: how often and how long to retry a page that the node rejects, and how long to cache a window.
     private static let retryTicks: UInt64 = 3
     private static let maxRetryTicks: UInt64 = 100
-    private static let cacheTicks: UInt64 = 20
+    private static let cacheTicks: UInt64 = 100
 
     private let eventLoop: any EventLoop
     private let service: any KeyValueService
@@ -150,7 +150,7 @@ final class ChangeFeed {
     }
 
     /// Called when the kernel has taken the part sent to this watcher.
-    func isReady(_ slot: Int) {
+    func partWasSent(_ slot: Int) {
         guard has(slot), let subscription = subscriptions[slot], case .socket(let bytes) = subscription.wait else {
             return
         }
@@ -211,7 +211,7 @@ final class ChangeFeed {
         case .finish(let part):
             remove(subscription.slot)
             subscription.connection.send(part, isLast: true)
-        case .answer(let answer):
+        case .respond(let answer):
             work += answer.lines.readableBytes
             subscription.connection.end(.success(answer))
         case .reject(let failure): subscription.connection.end(.failure(failure))

@@ -75,6 +75,8 @@ package final class ChangeWindow {
 /// window, so one that has stopped reading costs no memory here: it reads the log again when it continues.
 struct WindowCache {
     private static let maxCount = 64
+    /// A window of this size takes a watcher many parts, so a stream of small ones must not displace it.
+    private static let largeBytes = 1 << 20
 
     private let maxBytes: Int
     /// The most recently used is last.
@@ -89,7 +91,8 @@ struct WindowCache {
     mutating func insert(_ window: ChangeWindow, at now: UInt64) {
         entries.append((window, now))
         bytes += window.bytes
-        while entries.count > Self.maxCount || bytes > maxBytes && entries.count > 1 { evictOldest() }
+        if entries.count > Self.maxCount { evict(at: entries.firstIndex { $0.window.bytes < Self.largeBytes } ?? 0) }
+        while bytes > maxBytes, entries.count > 1 { evict(at: 0) }
     }
 
     mutating func window(after position: LogIndex, at now: UInt64) -> ChangeWindow? {
@@ -100,10 +103,10 @@ struct WindowCache {
     }
 
     mutating func evict(unusedSince tick: UInt64) {
-        while let oldest = entries.first, oldest.usedAt < tick { evictOldest() }
+        while let oldest = entries.first, oldest.usedAt < tick { evict(at: 0) }
     }
 
-    private mutating func evictOldest() {
-        bytes -= entries.removeFirst().window.bytes
+    private mutating func evict(at position: Int) {
+        bytes -= entries.remove(at: position).window.bytes
     }
 }

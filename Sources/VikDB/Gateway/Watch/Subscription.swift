@@ -39,7 +39,7 @@ final class Subscription {
 
 /// A watcher's connection.
 protocol WatcherConnection: AnyObject {
-    /// Sends a part of a stream. ``ChangeFeed/isReady(_:)`` follows once the kernel has taken it.
+    /// Sends a part of a stream. ``ChangeFeed/partWasSent(_:)`` follows once the kernel has taken it.
     func send(_ part: ByteBuffer, isLast: Bool)
     /// Ends a long poll, or a stream that has not begun.
     func end(_ outcome: Result<WatchAnswer, HTTPFailure>)

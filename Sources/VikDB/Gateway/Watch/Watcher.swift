@@ -24,7 +24,7 @@ package struct Watcher {
         /// Send the last part of the stream.
         case finish(ByteBuffer)
         /// Respond to a long poll.
-        case answer(WatchAnswer)
+        case respond(WatchAnswer)
         /// Respond with an error, since no stream has begun.
         case reject(HTTPFailure)
         /// Close the connection, since the stream cannot end in the middle of a line.
@@ -131,7 +131,7 @@ package struct Watcher {
         var encoder = makeEncoder()
         phase = write(matches, of: window, continuing: line, partBytes: partBytes, to: &encoder)
         guard isPoll, encoder.count > 0, case .following(let id, _) = phase else { return send(encoder) }
-        return .answer(WatchAnswer(id: id, lines: encoder.bytes))
+        return .respond(WatchAnswer(id: id, lines: encoder.bytes))
     }
 
     /// - Returns: the phase after the part.
@@ -181,7 +181,7 @@ package struct Watcher {
     /// Tells the client that nothing has changed: a stream with a progress line, a long poll with an empty response.
     package mutating func reportProgress() -> Action {
         guard case .following(let position, nil) = phase else { return isPoll ? end(.unavailable, pause: 0) : .none }
-        guard !isPoll else { return .answer(WatchAnswer(id: position, lines: ByteBuffer())) }
+        guard !isPoll else { return .respond(WatchAnswer(id: position, lines: ByteBuffer())) }
         var encoder = makeEncoder()
         encoder.progress(at: position)
         return send(encoder)
@@ -194,7 +194,7 @@ package struct Watcher {
         // A browser would never reconnect after an error response.
         guard hasBegun || request.format == .events && reason != .gone else {
             if reason == .gone {
-                return request.isHint ? .answer(WatchAnswer(id: 0, lines: ByteBuffer())) : .reject(.changesGone)
+                return request.isHint ? .respond(WatchAnswer(id: 0, lines: ByteBuffer())) : .reject(.changesGone)
             }
             let why = reason == .closing ? "the node is stopping" : "the node cannot tell what has changed"
             return .reject(failure ?? .tryAgain(.notReady, why))

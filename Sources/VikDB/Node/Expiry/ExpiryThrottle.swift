@@ -13,7 +13,7 @@ struct ExpiryThrottle {
         let deadline: UInt64
     }
 
-    /// The maximum size of the delayed writes. There is always room for one.
+    /// The maximum size of the delayed writes. A single one may exceed it.
     private static let maxBytes = 32 << 20
 
     private var delayed: Deque<Write> = []
@@ -23,7 +23,7 @@ struct ExpiryThrottle {
 
     var count: Int { delayed.count }
 
-    /// - Returns: false if there is no room.
+    /// - Returns: false if the queue is full.
     mutating func delay(_ write: Write) -> Bool {
         guard delayed.isEmpty || bytes + write.proposal.bytes <= Self.maxBytes else { return false }
         delayed.append(write)

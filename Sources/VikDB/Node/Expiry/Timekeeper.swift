@@ -107,8 +107,8 @@ package struct Timekeeper {
     mutating func finish(_ scan: DeadlineScan, in term: Term) -> Bool {
         guard term == self.term else { return false }
         (self.scan, start, isScanning) = (scan, scan.start, false)
-        scanAt = scan.isCut ? served : served + Self.batching
-        isOverdue = scan.isCut && scan.lateness >= Self.overdueAfter
+        scanAt = scan.hasBacklog ? served : served + Self.batching
+        isOverdue = scan.hasBacklog && scan.lateness >= Self.overdueAfter
         return true
     }
 

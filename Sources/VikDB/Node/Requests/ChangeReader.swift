@@ -24,7 +24,8 @@ extension NodeLanes {
                 expanded += changes.reduce(0) { $0 + $1.bytes }
                 batch.through = entry.index
             }
-            batch.bytes = expanded + entries.reduce(0) { $0 + $1.bytes.readableBytes }
+            // The changes of commands are slices of the entries.
+            batch.bytes = max(expanded, entries.reduce(0) { $0 + $1.bytes.readableBytes })
         }
         // A transaction's effects are discarded with its entry, which may have happened in the meantime. Also, a
         // snapshot installation may have replaced the tables but not yet the log, whose tail was never committed.

@@ -14,7 +14,7 @@ final class ListingViews: Sendable {
         /// The tick of the last page.
         var usedAt: UInt64
 
-        /// Whether it may be released to make room: a client that has stopped reading must not hold up the others.
+        /// Whether it may be evicted: a client that has stopped reading must not hold up the others.
         func isIdle(at now: UInt64) -> Bool { readers == 0 || usedAt + ListingViews.idleTicks <= now }
     }
 
@@ -26,7 +26,8 @@ final class ListingViews: Sendable {
     }
 
     private static let maxPins = 4
-    private static let idleTicks: UInt64 = 100
+    /// Longer than a client at the minimum transfer rate takes for a page.
+    private static let idleTicks: UInt64 = 500
 
     private let state = Mutex(State())
 
@@ -34,7 +35,7 @@ final class ListingViews: Sendable {
     ///
     /// - Parameter current: the engine's current state.
     /// - Throws: ``StorageError`` if a table cannot be read or is damaged.
-    func answer(_ query: ListingQuery, current: EngineView, now: UInt64) throws(StorageError) -> Reply.Outcome {
+    func page(_ query: ListingQuery, current: EngineView, now: UInt64) throws(StorageError) -> Reply.Outcome {
         guard let position = query.position else {
             var page = try current.page(query)
             if page.next != nil {

@@ -39,6 +39,7 @@ extension Simulation {
             }
             checkRecovered(recovered, of: node, stores.id)
             node.store = stores.id
+            let isForgetful = profile.http != nil && node.position == 0
             let process = SimulatedProcess(
                 number: makeProcessNumber(), node: node, address: address(of: node, recovered), stores: stores,
                 recovered: recovered, cluster: node.isFounder ? cluster : [],
@@ -46,7 +47,9 @@ extension Simulation {
                 bootstrapWithout: oracle.committedIndex > 0
                     ? [] : profile.founders[node.position]?.without.map { nodes[$0].address } ?? [],
                 joined: joined(node, recovered),
-                peers: firstPeers(of: node, recovered), options: hostility.nodeOptions, seed: random.next(),
+                peers: firstPeers(of: node, recovered),
+                options: isForgetful ? hostility.nodeOptions.withoutHistory : hostility.nodeOptions,
+                seed: random.next(),
                 clock: makeClock())
             node.process = process
             process.gateway = profile.http.map { SimulatedGateway(of: process, $0.gateway, in: self) }
@@ -58,6 +61,10 @@ extension Simulation {
             afterTurn(process)
             scheduleTick(process)
             scheduleConnecting(process, after: draw(0...5_000))
+        } catch .full where node.disk.capacity < .max {
+            // The node exits with that error, and its operator frees some space.
+            node.disk.capacity = .max
+            scheduleStart(of: node, after: 100_000)
         } catch {
             if !noticeOlderLog(of: node, error) { fail("\(node.nodeName) cannot open its stores: \(error)") }
         }
@@ -95,7 +102,8 @@ extension Simulation {
                 fileSystem: node.disk, using: &random)
             _ = try open(node)
         } catch {
-            if !node.disk.hasReachedCrashPoint { fail("\(node.nodeName) cannot open its stores: \(error)") }
+            let isExpected = node.disk.hasReachedCrashPoint || node.disk.capacity < .max
+            if !isExpected { fail("\(node.nodeName) cannot open its stores: \(error)") }
         }
         if node.disk.hasReachedCrashPoint { coverage[.crashInRecovery] += 1 }
         node.disk.crash(keep: drawKeep(), using: &random)

@@ -201,7 +201,7 @@ extension Simulation {
             if recovered.lastIndex >= entry.index, run?.term == entry.term { return true }
             // Compacted, or part of a snapshot.
             let engine = try? Engine.open(
-                directory: SimulatedNode.tableDirectory, fileSystem: node.disk.durableCopy(),
+                directory: SimulatedNode.tableDirectory, fileSystem: survivingFiles(of: node.disk),
                 options: profile.engineOptions)
             return engine.map { $0.flushed.index >= entry.index } ?? false
         }
@@ -213,8 +213,15 @@ extension Simulation {
     /// The log that a power loss at this moment would certainly leave on a disk.
     func durableLog(on disk: MemoryFileSystem) -> RecoveredLog? {
         let opened = try? LogStore.open(
-            directory: SimulatedNode.logDirectory, fileSystem: disk.durableCopy(), options: profile.logOptions)
+            directory: SimulatedNode.logDirectory, fileSystem: survivingFiles(of: disk), options: profile.logOptions)
         return opened?.1
+    }
+
+    /// Opening a store needs some space, which an operator can free.
+    private func survivingFiles(of disk: MemoryFileSystem) -> MemoryFileSystem {
+        let copy = disk.durableCopy()
+        copy.capacity = .max
+        return copy
     }
 
     // MARK: Restarts

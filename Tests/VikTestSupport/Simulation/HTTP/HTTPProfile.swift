@@ -19,6 +19,15 @@ struct HTTPProfile: Sendable {
     var fillsDisks = false
 }
 
+extension NodeOptions {
+    /// Keeps no flushed entries, so that a watcher's position is gone at this node although others have it.
+    var withoutHistory: NodeOptions {
+        var options = self
+        (options.logTailEntries, options.historyTicks) = (0, 0)
+        return options
+    }
+}
+
 extension SimulationProfile {
     /// The profile for a seed whose clients speak HTTP.
     init(httpSeed seed: UInt64) {
@@ -49,13 +58,17 @@ extension SimulationProfile {
         if chance(25) { (http.firstLevel, http.raisesLevel) = (pick(.transactions, .idempotencyKeys), chance(60)) }
 
         switch Int.random(in: 0..<10, using: &random) {
-        case 0: (http.bulkKeys, http.watchers) = (3_000, 10)
+        case 0: (http.bulkKeys, http.watchers) = (pick(3_000, 6_000), 6)
         case 1: (http.watchers, http.writers, http.maxValueBytes) = (300, 1, 20_000)
         case 2: (http.watchers, http.maxValueBytes) = (20, 150_000)
+        case 3: (http.bulkKeys, http.watchers) = (1_000, 30)
         default: (http.watchers, http.writers) = (.random(in: 3...12, using: &random), pick(2, 5))
         }
+        http.gateway.adminAccess = .everyone
+        for number in 1...nodeCount { http.gateway.browserRules.addHost(of: "node\(number):8080") }
         http.gateway.maxConnections = 600
         http.gateway.maxUnsentBytes = pick(1 << 20, 4 << 20)
+        http.gateway.limits.maxTransactionOperations = 1_000
         http.gateway.limits.maxRangeBytes = 64 << 10
         http.gateway.limits.idempotencyMemory.milliseconds = 15_000
         http.gateway.forwardsWrites = chance(30)
@@ -79,7 +92,7 @@ extension SimulationProfile {
         nodeOptions.raft.appendBytes = 64 << 10
         nodeOptions.raft.entryCacheBytes = 256 << 10
         logOptions = LogOptions(segmentBytes: pick(16 << 10, 64 << 10))
-        engineOptions.maxUnflushedLogBytes = http.isTimely ? 512 << 10 : 32 << 10
+        engineOptions.maxUnflushedLogBytes = http.isTimely ? pick(64 << 10, 512 << 10) : 32 << 10
         engineOptions.blockCacheBytes = 1 << 20
         // The engine must keep up, or its stalls would count as lateness.
         engineOptions.memtableMaxBytes = http.isTimely ? 1 << 20 : 128 << 10

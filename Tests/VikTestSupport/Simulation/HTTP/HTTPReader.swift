@@ -11,6 +11,7 @@ final class HTTPReader {
 
     func next() {
         workload.after(0...60_000) { [self] in
+            guard !workload.chance(10) else { return visitOtherRoute() }
             guard workload.chance(20) else {
                 return get(
                     HTTPWriter.keys.randomElement(using: &workload.simulation.random)!, isRaw: workload.chance(50))
@@ -18,6 +19,24 @@ final class HTTPReader {
             let limit = workload.pick(3, 1_000)
             let prefix = limit == 3 ? "w/" : workload.pick("w/", "b/")
             page("/kv/range?prefix=\(prefix)&limit=\(limit)&snapshot=true", of: prefix, at: workload.anyNode(), nil)
+        }
+    }
+
+    /// Other clients' requests must not suffer from these, and their own responses are checked like all others.
+    private func visitOtherRoute() {
+        let key = HTTPWriter.keys[0].base64
+        var calls = [
+            HTTPCall("GET", "/lease/\(workload.model.newest.leases.keys.max() ?? 1)"),
+            HTTPCall("GET", "/lease?limit=2"),
+            HTTPCall("POST", "/kv/range", #"{"prefix":"\#("b/".base64)","order":"desc","limit":5}"#),
+            HTTPCall("GET", "/kv/range?count_only=true&consistency=stale"),
+            HTTPCall("POST", "/kv/txn", #"{"then":[{"op":"get","key":"\#(key)"}]}"#),
+            HTTPCall("DELETE", "/kv/\(key)"),
+        ]
+        calls += ["/livez", "/readyz", "/cluster/status", "/cluster/state-hash"].map { HTTPCall("GET", $0) }
+        if workload.simulation.profile.faults.contains(.handOver) { calls.append(HTTPCall("POST", "/cluster/leader")) }
+        workload.call(calls.randomElement(using: &workload.simulation.random)!, at: workload.anyNode()) { [self] _ in
+            next()
         }
     }
 

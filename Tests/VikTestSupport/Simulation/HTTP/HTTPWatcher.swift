@@ -102,6 +102,10 @@ final class HTTPWatcher {
         connection.take()?.close()
         if items != nil, hasReset { simulation.coverage[.interruptedStates] += 1 }
         hasReset = false
+        // A page is reloaded, and starts again from the position in its URL.
+        if kind == .browser, wantsState, since != nil, workload.isIssuing, items == nil, workload.chance(30) {
+            (lastEventID, position) = ("", 1)
+        }
         simulation.schedule(after: workload.draw(1_000...400_000)) { [self] in connect() }
     }
 
@@ -144,13 +148,12 @@ final class HTTPWatcher {
             // The client reads the state by other means.
             position = workload.acknowledged
             (since, lastEventID) = ("\(position)", "")
-        case 503 where !workload.profile.isTimely || simulation.oracle.committed.last?.term != 1 || wasDisturbed: break
+        case 503 where !workload.profile.isTimely || response.string("code") != "not_ready": break
+        case 503 where process.isStopping || !process.shell.core.mayServeReads || kind == .poll: break
         case 429 where kind == .poll: break
         default: workload.fail(call, response)
         }
     }
-
-    private var wasDisturbed: Bool { !simulation.profile.faults.isEmpty || workload.profile.raisesLevel }
 
     private func checkIsGone(at process: SimulatedProcess) {
         simulation.coverage[.goneWatches] += 1

@@ -74,7 +74,7 @@ final class HTTPWriter {
                 {"if":[{"key":"\(key.base64)","target":"exists","value":true}],\
                 "then":[{"op":"delete_range","prefix":"\(anyKey().base64)"},\
                 {"op":"put","key":"\(key.base64)","value":"\(value.base64)"}],\
-                "else":[{"op":"put","key":"\(key.base64)","value":"\(value.base64)"}]}
+                "else":[{"op":"put","key":"\(key.base64)","value":"\(value.base64)","previous":true}]}
                 """
             return Write(HTTPCall("POST", "/kv/txn?\(forward)", body), tag: tag)
         case 8:
@@ -131,7 +131,10 @@ final class HTTPWriter {
             }
             simulation.coverage[.httpReplays] += 1
             let marker = #","replayed":true}"#
-            let expected = original.body.hasSuffix(marker) ? original.body : original.body.dropLast() + marker
+            // A replay omits what the transaction read, which is always a missing key.
+            let body = original.body.replacing(
+                #""value":null,"version":0,"created":0,"writes":0"#, with: #""omitted":true"#)
+            let expected = body.hasSuffix(marker) ? body : body.dropLast() + marker
             if response.status != original.status || response.body != expected {
                 workload.fail(write.request, response, "as the replay of \(original.body)")
             }
@@ -200,6 +203,11 @@ final class HTTPWriter {
 
 /// A client that writes many keys at a time, and then deletes them by range or lets them expire together.
 final class BulkWriter {
+    /// How the keys of a round end. Those that do not expire soon are deleted.
+    private enum Fate {
+        case none, expiry, longTTL, leases
+    }
+
     private unowned let workload: HTTPWorkload
     private var round = 0
 
@@ -211,21 +219,38 @@ final class BulkWriter {
 
     func next() {
         round += 1
-        let ttl: Int? = workload.level >= .lifetimes ? workload.pick(1, 1, 3_600, nil) : nil
-        workload.after(0...400_000) { [self] in write(from: 0, ttl: ttl) }
+        let fate: Fate =
+            workload.level >= .lifetimes ? workload.pick(.expiry, .expiry, .leases, .longTTL, .none) : .none
+        workload.after(0...400_000) { [self] in write(from: 0, fate) }
     }
 
-    private func write(from first: Int, ttl: Int?) {
-        let numbers = first..<min(first + 1_000, workload.profile.bulkKeys)
-        guard !numbers.isEmpty else {
-            return workload.after(200_000...2_000_000) { [self] in ttl == 1 ? next() : delete() }
+    private func write(from first: Int, _ fate: Fate) {
+        guard first < workload.profile.bulkKeys else {
+            return workload.after(200_000...2_000_000) { [self] in
+                fate == .expiry || fate == .leases ? next() : delete()
+            }
         }
-        let keys = numbers.map { "\"\(Self.key($0).base64)\"" }.joined(separator: ",")
-        let values = numbers.map { _ in "\"\("r\(round)".base64)\"" }.joined(separator: ",")
-        let body = #"{"keys":[\#(keys)],"values":[\#(values)]\#(ttl.map { #","ttl":\#($0)"# } ?? "")}"#
-        let call = HTTPCall("POST", "/kv/batch?forward=true", body, level: ttl == nil ? .first : .lifetimes)
+        switch fate {
+        case .none: write(from: first, fate, "")
+        case .expiry: write(from: first, fate, #","ttl":1"#)
+        case .longTTL: write(from: first, fate, #","ttl":3600"#)
+        case .leases:
+            workload.call(HTTPCall("POST", "/lease", #"{"ttl":1}"#, level: .lifetimes), at: workload.anyNode()) {
+                [self] in
+                write(from: first, fate, $0?.number("id").map { #","lease":\#($0)"# } ?? "")
+            }
+        }
+    }
+
+    /// - Parameter field: each put's `ttl` or `lease`, with its comma.
+    private func write(from first: Int, _ fate: Fate, _ field: String) {
+        let numbers = first..<min(first + 1_000, workload.profile.bulkKeys)
+        let value = "r\(round)".base64
+        let puts = numbers.map { #"{"op":"put","key":"\#(Self.key($0).base64)","value":"\#(value)"\#(field)}"# }
+        let body = #"{"then":[\#(puts.joined(separator: ","))]}"#
+        let call = HTTPCall("POST", "/kv/txn?forward=true", body, level: field.isEmpty ? .transactions : .lifetimes)
         workload.call(call, at: workload.anyNode()) { [self] _ in
-            workload.after(0...1_000) { [self] in write(from: numbers.upperBound, ttl: ttl) }
+            workload.after(0...1_000) { [self] in write(from: numbers.upperBound, fate) }
         }
     }
 

@@ -48,8 +48,9 @@ import VikWire
     @Test func deadlinesAreInTheirOrder() {
         let deadlines = [Deadline(255, .lease(9)), Deadline(256, .key([0])), Deadline(256, .key([0, 0]))]
         #expect(zip(deadlines, deadlines.dropFirst()).allSatisfy { $0.bytes.lexicographicallyPrecedes($1.bytes) })
-        #expect(Deadline([0, 0, 0, 0, 0, 0, 0, 1, 1]) == nil)
-        #expect(Deadline([0, 0, 0, 0, 0, 0, 0, 1, 3, 1]) == nil)
+        for bytes in [[0, 0, 0, 0, 0, 0, 0, 1, 1], [0, 0, 0, 0, 0, 0, 0, 1, 3, 1]] as [[UInt8]] {
+            #expect(bytes.withUnsafeBytes { Deadline($0) } == nil)
+        }
     }
 
     @Test(arguments: [.grant(milliseconds: 30_000), .renew([812, 813]), .end(812)] as [LeaseCommand])

@@ -128,6 +128,7 @@ extension Engine {
             // Done in every job, so that files are removed even when the lane is never idle.
             try storage.removeObsolete()
             maintenance.effectsFloor = effectsFloor.load(ordering: .relaxed)
+            maintenance.trimEffects(trimsEffects.load(ordering: .relaxed))
             switch kind {
             case .flush:
                 guard let oldest = published.withLock({ $0.state.sealed.first }) else { break }

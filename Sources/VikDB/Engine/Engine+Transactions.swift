@@ -184,7 +184,8 @@ extension Engine {
     /// The changes that an applied entry made to user keys.
     ///
     /// - Parameter view: a view at the entry's index, or at a later one while the log still has the entry.
-    func changes(of entry: Entry, _ view: EngineView) throws(StorageError) -> [Change] {
+    /// - Returns: nil if the record of its effects was trimmed.
+    package func changes(of entry: Entry, _ view: EngineView) throws(StorageError) -> [Change]? {
         do throws(WireError) {
             switch entry.kind {
             case .noOp, .configuration, .cleanup: return []
@@ -198,6 +199,7 @@ extension Engine {
             } catch {
                 throw WireError.invalid("\(error)")
             }
+            if stored?.bytes == TransactionEffects.trimmed { return nil }
             let effects = stored.map { stored in stored.bytes.withUnsafeBytes { TransactionEffects($0) } }
             if case .some(nil) = effects { throw .invalid("the record of its effects is damaged") }
             guard entry.kind == .transaction else { return effects??.ends ?? [] }
@@ -211,6 +213,12 @@ extension Engine {
     /// Allows the effects of entries up to `index` to be dropped, because the log no longer has them. Thread-safe.
     package func forgetEffects(through index: LogIndex) {
         effectsFloor.store(index, ordering: .relaxed)
+    }
+
+    /// Sets whether flushes and merges trim large effects. The log keeps the tiny entry of a range delete for a long
+    /// time, and its effects are as large as the deleted keys. Thread-safe.
+    package func trimEffects(_ isOn: Bool) {
+        trimsEffects.store(isOn, ordering: .relaxed)
     }
 }
 
@@ -248,6 +256,14 @@ extension Transaction {
 ///     0      2    number of keys, then for each its length (2) and bytes
 struct TransactionEffects: Equatable {
     private static let layout: UInt8 = 1
+    /// Replaces a record of at least ``largeBytes`` on a full disk. Watchers cannot resume before its entry.
+    static let trimmed: [UInt8] = [2]
+    static let largeBytes = 1_024
+
+    /// Whether this entry of a table is one to trim.
+    static func isLarge(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
+        key[0] == KeySpace.effects.rawValue && value.count >= largeBytes
+    }
 
     var outcome: Decision.Outcome
     /// The keys of each range that was deleted.

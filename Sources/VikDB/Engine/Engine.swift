@@ -75,6 +75,8 @@ package final class Engine: Sendable {
     private let clientWrites = Atomic<UInt64>(0)
     /// Merges drop the effects of transactions up to this log index.
     let effectsFloor = Atomic<LogIndex>(0)
+    /// See ``trimEffects(_:)``.
+    let trimsEffects = Atomic<Bool>(false)
     /// Signed, because `Atomic.min` treats a large unsigned number as negative (Swift 6.3).
     let firstNewDeadline = Atomic<Int64>(.max)
     /// How many tombstones in the active memtable make its flush worthwhile, however small it is.

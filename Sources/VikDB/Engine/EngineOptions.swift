@@ -29,7 +29,7 @@ package struct EngineOptions: Sendable {
     package var levelRatio: UInt64 = 10
     /// The minimum number of bytes that a flush or merge must be expected to free to run just for its tombstones.
     package var minReclaimedBytes: UInt64 = 4 << 20
-    /// Disk space that merges leave free, so that deletes can still be written to make room.
+    /// Disk space that merges leave free, unless they are expected to free much more.
     package var reservedBytes: UInt64 = 0
     /// A batch of applied entries ends once its transactions have looked up this many keys.
     package var maxReadsPerRun = 1_000

@@ -40,6 +40,9 @@ struct TableMaintenance {
             counters: counters, lastMerge: lastMerge)
     }
 
+    /// See ``Engine/trimEffects(_:)``.
+    mutating func trimEffects(_ isOn: Bool) { scheduler.trimsEffects = isOn }
+
     private mutating func apply(_ edit: VersionEdit) throws(StorageError) {
         try versions.apply(edit)
         scheduler.update(for: version)
@@ -53,7 +56,8 @@ struct TableMaintenance {
     ///   the manifest cannot be written.
     mutating func flush(_ sealed: SealedMemtable) throws(StorageError) {
         try versions.renewManifestIfNeeded()
-        let table = try FlushJob(memtable: sealed.memtable, storage: storage).run()
+        let table = try FlushJob(memtable: sealed.memtable, storage: storage, trimsEffects: scheduler.trimsEffects)
+            .run()
         try apply(
             VersionEdit(
                 flushed: sealed.last, nextFileNumber: storage.nextNumber,
@@ -78,15 +82,15 @@ struct TableMaintenance {
     mutating func runMergeSlice() throws(StorageError) -> Bool {
         try versions.renewManifestIfNeeded()
         let available = try storage.availableBytes()
-        let room = available - min(available, options.reservedBytes)
-        if room == 0 { abandonMerge(isDiskFull: true) }
+        if let merge, scheduler.room(for: merge.plan, available) == 0 { abandonMerge(isDiskFull: true) }
         if merge == nil {
-            guard let plan = scheduler.next(room: room) else { return !scheduler.isDue }
+            guard let plan = scheduler.next(available: available) else { return !scheduler.isDue }
             guard !plan.isMove else {
                 try move(plan)
                 return true
             }
-            merge = MergeJob(plan, in: version, storage, options, effectsFloor: effectsFloor)
+            merge = MergeJob(
+                plan, in: version, storage, options, effectsFloor: effectsFloor, trimsEffects: scheduler.trimsEffects)
         }
         guard let merge else { preconditionFailure("a merge was in progress or has begun") }
         do throws(StorageError) {

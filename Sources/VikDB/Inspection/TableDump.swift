@@ -93,6 +93,7 @@ extension FileDump {
 
     private func version(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> String {
         if InternalKey.isDelete(key) { return "delete" }
+        if key[0] == KeySpace.effects.rawValue, value.elementsEqual(TransactionEffects.trimmed) { return "trimmed" }
         if key[0] == KeySpace.effects.rawValue, let effects = TransactionEffects(value) {
             return text(of: effects)
         }

@@ -136,6 +136,9 @@ extension NodeShell {
         installation.measured(disk, core: &core)
         diskChanged()
         if core.isLogFull, bytes >= options.minFreeBytes { probeLog() }
+        // Earlier builds cannot read trimmed effects, so the level must rule out a downgrade.
+        let isUpgraded = core.committedConfiguration?.configuration.level ?? .first >= .cleanup
+        lanes.engine.trimEffects(disk.isFull && isUpgraded)
         if disk.takeRequestForSpace(at: now) { lanes.engine.requestSpace() }
     }
 

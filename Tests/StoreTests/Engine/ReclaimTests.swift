@@ -273,6 +273,43 @@ struct ReclaimTests {
         try Self.expectEmptied(engine, log, from: full)
     }
 
+    /// Deletes are accepted until only the reserve is left.
+    @Test func aMergeThatFreesMostOfItsInputMayUseTheReserve() throws {
+        let fileSystem = MemoryFileSystem()
+        var options = Self.options()
+        (options.reservedBytes, options.mergeSliceBytes) = (40_000, 1_000)
+        let engine = try Engine.open(directory: "/db", fileSystem: fileSystem, options: options)
+        var log = TestLog()
+        try Self.fill(&log, engine)
+        let full = engine.statistics.tableBytes
+        fileSystem.capacity = fileSystem.usedBytes + 40_000
+        try log.deleteEverything()
+        try log.bringUp(engine)
+        try engine.runJobs()
+        try Self.expectEmptied(engine, log, from: full)
+    }
+
+    @Test func aFullDiskTrimsTheEffectsOfRangeDeletes() throws {
+        let fileSystem = MemoryFileSystem()
+        let engine = try Engine.open(directory: "/db", fileSystem: fileSystem, options: Self.options())
+        var log = TestLog()
+        for number in 0..<Self.keys { try log.put(Self.name(number) + String(repeating: "k", count: 100), "") }
+        try log.append(Transaction(then: [.deleteRange(start: [], end: [], limit: nil)]).encoded(), kind: .transaction)
+        try log.bringUp(engine)
+        engine.requestMerge()
+        try engine.runJobs()
+        let deletion = try #require(log.entries.last)
+        #expect(try engine.changes(of: deletion, engine.view())?.count == Self.keys)
+        #expect(engine.statistics.tableBytes > 30_000)
+
+        engine.trimEffects(true)
+        engine.requestMerge()
+        try engine.runJobs()
+        #expect(try engine.changes(of: deletion, engine.view()) == nil)
+        #expect(engine.statistics.tableBytes < 1_000)
+        #expect(try TableBytes(in: "/db", fileSystem).version == 6)
+    }
+
     /// A merge that does not fit is not begun, and one that is under way never uses the reserve.
     @Test func theReserveIsLeftAlone() throws {
         let fileSystem = MemoryFileSystem()

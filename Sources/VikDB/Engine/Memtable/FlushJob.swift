@@ -6,6 +6,7 @@ struct FlushJob {
 
     let memtable: Memtable
     let storage: TableStorage
+    var trimsEffects = false
 
     /// - Returns: nil if the memtable holds no operations.
     /// - Throws: ``StorageError/full(path:)`` if the table does not fit on the disk, before anything is written if
@@ -18,7 +19,13 @@ struct FlushJob {
         do throws(StorageError) {
             while cursor.isValid {
                 let written = cursor.key
-                try new.writer.add(written, cursor.value)
+                if trimsEffects, TransactionEffects.isLarge(written, cursor.value) {
+                    try TransactionEffects.trimmed.span.withUnsafeBytes { mark throws(StorageError) in
+                        try new.writer.add(written, mark)
+                    }
+                } else {
+                    try new.writer.add(written, cursor.value)
+                }
                 try Self.skipVersions(of: written, cursor)
             }
             return try new.writer.finish()
@@ -38,7 +45,8 @@ struct FlushJob {
         var bytes: UInt64 = 0
         while cursor.isValid {
             let counted = cursor.key
-            bytes += UInt64(counted.count + cursor.value.count) + Self.overheadPerEntry
+            let isTrimmed = trimsEffects && TransactionEffects.isLarge(counted, cursor.value)
+            bytes += UInt64(counted.count + (isTrimmed ? 1 : cursor.value.count)) + Self.overheadPerEntry
             try Self.skipVersions(of: counted, cursor)
         }
         if bytes > available { throw .full(path: storage.directory) }

@@ -11,6 +11,7 @@ final class MergeJob {
     private let sliceBytes: Int
     /// The effects of transactions up to this log index are no longer needed.
     private let effectsFloor: LogIndex
+    private let trimsEffects: Bool
     private var output: MultiTableWriter
     private let stemStorage = UnsafeMutableRawPointer.allocate(byteCount: InternalKey.maxBytes, alignment: 8)
     /// The stem of the last key seen; further versions of it are older.
@@ -19,7 +20,7 @@ final class MergeJob {
 
     init(
         _ plan: MergePlan, in version: Version, _ storage: TableStorage, _ options: EngineOptions,
-        effectsFloor: LogIndex
+        effectsFloor: LogIndex, trimsEffects: Bool
     ) {
         self.plan = plan
         let (upper, lower) = (Set(plan.upper), Set(plan.lower))
@@ -33,6 +34,7 @@ final class MergeJob {
         output = MultiTableWriter(storage, maxTableBytes: options.maxTableBytes)
         sliceBytes = options.mergeSliceBytes
         self.effectsFloor = effectsFloor
+        self.trimsEffects = trimsEffects
         seen = UnsafeRawBufferPointer(start: stemStorage, count: 0)
     }
 
@@ -54,7 +56,7 @@ final class MergeJob {
         var bytes = 0
         while cursor.isValid && bytes < sliceBytes {
             bytes += cursor.key.count + cursor.value.count
-            if isNeeded(cursor.key) { try output.add(cursor.key, cursor.value) }
+            if isNeeded(cursor.key) { try write(cursor.key, cursor.value) }
             try cursor.next()
         }
         return try cursor.isValid ? nil : output.finish()
@@ -66,6 +68,11 @@ final class MergeJob {
     /// Removes the new tables.
     func abandon() {
         output.abandon()
+    }
+
+    private func write(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) throws(StorageError) {
+        guard trimsEffects, TransactionEffects.isLarge(key, value) else { return try output.add(key, value) }
+        try TransactionEffects.trimmed.span.withUnsafeBytes { mark throws(StorageError) in try output.add(key, mark) }
     }
 
     private func isNeeded(_ key: UnsafeRawBufferPointer) -> Bool {

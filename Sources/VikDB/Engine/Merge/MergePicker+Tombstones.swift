@@ -59,7 +59,10 @@ extension MergePicker {
         for upper in units(of: levels[level], on: level) {
             if let after, !InternalKey.stemPrecedes(after, upper[0].smallest) { continue }
             let reclaim = reclaim(of: upper, on: level, levels)
-            guard reclaim.hasTablesBelow || upper.count > 1 || upper.contains(where: { $0.tombstones > 0 }) else {
+            guard
+                reclaim.hasTablesBelow || upper.count > 1
+                    || upper.contains(where: { $0.tombstones > 0 || isTrimmed($0) })
+            else {
                 continue
             }
             let last = upper.map(\.largest).max(by: InternalKey.precedes)!
@@ -77,7 +80,7 @@ extension MergePicker {
         let hasTablesBelow = levels[(plan.outputLevel + 1)...]
             .contains { !overlap(of: upper + lower, with: $0).isEmpty }
         func kept(_ table: TableMetadata) -> Double {
-            Double(table.fileBytes) - (hasTablesBelow ? 0 : Double(table.tombstoneBytes))
+            isTrimmed(table) ? 0 : Double(table.fileBytes) - (hasTablesBelow ? 0 : Double(table.tombstoneBytes))
         }
         let tombstones = Double(upper.reduce(0) { $0 + $1.tombstones })
         let hidden = upper.count > 1 ? upper.bytesHidden(by: tombstones) : 0
@@ -86,6 +89,12 @@ extension MergePicker {
         let least = max(below, (upper.map(kept).max() ?? 0) - hidden)
         let most = below + max(0, upper.reduce(0) { $0 + kept($1) } - hidden)
         return (UInt64(max(0, least)), UInt64(max(0, most)))
+    }
+
+    /// Whether a table seems to consist mostly of effects that a merge would trim.
+    private func isTrimmed(_ table: TableMetadata) -> Bool {
+        trimsEffects && table.largest[0] == KeySpace.effects.rawValue
+            && table.fileBytes >= table.entries * UInt64(TransactionEffects.largeBytes)
     }
 
     /// The smallest sets of tables that can go down on their own: groups on level 0, single tables elsewhere.

@@ -24,6 +24,8 @@ package struct MergePicker: Sendable {
     package var tableBytes: UInt64
     /// The minimum number of bytes that a merge must be expected to free to run just for its tombstones.
     package var minReclaimedBytes: UInt64
+    /// Whether merges trim large effects, see ``Engine/trimEffects(_:)``.
+    var trimsEffects = false
 
     package init(
         level0Tables: Int, level1Bytes: UInt64, levelRatio: UInt64, tableBytes: UInt64,

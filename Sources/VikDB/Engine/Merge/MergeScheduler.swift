@@ -10,15 +10,18 @@ struct MergeScheduler {
         var last: [UInt8]?
     }
 
-    private let picker: MergePicker
+    private var picker: MergePicker
+    private let reservedBytes: UInt64
     private var levels: [[TableMetadata]] = []
     /// The merge that the picker would choose if disk space were unlimited.
     private var due: MergePlan?
     private var sweep: Sweep?
-    /// The bytes written by each merge that was abandoned on a full disk, keyed by the number of its first table.
-    private var abandoned: [UInt64: UInt64] = [:]
+    /// The bytes written by each merge that was abandoned on a full disk, keyed by its upper tables. With another
+    /// table, whose tombstones may hide much, it is another merge.
+    private var abandoned: [[UInt64]: UInt64] = [:]
 
     init(_ options: EngineOptions) {
+        reservedBytes = options.reservedBytes
         picker = MergePicker(
             level0Tables: options.level0MergeTables, level1Bytes: options.level1Bytes,
             levelRatio: options.levelRatio, tableBytes: options.maxTableBytes,
@@ -31,7 +34,7 @@ struct MergeScheduler {
         due = picker.pick(levels)
         if !abandoned.isEmpty {
             let live = Set(levels.joined().map(\.number))
-            abandoned = abandoned.filter { live.contains($0.key) }
+            abandoned = abandoned.filter { $0.key.allSatisfy(live.contains) }
         }
     }
 
@@ -39,6 +42,24 @@ struct MergeScheduler {
     var isDue: Bool { due != nil }
 
     var isSweeping: Bool { sweep != nil }
+
+    var trimsEffects: Bool {
+        get { picker.trimsEffects }
+        set {
+            // What did not fit may fit now.
+            if newValue, !picker.trimsEffects { abandoned = [:] }
+            picker.trimsEffects = newValue
+        }
+    }
+
+    /// How much of the `available` bytes a merge may use. One that is expected to free half of its input may use most
+    /// of the reserve too: deletes may have filled the disk down to that, and only merges can finish their work.
+    func room(for plan: MergePlan, _ available: UInt64) -> UInt64 {
+        let input = Set(plan.upper + plan.lower)
+        let inputBytes = levels.joined().filter { input.contains($0.number) }.fileBytes
+        let isReclaiming = !plan.isMove && picker.outputBytes(of: plan, levels).most <= inputBytes / 2
+        return available - min(available, isReclaiming ? reservedBytes / 8 : reservedBytes)
+    }
 
     /// Starts a sweep, or restarts the one in progress.
     mutating func beginSweep(_ cause: MergeCause) {
@@ -53,19 +74,21 @@ struct MergeScheduler {
     ///
     /// - Parameter writtenBytes: how much the merge had written when it was abandoned.
     mutating func noteAbandoned(_ plan: MergePlan, writtenBytes: UInt64) {
-        abandoned[plan.upper[0]] = writtenBytes
+        abandoned[plan.upper] = writtenBytes
     }
 
     /// The next merge that fits.
     ///
-    /// - Parameter room: bytes that merges may use on the disk.
-    mutating func next(room: UInt64) -> MergePlan? {
+    /// - Parameter available: the free bytes on the disk.
+    mutating func next(available: UInt64) -> MergePlan? {
         if let due {
-            if fits(due, room) { return due }
+            if fits(due, available) { return due }
             let candidates = picker.candidates(levels)
             // A merge that is certain to fit comes before one that fits only if newer values hide most of the older
             // ones.
-            if let plan = candidates.first(where: { fits($0, room) }) ?? candidates.first(where: { mayFit($0, room) }) {
+            if let plan = candidates.first(where: { fits($0, available) })
+                ?? candidates.first(where: { mayFit($0, available) })
+            {
                 return plan
             }
         }
@@ -73,7 +96,7 @@ struct MergeScheduler {
             if let (plan, last) = picker.sweepStep(levels, level: sweep.level, after: sweep.last, sweep.cause) {
                 sweep.last = last
                 self.sweep = sweep
-                if fits(plan, room) || mayFit(plan, room) { return plan }
+                if fits(plan, available) || mayFit(plan, available) { return plan }
             } else {
                 sweep.level += 1
                 sweep.last = nil
@@ -83,18 +106,20 @@ struct MergeScheduler {
         return nil
     }
 
-    private func fits(_ plan: MergePlan, _ room: UInt64) -> Bool {
+    private func fits(_ plan: MergePlan, _ available: UInt64) -> Bool {
         if plan.isMove { return true }
+        let room = room(for: plan, available)
         return isWorthATry(plan, room) && picker.outputBytes(of: plan, levels).most <= room
     }
 
-    private func mayFit(_ plan: MergePlan, _ room: UInt64) -> Bool {
-        isWorthATry(plan, room) && picker.outputBytes(of: plan, levels).least <= room
+    private func mayFit(_ plan: MergePlan, _ available: UInt64) -> Bool {
+        let room = room(for: plan, available)
+        return isWorthATry(plan, room) && picker.outputBytes(of: plan, levels).least <= room
     }
 
     /// An abandoned merge needs an eighth more room than it had used.
     private func isWorthATry(_ plan: MergePlan, _ room: UInt64) -> Bool {
-        guard let written = abandoned[plan.upper[0]] else { return true }
+        guard let written = abandoned[plan.upper] else { return true }
         return room > written + written / 8
     }
 }

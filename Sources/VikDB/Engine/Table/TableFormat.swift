@@ -43,7 +43,7 @@ struct TableFooter: Equatable {
     static let versionWithLifetimes: UInt32 = 4
     /// The version of tables with idempotency key records.
     static let versionWithIdempotencyKeys: UInt32 = 5
-    /// The version of tables in which such records have a SHA-256 digest.
+    /// The version of tables in which such records have a SHA-256 digest, or with trimmed effects.
     static let version: UInt32 = 6
     private static let checksummedBytes = 48
     static let magic: UInt64 = 0x5649_4b54_4142_4c45

@@ -74,7 +74,8 @@ final class TableWriter {
             version = max(
                 version, ValueHead.isOld(value) ? TableFooter.versionWithHeads : TableFooter.versionWithLifetimes)
         } else if key[0] == KeySpace.effects.rawValue {
-            version = max(version, TableFooter.versionWithHeads)
+            let isTrimmed = value.elementsEqual(TransactionEffects.trimmed)
+            version = max(version, isTrimmed ? TableFooter.version : TableFooter.versionWithHeads)
         } else if key[0] == KeySpace.system.rawValue {
             switch ClusterRecord.level(ofKey: key, value) {
             case .first, .transactions: break

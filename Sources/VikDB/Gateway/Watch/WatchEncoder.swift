@@ -1,15 +1,6 @@
 import NIOCore
 import VikWire
 
-package enum WatchFormat: Sendable {
-    /// One object per line (NDJSON).
-    case objects
-    /// Server-Sent Events, whose `id:` a browser sends back when it reconnects.
-    case events
-    /// Elements of an array.
-    case elements
-}
-
 /// Encodes one part of a watch's response. Items and changes are written in pieces, so a part may end anywhere in them.
 struct WatchEncoder {
     private let format: WatchFormat

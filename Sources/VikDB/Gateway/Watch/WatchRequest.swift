@@ -1,6 +1,15 @@
 import NIOCore
 import VikWire
 
+package enum WatchFormat: Sendable {
+    /// One object per line (NDJSON).
+    case objects
+    /// Server-Sent Events, whose `id:` a browser sends back when it reconnects.
+    case events
+    /// Elements of an array.
+    case elements
+}
+
 /// A resume position: the last entry seen, optionally with its cluster, as in `57@8c1d0b7b2f4e9a60`.
 struct WatchPlace {
     let id: LogIndex

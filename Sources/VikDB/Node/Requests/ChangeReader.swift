@@ -7,7 +7,7 @@ extension NodeLanes {
     ///
     /// - Parameter maxBytes: limits the entries read and, separately, the changes that they expand to, since a small
     ///   entry can delete a thousand keys. Either may be exceeded by one entry. With 0, nothing is read.
-    /// - Returns: nil if the log no longer has the entries, or the node has not reached `index`.
+    /// - Returns: nil if the node no longer has the next entry or its effects, or has not reached `index`.
     func changes(after index: LogIndex, maxBytes: Int) throws(StorageError) -> ChangeBatch? {
         let view = engine.view()
         guard index < view.index else { return index == view.index ? ChangeBatch(through: index) : nil }
@@ -19,7 +19,10 @@ extension NodeLanes {
             var expanded = 0
             for entry in entries {
                 guard expanded < maxBytes else { break }
-                let changes = try engine.changes(of: entry, view)
+                guard let changes = try engine.changes(of: entry, view) else {
+                    if batch.through == index { return nil }
+                    break
+                }
                 if !changes.isEmpty { batch.entries.append(ChangeBatch.Entry(index: entry.index, changes: changes)) }
                 expanded += changes.reduce(0) { $0 + $1.bytes }
                 batch.through = entry.index

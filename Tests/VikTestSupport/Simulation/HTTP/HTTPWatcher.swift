@@ -157,7 +157,8 @@ final class HTTPWatcher {
 
     private func checkIsGone(at process: SimulatedProcess) {
         simulation.coverage[.goneWatches] += 1
-        if max(process.log.base.index, process.engine.installedIndex) <= position {
+        // A full disk costs the effects of large deletes.
+        if !workload.profile.fillsDisks, max(process.log.base.index, process.engine.installedIndex) <= position {
             simulation.fail("\(process.node.nodeName) calls entry \(position + 1) gone, but has it")
         }
     }

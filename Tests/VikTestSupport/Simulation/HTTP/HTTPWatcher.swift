@@ -146,7 +146,7 @@ final class HTTPWatcher {
         case 410 where !wantsState:
             checkIsGone(at: process)
             // The client reads the state by other means.
-            position = workload.acknowledged
+            position = simulation.oracle.committedIndex
             (since, lastEventID) = ("\(position)", "")
         case 503 where !workload.profile.isTimely || response.string("code") != "not_ready": break
         case 503 where process.isStopping || !process.shell.core.mayServeReads || kind == .poll: break

@@ -71,7 +71,7 @@ final class HTTPWorkload {
         _ request: HTTPCall, at node: SimulatedNode, redirects: Int = 3, _ done: @escaping (SimulatedResponse?) -> Void
     ) {
         let (process, trouble) = (node.process?.number ?? 0, request.mayBreak ? trouble(scale: 300) : .init())
-        let kept = idle.removeValue(forKey: process).flatMap { $0.isOpen ? $0 : nil }
+        let kept = idle.removeValue(forKey: process).flatMap { $0.isReusable ? $0 : nil }
         guard let connection = kept ?? connect(to: node) else { return simulation.schedule(after: 1_000) { done(nil) } }
         var (parser, body, isOver) = (ResponseParser(), [UInt8](), false)
         simulation.trace.note(20, UInt64(node.position), text: "\(node.nodeName) gets \(request.brief)")
@@ -86,7 +86,9 @@ final class HTTPWorkload {
             guard parser.isComplete, var response = parser.response else { return }
             (isOver, response.body) = (true, String(decoding: body, as: UTF8.self))
             connection.finish()
-            if response.header("Connection") == nil, trouble.breaksInResponse == nil, idle[process] == nil {
+            if connection.isReusable, response.header("Connection") == nil, trouble.breaksInResponse == nil,
+                idle[process] == nil
+            {
                 idle[process] = connection
             } else {
                 connection.close()

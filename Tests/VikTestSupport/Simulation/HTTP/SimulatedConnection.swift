@@ -31,6 +31,7 @@ final class SimulatedConnection: ChannelOutboundHandler {
 
     private var trouble = Trouble()
     private var isStream = false
+    private var isSending = false
     private var receivedBytes = 0
     /// Gets the response's bytes, then nil if the connection ends. Nil between requests.
     private var receive: ((ByteBuffer?) -> Void)?
@@ -53,12 +54,15 @@ final class SimulatedConnection: ChannelOutboundHandler {
         }
     }
 
-    var isOpen: Bool { gateway != nil && !isOutputClosed }
+    private var isOpen: Bool { gateway != nil && !isOutputClosed }
+    /// A response may arrive before the whole request is sent.
+    var isReusable: Bool { isOpen && !isSending }
 
     // MARK: The client's side
 
     func send(_ request: ByteBuffer, isStream: Bool, _ trouble: Trouble, receive: @escaping (ByteBuffer?) -> Void) {
         (self.trouble, self.isStream, self.receive, receivedBytes) = (trouble, isStream, receive, 0)
+        isSending = true
         var request = request
         if let count = trouble.breaksInRequest { request.moveWriterIndex(to: min(count, request.writerIndex)) }
         sendPiece(of: request)
@@ -73,7 +77,7 @@ final class SimulatedConnection: ChannelOutboundHandler {
             if count > 0 { channel.pipeline.fireChannelRead(rest.readSlice(length: count)!) }
             channel.pipeline.fireChannelReadComplete()
             if rest.readableBytes > 0 { return sendPiece(of: rest) }
-            if trouble.breaksInRequest != nil { breakOff() }
+            if trouble.breaksInRequest != nil { breakOff() } else { isSending = false }
         }
     }
 

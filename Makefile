@@ -2,7 +2,7 @@
 
 export SWIFT ?= swift
 
-.PHONY: build run test lint api-check monitoring-check ui-check dist deb deb-check install-check \
+.PHONY: build run test lint python-check api-check monitoring-check ui-check dist deb deb-check install-check \
 	upgrade-check soak coverage sanitize bench docs format clean
 
 build:
@@ -27,6 +27,10 @@ test:
 lint:
 	@scripts/prerequisites.sh build
 	@scripts/lint.sh
+
+python-check:
+	@scripts/prerequisites.sh python-check
+	@scripts/python-check.sh
 
 # Whether docs/openapi.yaml and the node agree.
 api-check: build
@@ -96,4 +100,4 @@ format:
 # Keeps the data of `make run`; remove ./data by hand.
 clean:
 	rm -rf .build .build-coverage .build-thread .build-address .build-docs .build-api .build-upgrade \
-		.build-dist dist vikdb vikbench
+		.build-python .build-dist dist vikdb vikbench

@@ -22,7 +22,9 @@ case $task in
         PATH=$PATH:/usr/sbin command -v nginx >/dev/null || packages+=(nginx-light)
         command -v openssl >/dev/null || packages+=(openssl)
         ;;
-    api-check | monitoring-check) python3 -c 'import ensurepip, venv' 2>/dev/null || packages+=(python3-venv) ;;&
+    api-check | monitoring-check | python-check)
+        python3 -c 'import ensurepip, venv' 2>/dev/null || packages+=(python3-venv)
+        ;;&
     ui-check)
         command -v chromium >/dev/null && command -v chromedriver >/dev/null || packages+=(chromium chromium-driver)
         ;;
@@ -36,7 +38,7 @@ case $task in
         command -v dh >/dev/null || packages+=(debhelper)
         command -v lintian >/dev/null || packages+=(lintian)
         ;;
-    install-check) command -v git >/dev/null || packages+=(git) ;;
+    install-check | python-check) command -v git >/dev/null || packages+=(git) ;;
     deb-check)
         PATH=$PATH:/usr/sbin command -v debootstrap >/dev/null || packages+=(debootstrap)
         command -v python3 >/dev/null || packages+=(python3)

@@ -70,7 +70,6 @@ def measure_expiry(cluster: Cluster, keys: int) -> None:
     for first in range(0, keys, BATCH):
         client.put_all("due/", range(first, first + BATCH), ttl=max(1, round(due - time.monotonic(), 3)))
     time.sleep(max(0, due - 0.9 - time.monotonic()))
-    late: list[float] = []
     with slowest_request(leader) as slowest:
         locks = multiprocessing.Pipe()
         holder = multiprocessing.Process(target=abandon_locks, args=(leader, locks[1]))
@@ -78,9 +77,10 @@ def measure_expiry(cluster: Cluster, keys: int) -> None:
         wait_for("expiry", lambda: leader.metric("vikdb_ended_keys_total") >= keys)
         seconds = time.monotonic() - due
         locks[0].send(None)
-        late = locks[0].recv()
+        late: list[float] = locks[0].recv()
         holder.join()
-    print(f"{keys:,} keys due at once expire at {keys / seconds:,.0f} a second; the slowest put takes {slowest[0]:.0f} ms")
+    print(f"{keys:,} keys due at once expire at {keys / seconds:,.0f} a second; "
+          f"the slowest put takes {slowest[0]:.0f} ms")
     print(f"{len(late)} leases that end meanwhile are at most {max(late):.0f} ms late")
 
 
@@ -137,7 +137,8 @@ def measure_resuming(cluster: Cluster, clients: int) -> None:
     ]:
         with slowest_request(leader) as slowest:
             served, seconds = watch_until(leader, queries, b'"change"')
-        print(f"{name} resume after 40,000 writes: {served:,} in {seconds:.2f} s; the slowest put takes {slowest[0]:.0f} ms")
+        print(f"{name} resume after 40,000 writes: {served:,} in {seconds:.2f} s; "
+              f"the slowest put takes {slowest[0]:.0f} ms")
 
 
 def watch_until(node: Node, queries: list[str], marker: bytes) -> tuple[int, float]:

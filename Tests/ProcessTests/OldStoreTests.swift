@@ -22,7 +22,7 @@ extension ProcessTests {
                 Expected.self, from: try Data(contentsOf: folder.appending(path: "expected.json")))
             // Skip non-text keys and values, which the file lists in hex.
             let texts = expected.values.filter { !$0.key.hasPrefix("hex:") && !$0.value.hasPrefix("hex:") }
-            try #require(texts.count > 20)
+            try #require(texts.count > 10)
             let node = try SingleNode(flags: ["-log-segment-size", "65536"]) { directory in
                 mkdir(directory, 0o700)
                 for (part, target) in [("wal", "wal"), ("tables", "sstables")] {

@@ -89,6 +89,8 @@ extension Simulation {
     ///
     /// - Returns: the oracle for the new cluster; nil if there is nothing to recover.
     private func recover(_ node: SimulatedNode, on disk: MemoryFileSystem) -> SafetyOracle? {
+        // Recovery writes tables, so the operator makes room first.
+        disk.capacity = .max
         let last: LogPlace
         let index: LogIndex
         do throws(StorageError) {

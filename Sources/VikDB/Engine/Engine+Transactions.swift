@@ -192,10 +192,9 @@ extension Engine {
             case .command: return try Command.changes(in: entry.payload)
             case .transaction, .clock, .lease: break
             }
-            let key = withUnsafeBytes(of: entry.index.bigEndian) { Array($0) }
             let stored: StoredValue?
             do throws(StorageError) {
-                stored = try view.get(.effects, key)
+                stored = try view.effects(of: entry.index)
             } catch {
                 throw WireError.invalid("\(error)")
             }

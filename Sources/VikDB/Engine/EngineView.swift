@@ -58,6 +58,17 @@ package struct EngineView: Sendable {
         return try state.find(target)
     }
 
+    /// The stored ``TransactionEffects`` of an entry, or at least their first `valueBytes` bytes.
+    func effects(of entry: LogIndex, valueBytes: Int = .max) throws(StorageError) -> StoredValue? {
+        let key = withUnsafeBytes(of: entry.bigEndian) { Array($0) }
+        return try state.find(SearchKey(.effects, key, bound: index, valueBytes: valueBytes))
+    }
+
+    /// Whether a full disk has cost the record of an entry's effects.
+    package func hasTrimmedEffects(of entry: LogIndex) throws(StorageError) -> Bool {
+        try effects(of: entry, valueBytes: TransactionEffects.trimmed.count + 1)?.bytes == TransactionEffects.trimmed
+    }
+
     /// Loads the cache with the blocks needed to look up `key` and read the first `valueBytes` bytes of its value.
     func warm(_ key: [UInt8], valueBytes: Int) throws(StorageError) {
         _ = try state.find(SearchKey(.user, key, bound: index, valueBytes: valueBytes))

@@ -301,11 +301,13 @@ struct ReclaimTests {
         let deletion = try #require(log.entries.last)
         #expect(try engine.changes(of: deletion, engine.view())?.count == Self.keys)
         #expect(engine.statistics.tableBytes > 30_000)
+        #expect(try !engine.view().hasTrimmedEffects(of: deletion.index))
 
         engine.trimEffects(true)
         engine.requestMerge()
         try engine.runJobs()
         #expect(try engine.changes(of: deletion, engine.view()) == nil)
+        #expect(try engine.view().hasTrimmedEffects(of: deletion.index))
         #expect(engine.statistics.tableBytes < 1_000)
         #expect(try TableBytes(in: "/db", fileSystem).version == 6)
     }

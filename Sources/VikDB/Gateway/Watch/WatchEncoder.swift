@@ -66,7 +66,8 @@ struct WatchEncoder {
     /// - Parameter pause: milliseconds to wait before reconnecting.
     mutating func end(_ reason: WatchEnd, at id: LogIndex?, pause: Int) {
         if format == .events { bytes.writeString("retry: \(pause)\n") }
-        begin(#"{"type":"end","code":"#, resumingAt: nil)
+        // Only a request for exactly the missing entry is rejected at once, so a browser must resume from there.
+        begin(#"{"type":"end","code":"#, resumingAt: reason == .gone ? id : nil)
         bytes.writeString(#""\#(reason.rawValue)""#)
         if let id { bytes.writeString(#","id":\#(id)"#) }
         bytes.writeString(#","retry_ms":\#(pause)"#)

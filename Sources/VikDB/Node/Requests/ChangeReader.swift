@@ -6,7 +6,7 @@ extension NodeLanes {
     /// The changes made by the applied entries after `index`. May block.
     ///
     /// - Parameter maxBytes: limits the entries read and, separately, the changes that they expand to, since a small
-    ///   entry can delete a thousand keys. Either may be exceeded by one entry. With 0, nothing is read.
+    ///   entry can delete a thousand keys. Either may be exceeded by one entry. With 0, no entry is read.
     /// - Returns: nil if the node no longer has the next entry or its effects, or has not reached `index`.
     func changes(after index: LogIndex, maxBytes: Int) throws(StorageError) -> ChangeBatch? {
         let view = engine.view()
@@ -29,6 +29,8 @@ extension NodeLanes {
             }
             // The changes of commands are slices of the entries.
             batch.bytes = max(expanded, entries.reduce(0) { $0 + $1.bytes.readableBytes })
+        } else if try view.hasTrimmedEffects(of: index + 1) {
+            return nil
         }
         // A transaction's effects are discarded with its entry, which may have happened in the meantime. Also, a
         // snapshot installation may have replaced the tables but not yet the log, whose tail was never committed.

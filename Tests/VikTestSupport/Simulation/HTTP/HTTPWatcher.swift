@@ -210,7 +210,7 @@ final class HTTPWatcher {
             advance(to: id)
         case "end":
             if start.string("code") == "gone", items == nil { checkIsGone(at: process) }
-            guard id > position, kind == .stream else { return }
+            guard id > position, kind == .stream || start.string("code") == "gone" else { return }
             if items != nil || (position..<id).contains(where: { expectedLine(at: $0 + 1) != nil }) {
                 simulation.fail("a watcher at \(position) is told to resume after \(id)")
             }

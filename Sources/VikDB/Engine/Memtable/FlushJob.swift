@@ -20,7 +20,8 @@ struct FlushJob {
             while cursor.isValid {
                 let written = cursor.key
                 if trimsEffects, TransactionEffects.isLarge(written, cursor.value) {
-                    try TransactionEffects.trimmed.span.withUnsafeBytes { mark throws(StorageError) in
+                    let trimmed = TransactionEffects.trimmed
+                    try trimmed.span.withUnsafeBytes { mark throws(StorageError) in
                         try new.writer.add(written, mark)
                     }
                 } else {

@@ -72,7 +72,8 @@ final class MergeJob {
 
     private func write(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) throws(StorageError) {
         guard trimsEffects, TransactionEffects.isLarge(key, value) else { return try output.add(key, value) }
-        try TransactionEffects.trimmed.span.withUnsafeBytes { mark throws(StorageError) in try output.add(key, mark) }
+        let trimmed = TransactionEffects.trimmed
+        try trimmed.span.withUnsafeBytes { mark throws(StorageError) in try output.add(key, mark) }
     }
 
     private func isNeeded(_ key: UnsafeRawBufferPointer) -> Bool {

@@ -117,7 +117,7 @@ import VikWire
         #expect(try store.engine.view().items().isEmpty)
     }
 
-    @Test func oneEntryExaminesAThousandRecords() throws {
+    @Test func aCleanupEntryExaminesAtMostAThousandRecords() throws {
         let store = try Store()
         for first in [0, 1_000] { try store.put(first..<first + 1_000, .limited(60_000)) }
         for _ in 0..<2 {

@@ -13,7 +13,7 @@ import VikWire
     }
 
     /// Fills a lease to its key limit. Overwritten keys no longer count, but the lease is not notified of overwrites.
-    @Test(arguments: [Level.idempotencyKeys, .cleanup]) func aLeaseHasAThousandKeys(level: Level) throws {
+    @Test(arguments: [Level.idempotencyKeys, .cleanup]) func aLeaseHoldsAtMostAThousandKeys(level: Level) throws {
         let engine = try Engine.open()
         var index: LogIndex = 0
         func apply(_ kind: EntryKind, _ payload: ByteBuffer) throws -> CommandResult? {

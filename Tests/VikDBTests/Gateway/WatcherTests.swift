@@ -61,7 +61,7 @@ import VikWire
         }
     }
 
-    @Test func aStreamNeverEndsInTheMiddleOfALine() throws {
+    @Test func aStreamStoppedInsideALineIsAborted() throws {
         var watcher = try Self.watcher("since=1")
         _ = watcher.start(at: 1, inCluster: 7)
         let window = Self.window([2: ["a": String(repeating: "v", count: 300)]])

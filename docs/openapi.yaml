@@ -1,3 +1,9 @@
+# Client generators read less of JSON Schema than validators do. For their sake:
+#
+# - A `oneOf` or `anyOf` that only constrains a type is wrapped in `allOf`, so that it is not taken for a union.
+# - A schema that renames another or adds fields to it uses `allOf`, because keywords beside `$ref` are ignored.
+# - An optional `const: true` also has `type: boolean`.
+# - Responses to `HEAD` have no `content`. Nor has `/openapi.yaml`, because its media type is not supported.
 openapi: 3.1.0
 info:
   title: VikDB
@@ -114,10 +120,10 @@ paths:
           schema: {type: integer, minimum: 1, maximum: 300}
         - $ref: "#/components/parameters/IfMatch"
         - $ref: "#/components/parameters/IfNoneMatch"
-      responses: &readKeyResponses
+      responses:
         "200":
           description: "The value. With `expires_in`, the response has `Cache-Control: no-store`."
-          headers:
+          headers: &readKeyHeaders
             ETag: {$ref: "#/components/headers/ETag"}
             Vik-Expires-In: {$ref: "#/components/headers/ExpiresIn"}
             Vik-Lease: {$ref: "#/components/headers/Lease"}
@@ -150,7 +156,21 @@ paths:
       tags: [keys]
       summary: Same as `GET`, without the body
       parameters: *readKeyParameters
-      responses: *readKeyResponses
+      responses:
+        "200":
+          description: As for `GET`.
+          headers: *readKeyHeaders
+        "304": {$ref: "#/components/responses/NotModified"}
+        "400": {$ref: "#/components/responses/NoBody"}
+        "403": {$ref: "#/components/responses/NoBody"}
+        "404": {$ref: "#/components/responses/NoBody"}
+        "408": {$ref: "#/components/responses/NoBody"}
+        "412": {$ref: "#/components/responses/NoBodyPreconditionFailed"}
+        "413": {$ref: "#/components/responses/NoBody"}
+        "417": {$ref: "#/components/responses/NoBody"}
+        "429": {$ref: "#/components/responses/NoBodyRetry"}
+        "431": {$ref: "#/components/responses/NoBody"}
+        "503": {$ref: "#/components/responses/NoBodyRetry"}
     delete:
       operationId: deleteKey
       tags: [keys]
@@ -302,7 +322,7 @@ paths:
             on timeout.
           schema: {type: integer, minimum: 1, maximum: 300}
         - $ref: "#/components/parameters/Encoding"
-      responses: &watchResponses
+      responses:
         "200":
           description: The changes, one object per log entry.
           content:
@@ -343,7 +363,17 @@ paths:
       tags: [keys]
       summary: Same as `GET`, without the body
       parameters: *watchParameters
-      responses: *watchResponses
+      responses:
+        "200": {$ref: "#/components/responses/NoBody"}
+        "400": {$ref: "#/components/responses/NoBody"}
+        "403": {$ref: "#/components/responses/NoBody"}
+        "408": {$ref: "#/components/responses/NoBody"}
+        "410": {$ref: "#/components/responses/NoBody"}
+        "413": {$ref: "#/components/responses/NoBody"}
+        "417": {$ref: "#/components/responses/NoBody"}
+        "429": {$ref: "#/components/responses/NoBodyRetry"}
+        "431": {$ref: "#/components/responses/NoBody"}
+        "503": {$ref: "#/components/responses/NoBodyRetry"}
 
   /kv/range:
     get:
@@ -384,7 +414,7 @@ paths:
         - $ref: "#/components/parameters/Encoding"
         - $ref: "#/components/parameters/Consistency"
         - $ref: "#/components/parameters/MinIndex"
-      responses: &readRangeResponses
+      responses:
         "200": {$ref: "#/components/responses/Range"}
         "307":
           description: "`other_node`: another node holds the pinned state. Send the same request there."
@@ -415,7 +445,18 @@ paths:
       tags: [keys]
       summary: Same as `GET`, without the body
       parameters: *readRangeParameters
-      responses: *readRangeResponses
+      responses:
+        "200": {$ref: "#/components/responses/NoBody"}
+        "307": {$ref: "#/components/responses/NoBodyRedirect"}
+        "400": {$ref: "#/components/responses/NoBody"}
+        "403": {$ref: "#/components/responses/NoBody"}
+        "408": {$ref: "#/components/responses/NoBody"}
+        "410": {$ref: "#/components/responses/NoBody"}
+        "413": {$ref: "#/components/responses/NoBody"}
+        "417": {$ref: "#/components/responses/NoBody"}
+        "429": {$ref: "#/components/responses/NoBodyRetry"}
+        "431": {$ref: "#/components/responses/NoBody"}
+        "503": {$ref: "#/components/responses/NoBodyRetry"}
     post:
       operationId: postRange
       tags: [keys]
@@ -534,9 +575,10 @@ paths:
               schema:
                 type: object
                 required: [success, succeeded, results]
-                oneOf:
-                  - required: [version]
-                  - required: [index]
+                allOf:
+                  - oneOf:
+                      - required: [version]
+                      - required: [index]
                 properties:
                   success: {const: true}
                   succeeded: {type: boolean, description: "`true` if `then` was chosen, `false` if `else` was."}
@@ -634,7 +676,7 @@ paths:
           schema: {type: integer, minimum: 1, maximum: 1000, default: 1000}
         - $ref: "#/components/parameters/Consistency"
         - $ref: "#/components/parameters/MinIndex"
-      responses: &leasesResponses
+      responses:
         "200":
           description: The leases, ordered by id.
           content:
@@ -662,7 +704,16 @@ paths:
       tags: [leases]
       summary: Same as `GET`, without the body
       parameters: *leasesParameters
-      responses: *leasesResponses
+      responses: &headLeasesResponses
+        "200": {$ref: "#/components/responses/NoBody"}
+        "400": {$ref: "#/components/responses/NoBody"}
+        "403": {$ref: "#/components/responses/NoBody"}
+        "408": {$ref: "#/components/responses/NoBody"}
+        "413": {$ref: "#/components/responses/NoBody"}
+        "417": {$ref: "#/components/responses/NoBody"}
+        "429": {$ref: "#/components/responses/NoBodyRetry"}
+        "431": {$ref: "#/components/responses/NoBody"}
+        "503": {$ref: "#/components/responses/NoBodyRetry"}
 
   /lease/renew:
     post:
@@ -723,20 +774,21 @@ paths:
       parameters: &leaseParameters
         - $ref: "#/components/parameters/Consistency"
         - $ref: "#/components/parameters/MinIndex"
-      responses: &leaseResponses
+      responses:
         "200":
           description: The lease.
           content:
             application/json:
               schema:
-                $ref: "#/components/schemas/Lease"
-                required: [success, keys, index]
-                properties:
-                  success: {const: true}
-                  keys:
-                    type: array
-                    items: {$ref: "#/components/schemas/Key"}
-                  index: {$ref: "#/components/schemas/ReadIndex"}
+                allOf:
+                  - $ref: "#/components/schemas/Lease"
+                  - required: [success, keys, index]
+                    properties:
+                      success: {const: true}
+                      keys:
+                        type: array
+                        items: {$ref: "#/components/schemas/Key"}
+                      index: {$ref: "#/components/schemas/ReadIndex"}
         "400": {$ref: "#/components/responses/BadRequest"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/LeaseNotFound"}
@@ -751,7 +803,17 @@ paths:
       tags: [leases]
       summary: Same as `GET`, without the body
       parameters: *leaseParameters
-      responses: *leaseResponses
+      responses:
+        "200": {$ref: "#/components/responses/NoBody"}
+        "400": {$ref: "#/components/responses/NoBody"}
+        "403": {$ref: "#/components/responses/NoBody"}
+        "404": {$ref: "#/components/responses/NoBody"}
+        "408": {$ref: "#/components/responses/NoBody"}
+        "413": {$ref: "#/components/responses/NoBody"}
+        "417": {$ref: "#/components/responses/NoBody"}
+        "429": {$ref: "#/components/responses/NoBodyRetry"}
+        "431": {$ref: "#/components/responses/NoBody"}
+        "503": {$ref: "#/components/responses/NoBodyRetry"}
     delete:
       operationId: endLease
       tags: [leases]
@@ -824,8 +886,8 @@ paths:
       requestBody:
         description: Up to 1 MiB (`-max-value-bytes`). Any `Content-Type` is accepted, but it is not stored.
         content:
-          "*/*":
-            schema: {maxLength: 1048576}
+          application/octet-stream:
+            schema: {type: string, format: binary, maxLength: 1048576}
             example: my-value
       responses:
         "200": {$ref: "#/components/responses/Stored"}
@@ -850,10 +912,10 @@ paths:
       tags: [keys]
       summary: Read a key, with its value as the body
       parameters: *readKeyParameters
-      responses: &readRawResponses
+      responses:
         "200":
           description: The value.
-          headers:
+          headers: &readRawHeaders
             ETag: {$ref: "#/components/headers/ETag"}
             Vik-Index:
               description: Log index at which the read was served.
@@ -874,6 +936,7 @@ paths:
               schema: {type: string}
           content:
             application/octet-stream:
+              schema: {type: string, format: binary}
               example: my-value
         "304": {$ref: "#/components/responses/NotModified"}
         "400": {$ref: "#/components/responses/BadRequest"}
@@ -891,7 +954,21 @@ paths:
       tags: [keys]
       summary: Same as `GET`, without the body
       parameters: *readKeyParameters
-      responses: *readRawResponses
+      responses:
+        "200":
+          description: As for `GET`.
+          headers: *readRawHeaders
+        "304": {$ref: "#/components/responses/NotModified"}
+        "400": {$ref: "#/components/responses/NoBody"}
+        "403": {$ref: "#/components/responses/NoBody"}
+        "404": {$ref: "#/components/responses/NoBody"}
+        "408": {$ref: "#/components/responses/NoBody"}
+        "412": {$ref: "#/components/responses/NoBodyPreconditionFailed"}
+        "413": {$ref: "#/components/responses/NoBody"}
+        "417": {$ref: "#/components/responses/NoBody"}
+        "429": {$ref: "#/components/responses/NoBodyRetry"}
+        "431": {$ref: "#/components/responses/NoBody"}
+        "503": {$ref: "#/components/responses/NoBodyRetry"}
     delete:
       operationId: deleteRaw
       tags: [keys]
@@ -904,7 +981,7 @@ paths:
       operationId: getHealth
       tags: [node]
       summary: Get the node's health and storage sizes
-      responses: &healthResponses
+      responses:
         "200":
           description: The node can serve.
           content:
@@ -931,17 +1008,25 @@ paths:
       operationId: headHealth
       tags: [node]
       summary: Same as `GET`, without the body
-      responses: *healthResponses
+      responses: &headHealthResponses
+        "200": {$ref: "#/components/responses/NoBody"}
+        "400": {$ref: "#/components/responses/NoBody"}
+        "403": {$ref: "#/components/responses/NoBody"}
+        "408": {$ref: "#/components/responses/NoBody"}
+        "413": {$ref: "#/components/responses/NoBody"}
+        "417": {$ref: "#/components/responses/NoBody"}
+        "431": {$ref: "#/components/responses/NoBody"}
+        "503": {$ref: "#/components/responses/NoBody"}
 
   /livez:
     get:
       operationId: getLivez
       tags: [node]
       summary: Liveness probe
-      responses: &livezResponses
+      responses:
         "200":
           description: The node is running.
-          headers:
+          headers: &livezHeaders
             Vik-Level:
               description: The cluster's feature level. `Idempotency-Key` needs level 4.
               required: true
@@ -965,14 +1050,24 @@ paths:
       operationId: headLivez
       tags: [node]
       summary: Same as `GET`, without the body
-      responses: *livezResponses
+      responses:
+        "200":
+          description: As for `GET`.
+          headers: *livezHeaders
+        "400": {$ref: "#/components/responses/NoBody"}
+        "403": {$ref: "#/components/responses/NoBody"}
+        "408": {$ref: "#/components/responses/NoBody"}
+        "413": {$ref: "#/components/responses/NoBody"}
+        "417": {$ref: "#/components/responses/NoBody"}
+        "431": {$ref: "#/components/responses/NoBody"}
+        "503": {$ref: "#/components/responses/NoBody"}
 
   /readyz:
     get:
       operationId: getReadyz
       tags: [node]
       summary: Readiness probe
-      responses: &readyzResponses
+      responses:
         "200":
           description: The node is ready for clients. The body has one line per check.
           content:
@@ -996,14 +1091,14 @@ paths:
       operationId: headReadyz
       tags: [node]
       summary: Same as `GET`, without the body
-      responses: *readyzResponses
+      responses: *headHealthResponses
 
   /metrics:
     get:
       operationId: getMetrics
       tags: [node]
       summary: Metrics in the Prometheus text format
-      responses: &metricsResponses
+      responses:
         "200":
           description: The metrics.
           content:
@@ -1023,19 +1118,23 @@ paths:
       operationId: headMetrics
       tags: [node]
       summary: Same as `GET`, without the body
-      responses: *metricsResponses
+      responses:
+        "200": {$ref: "#/components/responses/NoBody"}
+        "400": {$ref: "#/components/responses/NoBody"}
+        "403": {$ref: "#/components/responses/NoBody"}
+        "408": {$ref: "#/components/responses/NoBody"}
+        "413": {$ref: "#/components/responses/NoBody"}
+        "417": {$ref: "#/components/responses/NoBody"}
+        "431": {$ref: "#/components/responses/NoBody"}
 
   /openapi.yaml:
     get:
       operationId: getDescription
       tags: [node]
       summary: This document
-      responses: &descriptionResponses
+      responses:
         "200":
-          description: The document.
-          content:
-            application/yaml:
-              schema: {type: object}
+          description: The document, as `application/yaml`.
         "400": {$ref: "#/components/responses/BadRequest"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
@@ -1048,7 +1147,7 @@ paths:
       operationId: headDescription
       tags: [node]
       summary: Same as `GET`, without the body
-      responses: *descriptionResponses
+      responses: *headLeasesResponses
 
   /ui:
     get:
@@ -1056,7 +1155,7 @@ paths:
       tags: [node]
       summary: A web page that shows the cluster and its keys
       description: Its scripts and styles are under `/ui/`.
-      responses: &pageResponses
+      responses:
         "200":
           description: The page.
           content:
@@ -1074,14 +1173,14 @@ paths:
       operationId: headPage
       tags: [node]
       summary: Same as `GET`, without the body
-      responses: *pageResponses
+      responses: *headLeasesResponses
 
   /cluster/status:
     get:
       operationId: getClusterStatus
       tags: [cluster]
       summary: Get the leader and this node's progress
-      responses: &clusterStatusResponses
+      responses:
         "200":
           description: The state of the cluster, as this node sees it.
           content:
@@ -1121,14 +1220,22 @@ paths:
       operationId: headClusterStatus
       tags: [cluster]
       summary: Same as `GET`, without the body
-      responses: *clusterStatusResponses
+      responses: &headClusterStatusResponses
+        "200": {$ref: "#/components/responses/NoBody"}
+        "400": {$ref: "#/components/responses/NoBody"}
+        "403": {$ref: "#/components/responses/NoBody"}
+        "408": {$ref: "#/components/responses/NoBody"}
+        "413": {$ref: "#/components/responses/NoBody"}
+        "417": {$ref: "#/components/responses/NoBody"}
+        "431": {$ref: "#/components/responses/NoBody"}
+        "503": {$ref: "#/components/responses/NoBodyRetry"}
 
   /cluster/members:
     get:
       operationId: getMembers
       tags: [cluster]
       summary: List the members
-      responses: &membersResponses
+      responses:
         "200":
           description: The members. The leader also reports each follower's progress.
           content:
@@ -1164,7 +1271,7 @@ paths:
       operationId: headMembers
       tags: [cluster]
       summary: Same as `GET`, without the body
-      responses: *membersResponses
+      responses: *headClusterStatusResponses
     post:
       operationId: setMember
       tags: [cluster]
@@ -1189,7 +1296,7 @@ paths:
                   pattern: '^([0-9A-Za-z][0-9A-Za-z._-]{0,252}|\[[0-9A-Fa-f:.]{2,45}\]):[0-9]{1,5}$'
                 voter: {type: boolean, default: true, description: "`false`: a new member stays a learner."}
             example: {node_id: node4, address: "localhost:8087"}
-      responses: &changeResponses
+      responses:
         "200": {$ref: "#/components/responses/Changed"}
         "307": {$ref: "#/components/responses/NotLeader"}
         "400": {$ref: "#/components/responses/BadRequest"}
@@ -1235,7 +1342,7 @@ paths:
       summary: Get another member's `/cluster/status`
       description: |
         The node relays the request, so clients need to reach only one node. Returns 503 if the member does not respond.
-      responses: &memberStatusResponses
+      responses:
         "200":
           description: The state of the cluster, as that member sees it.
           content:
@@ -1253,7 +1360,16 @@ paths:
       operationId: headMemberStatus
       tags: [cluster]
       summary: Same as `GET`, without the body
-      responses: *memberStatusResponses
+      responses: &headMemberStatusResponses
+        "200": {$ref: "#/components/responses/NoBody"}
+        "400": {$ref: "#/components/responses/NoBody"}
+        "403": {$ref: "#/components/responses/NoBody"}
+        "404": {$ref: "#/components/responses/NoBody"}
+        "408": {$ref: "#/components/responses/NoBody"}
+        "413": {$ref: "#/components/responses/NoBody"}
+        "417": {$ref: "#/components/responses/NoBody"}
+        "431": {$ref: "#/components/responses/NoBody"}
+        "503": {$ref: "#/components/responses/NoBodyRetry"}
 
   /cluster/members/{id}/metrics:
     parameters:
@@ -1262,7 +1378,7 @@ paths:
       operationId: getMemberMetrics
       tags: [cluster]
       summary: Get another member's `/metrics`
-      responses: &memberMetricsResponses
+      responses:
         "200":
           description: The metrics of that member.
           content:
@@ -1280,7 +1396,7 @@ paths:
       operationId: headMemberMetrics
       tags: [cluster]
       summary: Same as `GET`, without the body
-      responses: *memberMetricsResponses
+      responses: *headMemberStatusResponses
 
   /cluster/members/{id}:
     parameters:
@@ -1327,7 +1443,7 @@ paths:
       parameters: &readParameters
         - $ref: "#/components/parameters/Consistency"
         - $ref: "#/components/parameters/MinIndex"
-      responses: &stateHashResponses
+      responses:
         "200":
           description: The hash.
           content:
@@ -1353,7 +1469,7 @@ paths:
       tags: [cluster]
       summary: Same as `GET`, without the body
       parameters: *readParameters
-      responses: *stateHashResponses
+      responses: *headLeasesResponses
 
   /cluster/backup:
     get:
@@ -1365,10 +1481,10 @@ paths:
         linearizable unless `consistency=stale`. A node serves one backup at a time; other clients get 503 `busy`. The
         response is chunked, and an aborted backup lacks the final chunk, which curl reports.
       parameters: *readParameters
-      responses: &backupResponses
+      responses:
         "200":
           description: The backup.
-          headers:
+          headers: &backupHeaders
             Vik-Index:
               description: The applied index of the state.
               schema: {$ref: "#/components/schemas/Index"}
@@ -1388,7 +1504,18 @@ paths:
       tags: [cluster]
       summary: Same as `GET`, without the body
       parameters: *readParameters
-      responses: *backupResponses
+      responses:
+        "200":
+          description: As for `GET`.
+          headers: *backupHeaders
+        "400": {$ref: "#/components/responses/NoBody"}
+        "403": {$ref: "#/components/responses/NoBody"}
+        "408": {$ref: "#/components/responses/NoBody"}
+        "413": {$ref: "#/components/responses/NoBody"}
+        "417": {$ref: "#/components/responses/NoBody"}
+        "429": {$ref: "#/components/responses/NoBodyRetry"}
+        "431": {$ref: "#/components/responses/NoBody"}
+        "503": {$ref: "#/components/responses/NoBodyRetry"}
 
   /maintenance/merge:
     post:
@@ -1425,9 +1552,10 @@ components:
         type: string
         minLength: 2
         maxLength: 5464
-        anyOf:
-          - pattern: "^([0-9A-Za-z_-]{4})*([0-9A-Za-z_-]{2}[AEIMQUYcgkosw048]=?|[0-9A-Za-z_-][AQgw](==)?)?$"
-          - pattern: "^([0-9A-Za-z+/]{4})*([0-9A-Za-z+/]{2}[AEIMQUYcgkosw048]=?|[0-9A-Za-z+/][AQgw](==)?)?$"
+        allOf:
+          - anyOf:
+              - pattern: "^([0-9A-Za-z_-]{4})*([0-9A-Za-z_-]{2}[AEIMQUYcgkosw048]=?|[0-9A-Za-z_-][AQgw](==)?)?$"
+              - pattern: "^([0-9A-Za-z+/]{4})*([0-9A-Za-z+/]{2}[AEIMQUYcgkosw048]=?|[0-9A-Za-z+/][AQgw](==)?)?$"
       example: bXkta2V5
     MemberID:
       name: id
@@ -1457,7 +1585,7 @@ components:
       name: If-None-Match
       in: header
       description: Returns 412 if the key exists.
-      schema: {type: string, enum: ["*"]}
+      schema: {type: string, enum: ["*"], x-enum-varnames: [ANY]}
     Forward:
       name: forward
       in: query
@@ -1477,8 +1605,8 @@ components:
       in: header
       description: |
         Makes the write take effect once, however often and wherever it is sent. The key is 1 to 255 ASCII characters;
-        surrounding quotes are ignored. The header has no effect on reads and lease renewals, nor on other lease requests
-        below level 5.
+        surrounding quotes are ignored. The header has no effect on reads and lease renewals, nor on other lease
+        requests below level 5.
       schema: {type: string, minLength: 1, maxLength: 255, pattern: '^[!#-~]([ -~]*[!#-~])?$'}
       example: 3b241101-e2bb-4255-8caf-4136c566a962
     IdempotencySince:
@@ -1576,9 +1704,10 @@ components:
           schema:
             type: object
             required: [success, index]
-            oneOf:
-              - required: [items]
-              - required: [count]
+            allOf:
+              - oneOf:
+                  - required: [items]
+                  - required: [count]
             properties:
               success: {const: true}
               items:
@@ -1612,6 +1741,20 @@ components:
               success: {const: true}
               version: {$ref: "#/components/schemas/Version"}
           example: {success: true, version: 1003}
+    NoBody:
+      description: As for `GET`.
+    NoBodyRedirect:
+      description: As for `GET`.
+      headers:
+        Location: {$ref: "#/components/headers/Location"}
+    NoBodyPreconditionFailed:
+      description: As for `GET`.
+      headers:
+        ETag: {$ref: "#/components/headers/ETag"}
+    NoBodyRetry:
+      description: As for `GET`.
+      headers:
+        Retry-After: {$ref: "#/components/headers/RetryAfter"}
     NotModified:
       description: The client already has this version.
       headers:
@@ -1906,24 +2049,24 @@ components:
       contentEncoding: base64
       pattern: "^([0-9A-Za-z+/]{4})*([0-9A-Za-z+/]{2}[AEIMQUYcgkosw048]=|[0-9A-Za-z+/][AQgw]==)?$"
     Key:
-      $ref: "#/components/schemas/Base64"
+      allOf: [{$ref: "#/components/schemas/Base64"}]
       description: 1 to 4,096 bytes (`-max-key-bytes`) in Base64.
       minLength: 4
       maxLength: 5464
     Value:
-      $ref: "#/components/schemas/Base64"
+      allOf: [{$ref: "#/components/schemas/Base64"}]
       description: 1 MiB at most (`-max-value-bytes`), in Base64.
       maxLength: 1398104
     StartKey:
-      $ref: "#/components/schemas/Base64"
+      allOf: [{$ref: "#/components/schemas/Base64"}]
       description: Inclusive start, in Base64. If empty or missing, the range starts at the first key.
       maxLength: 5464
     EndKey:
-      $ref: "#/components/schemas/Base64"
+      allOf: [{$ref: "#/components/schemas/Base64"}]
       description: Exclusive end, in Base64. If empty or missing, the range includes the last key.
       maxLength: 5464
     KeyPrefix:
-      $ref: "#/components/schemas/Base64"
+      allOf: [{$ref: "#/components/schemas/Base64"}]
       description: Selects all keys with this Base64 prefix. Replaces `start_key` and `end_key`.
       maxLength: 5464
     Bound:
@@ -1935,19 +2078,20 @@ components:
       maxLength: 5464
     EntityTags:
       type: string
-      anyOf:
-        - const: "*"
-        - pattern: '^(W/)?"[!#-~]*"(, *(W/)?"[!#-~]*")*$'
+      allOf:
+        - anyOf:
+            - const: "*"
+            - pattern: '^(W/)?"[!#-~]*"(, *(W/)?"[!#-~]*")*$'
       example: '"7"'
     Index:
       type: integer
       format: int64
       minimum: 0
     Version:
-      $ref: "#/components/schemas/Index"
+      allOf: [{$ref: "#/components/schemas/Index"}]
       description: Index of the log entry that made the change.
     ReadIndex:
-      $ref: "#/components/schemas/Index"
+      allOf: [{$ref: "#/components/schemas/Index"}]
       description: Log index at which the read was served.
     NodeID:
       type: string
@@ -1970,9 +2114,10 @@ components:
       default: 1000
     More:
       description: Present only if the range continues on another page.
+      type: boolean
       const: true
     Next:
-      $ref: "#/components/schemas/Base64"
+      allOf: [{$ref: "#/components/schemas/Base64"}]
       description: With `more`, the start key of the next page or, in descending order, its exclusive end.
     NextPath:
       type: string
@@ -1998,13 +2143,14 @@ components:
           type: array
           maxItems: 128
           items: {$ref: "#/components/schemas/Operation"}
-      anyOf:
-        - required: [then]
-          properties: {then: {minItems: 1}}
-        - required: [else]
-          properties: {else: {minItems: 1}}
-        - required: [if]
-          properties: {if: {minItems: 1}}
+      allOf:
+        - anyOf:
+            - required: [then]
+              properties: {then: {minItems: 1}}
+            - required: [else]
+              properties: {else: {minItems: 1}}
+            - required: [if]
+              properties: {if: {minItems: 1}}
     Condition:
       type: object
       required: [key, target, value]
@@ -2020,21 +2166,23 @@ components:
           enum: [version, created, writes, value, exists]
         op:
           enum: ["==", "!=", "<", ">"]
+          x-enum-varnames: [EQUAL, NOT_EQUAL, LESS, GREATER]
           default: "=="
         value:
           description: A number, a value in Base64, or for `exists` a boolean.
           type: [integer, string, boolean]
-      oneOf:
-        - properties:
-            target: {enum: [version, created, writes]}
-            value: {type: integer, minimum: 0, maximum: 18446744073709551615}
-        - properties:
-            target: {const: value}
-            value: {$ref: "#/components/schemas/Value"}
-        - properties:
-            target: {const: exists}
-            op: {enum: ["==", "!="]}
-            value: {type: boolean}
+      allOf:
+        - oneOf:
+            - properties:
+                target: {enum: [version, created, writes]}
+                value: {type: integer, minimum: 0, maximum: 18446744073709551615}
+            - properties:
+                target: {const: value}
+                value: {$ref: "#/components/schemas/Value"}
+            - properties:
+                target: {const: exists}
+                op: {enum: ["==", "!="]}
+                value: {type: boolean}
     Operation:
       oneOf:
         - title: put
@@ -2084,21 +2232,23 @@ components:
       description: Returns the key's previous record.
     OperationResult:
       oneOf:
-        - title: put or delete
+        - title: put or delete result
           type: object
           required: [op]
           properties:
             op: {enum: [put, delete]}
             previous: {$ref: "#/components/schemas/Record"}
-        - title: delete_range
+        - title: delete_range result
           type: object
           required: [op, deleted]
           properties:
             op: {const: delete_range}
             deleted: {type: integer, minimum: 0, maximum: 1000, description: Number of keys.}
-        - title: get
-          $ref: "#/components/schemas/Record"
-          required: [op]
+        - $ref: "#/components/schemas/GetResult"
+    GetResult:
+      allOf:
+        - $ref: "#/components/schemas/Record"
+        - required: [op]
           properties: {op: {const: get}}
     Record:
       type: object
@@ -2117,10 +2267,12 @@ components:
           description: |
             Replaces the other fields if the response would exceed 4 MiB of values, the node is short of memory for
             responses, or the response is replayed.
+          type: boolean
           const: true
-      oneOf:
-        - required: [value, version, created, writes]
-        - required: [omitted]
+      allOf:
+        - oneOf:
+            - required: [value, version, created, writes]
+            - required: [omitted]
 
     Health:
       type: object
@@ -2164,6 +2316,7 @@ components:
             replication: {const: true}
             is_leader: {type: boolean}
             stale:
+              type: boolean
               const: true
               description: |
                 Present only if the node's loop has stalled for 2 s. The response then names no leader, `is_leader` is
@@ -2219,6 +2372,7 @@ components:
           description: |
             Present only if another member advertises the same address, so clients cannot be redirected to either. Give
             each its own `-advertise-addr`.
+          type: boolean
           const: true
         role:
           description: |
@@ -2273,6 +2427,7 @@ components:
         Present only if this replays the response to an earlier request with the same `Idempotency-Key`, including a 412
         or an `else` branch. It describes the past: a lock taken by the original request may have expired since. Values
         that a transaction read are not kept and appear as `omitted`.
+      type: boolean
       const: true
     Hint:
       type: string

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Checks that docs/openapi.yaml is valid and that ./vikdb conforms to it: schemathesis sends a node valid and invalid
-# requests for two minutes.
+# Checks that docs/openapi.yaml is valid, that a Python client generated from it works, and that ./vikdb conforms to it:
+# schemathesis sends a node valid and invalid requests for two minutes.
 #
 #     scripts/api-check.sh
 #     VIK_SEED=7 scripts/api-check.sh                                  # different requests
@@ -18,7 +18,7 @@ if [ ! -x vikdb ]; then
     exit 1
 fi
 
-scripts/python-tools.sh "$tools" schemathesis==4.32.5 openapi-spec-validator==0.9.0
+scripts/python-tools.sh "$tools" schemathesis==4.32.5 openapi-spec-validator==0.9.0 openapi-python-client==0.29.1
 
 work=$(mktemp -d)
 node=
@@ -49,6 +49,11 @@ fail() {
 "$tools/bin/openapi-spec-validator" "$document" >"$work/validator.log" 2>&1 \
     || fail validator.log "docs/openapi.yaml is not valid OpenAPI"
 
+# The generator looks for ruff in PATH. It reports an operation or a schema that it leaves out only as a warning.
+PATH=$tools/bin:$PATH openapi-python-client generate --path "$document" --meta none --fail-on-warning \
+    --output-path "$work/vikdb_client" >"$work/generator.log" 2>&1 \
+    || fail generator.log "openapi-python-client cannot generate a complete client from docs/openapi.yaml"
+
 port=$("$tools/bin/python" - <<'END'
 import random
 import socket
@@ -76,6 +81,10 @@ until curl -s -f -m 1 -o "$work/readyz" "$url/readyz"; do
     fi
     sleep 0.1
 done
+
+PYTHONPATH=$work "$tools/bin/python" scripts/client-check.py "$document" "$url" >"$work/client.log" 2>&1 \
+    || fail client.log "The client generated from docs/openapi.yaml does not work"
+cat "$work/client.log"
 
 cat >"$work/hooks.py" <<'END'
 import schemathesis

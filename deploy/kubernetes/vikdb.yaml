@@ -2,6 +2,8 @@
 #
 #     vikdb secret | kubectl create secret generic vikdb --from-file=cluster.secret=/dev/stdin
 #     kubectl apply -f deploy/kubernetes/vikdb.yaml
+#
+# After changing the pod template, apply this file again and run deploy/kubernetes/update.sh.
 
 # For clients: http://vikdb:8080
 apiVersion: v1
@@ -36,6 +38,7 @@ spec:
       port: 8081
       targetPort: replication
 ---
+# Refuses to evict a ready pod while another is down. Both `kubectl drain` and update.sh depend on this.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -56,8 +59,14 @@ metadata:
 spec:
   replicas: 3
   serviceName: vikdb-nodes
-  # The first start needs all nodes at once. Updates still go one node at a time.
+  # No pod is ready until others run, at the first start or after an outage, so none may wait for another.
   podManagementPolicy: Parallel
+  # With Parallel, a RollingUpdate can delete a ready pod while one with a lower number is down, and so lose the
+  # majority. It ignores the disruption budget. update.sh replaces the pods instead.
+  updateStrategy:
+    type: OnDelete
+    # Kubernetes rejects OnDelete for a StatefulSet that still has the defaults of a RollingUpdate.
+    rollingUpdate: null
   minReadySeconds: 10
   selector:
     matchLabels: *labels
@@ -149,7 +158,12 @@ spec:
             - name: secret
               mountPath: /etc/vikdb
               readOnly: true
+            - name: tmp
+              mountPath: /tmp
       volumes:
+        # For commands run with `kubectl exec`: `vikdb watch`, for one, keeps temporary files.
+        - name: tmp
+          emptyDir: {}
         - name: secret
           secret:
             secretName: vikdb

@@ -1,0 +1,54 @@
+#!/usr/bin/env bash
+# Replaces the pods of vikdb.yaml that do not match its current template, one at a time. Safe to interrupt and rerun.
+#
+#     deploy/kubernetes/update.sh
+#     deploy/kubernetes/update.sh --namespace storage        # kubectl options
+#
+# Pods are evicted, not deleted, so the API server enforces the disruption budget, even during a `kubectl drain`.
+set -euo pipefail
+
+readonly options=("$@") label=app.kubernetes.io/name=vikdb
+
+kube() {
+    kubectl "${options[@]}" "$@"
+}
+
+evict() {
+    printf '{"apiVersion":"policy/v1","kind":"Eviction","metadata":{"name":"%s"}}' "$1" \
+        | kube create --raw "/api/v1/namespaces/$namespace/pods/$1/eviction" -f - >/dev/null
+}
+
+reported=
+report() {
+    [ "$1" = "$reported" ] || echo "$1"
+    reported=$1
+}
+
+while true; do
+    state=$(kube get statefulset vikdb -o jsonpath='{.metadata.namespace},{.metadata.generation},{.spec.replicas},'\
+'{.status.observedGeneration},{.status.updateRevision},{.status.updatedReplicas},{.status.availableReplicas}')
+    IFS=, read -r namespace generation replicas observed revision updated available <<<"$state"
+
+    if [ "$observed" != "$generation" ]; then
+        report "Waiting for Kubernetes to notice the change"
+    elif [ "$updated" = "$replicas" ] && [ "$available" = "$replicas" ]; then
+        echo "All $replicas pods are up to date"
+        exit 0
+    else
+        outdated=$(kube get pods -l "$label,controller-revision-hash!=$revision" -o jsonpath='{range .items[*]}'\
+'{.metadata.name},{.status.conditions[?(@.type=="Ready")].status},{.metadata.deletionTimestamp}{"\n"}{end}')
+        progress="Waiting: ${updated:-0} of $replicas pods are up to date, ${available:-0} available"
+        while IFS=, read -r pod ready stopping; do
+            if [ -z "$pod" ] || [ -n "$stopping" ]; then continue; fi
+            # A pod that is already down goes at once, since the update may be what repairs it.
+            if [ "$ready" = True ] && [ "$available" != "$replicas" ]; then continue; fi
+            if refusal=$(evict "$pod" 2>&1); then
+                progress="Replacing $pod"
+                break
+            fi
+            progress="Waiting to replace $pod: $refusal"
+        done <<<"$outdated"
+        report "$progress"
+    fi
+    sleep 2
+done

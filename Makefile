@@ -1,6 +1,8 @@
 # VikDB: `make run` starts a cluster of three, `make test` proves the build. All builds are release builds.
 
 export SWIFT ?= swift
+# Package.swift then asks for exactly the tested versions of its dependencies.
+export VIKDB_PINNED = 1
 
 .PHONY: build run test lint python-check api-check monitoring-check ui-check dist deb deb-check install-check \
 	upgrade-check soak coverage sanitize bench docs format clean

@@ -1,16 +1,29 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
-let strict: [SwiftSetting] = [
-    .swiftLanguageMode(.v6),
-    .enableUpcomingFeature("ExistentialAny"),
-    // A debug build attributes glibc's types to whichever C module a batch of files loads first, and would reject them.
-    .enableUpcomingFeature("MemberImportVisibility", .when(configuration: .release)),
-    .treatAllWarnings(as: .error),
-]
+/// Set by `make`. Packages that depend on this one choose their own versions of the dependencies.
+let isPinned = Context.environment["VIKDB_PINNED"] == "1"
+
+// Another compiler's new warning must not break a user's build. CI sets VIKDB_STRICT.
+#if compiler(>=6.3) && !compiler(>=6.4)
+    let warningsAreErrors = true
+#else
+    let warningsAreErrors = Context.environment["VIKDB_STRICT"] == "1"
+#endif
+
+let language: [SwiftSetting] = [.swiftLanguageMode(.v6), .enableUpcomingFeature("ExistentialAny")]
+// A debug build attributes glibc's types to whichever C module a batch of files loads first, and would reject them.
+let imports: [SwiftSetting] = [.enableUpcomingFeature("MemberImportVisibility", .when(configuration: .release))]
+let warnings: [SwiftSetting] = warningsAreErrors ? [.treatAllWarnings(as: .error)] : []
+let strict = language + imports + warnings
 
 /// The tests' own code is built without optimisation, which takes minutes off a build; what they test is optimised.
 let tests: [SwiftSetting] = strict + [.unsafeFlags(["-Onone"])]
+
+func github(_ repository: String, tested version: Version) -> Package.Dependency {
+    let url = "https://github.com/\(repository).git"
+    return isPinned ? .package(url: url, exact: version) : .package(url: url, from: version)
+}
 
 let nioCore: Target.Dependency = .product(name: "NIOCore", package: "swift-nio")
 let nioPosix: Target.Dependency = .product(name: "NIOPosix", package: "swift-nio")
@@ -26,37 +39,42 @@ let histogram: Target.Dependency = .product(name: "Histogram", package: "hdrhist
 
 let package = Package(
     name: "VikDB",
+    platforms: [.macOS(.v15), .iOS(.v18), .tvOS(.v18), .watchOS(.v11), .visionOS(.v2)],
     products: [
         .executable(name: "vikdb", targets: ["VikDBMain"]),
         .executable(name: "vikbench", targets: ["VikBench"]),
         .library(name: "VikClient", targets: ["VikClient"]),
     ],
     dependencies: [
-        .package(url: "https://github.com/apple/swift-nio.git", exact: "2.101.2"),
-        .package(url: "https://github.com/apple/swift-nio-ssl.git", exact: "2.37.6"),
-        .package(url: "https://github.com/apple/swift-log.git", exact: "1.16.2"),
-        .package(url: "https://github.com/apple/swift-collections.git", exact: "1.6.0"),
-        .package(url: "https://github.com/apple/swift-atomics.git", exact: "1.3.0"),
-        .package(url: "https://github.com/apple/swift-argument-parser.git", exact: "1.8.2"),
-        .package(url: "https://github.com/HdrHistogram/hdrhistogram-swift.git", exact: "0.2.0"),
+        github("apple/swift-nio", tested: "2.101.2"),
+        github("apple/swift-nio-ssl", tested: "2.37.6"),
+        github("apple/swift-log", tested: "1.16.2"),
+        github("apple/swift-collections", tested: "1.6.0"),
+        github("apple/swift-atomics", tested: "1.3.0"),
+        github("apple/swift-argument-parser", tested: "1.8.2"),
+        github("HdrHistogram/hdrhistogram-swift", tested: "0.2.0"),
     ],
     targets: [
-        .systemLibrary(name: "CZlib", pkgConfig: "zlib", providers: [.apt(["zlib1g-dev"])]),
-        .systemLibrary(name: "CDeflate", pkgConfig: "libdeflate", providers: [.apt(["libdeflate-dev"])]),
-        .systemLibrary(name: "COpenSSL", pkgConfig: "libcrypto", providers: [.apt(["libssl-dev"])]),
-        .systemLibrary(name: "CLinux"),
-        .target(name: "CDocuments", exclude: ["ui"]),
-        .target(name: "VikWire", dependencies: ["CZlib", "CDeflate", nioCore], swiftSettings: strict),
+        .systemLibrary(name: "CVikZlib", pkgConfig: "zlib", providers: [.apt(["zlib1g-dev"])]),
+        .systemLibrary(name: "CVikDeflate", pkgConfig: "libdeflate", providers: [.apt(["libdeflate-dev"])]),
+        .systemLibrary(name: "CVikOpenSSL", pkgConfig: "libcrypto", providers: [.apt(["libssl-dev"])]),
+        .systemLibrary(name: "CVikLinux"),
+        .target(name: "CVikDocuments", exclude: ["ui"]),
+        .target(name: "VikWire", dependencies: ["CVikZlib", "CVikDeflate", nioCore], swiftSettings: strict),
         .target(
             name: "VikDB",
             dependencies: [
-                "CDocuments", "CLinux", "COpenSSL", "VikWire", nioCore, nioPosix, nioTLS, nioSSL, nioHTTP1, logging,
-                deque, atomics,
+                "CVikDocuments", "CVikLinux", "CVikOpenSSL", "VikWire", nioCore, nioPosix, nioTLS, nioSSL, nioHTTP1,
+                logging, deque, atomics,
             ],
             swiftSettings: strict),
-        .target(name: "VikClient", dependencies: [nioCore, nioPosix, nioSSL, nioHTTP1], swiftSettings: strict),
+        .target(
+            name: "VikClient", dependencies: [nioCore, nioPosix, nioSSL, nioHTTP1, logging],
+            // In other packages it meets newer dependencies, which may deprecate or move what it uses.
+            swiftSettings: language + (isPinned ? warnings : [])),
         .executableTarget(
-            name: "VikDBMain", dependencies: ["VikClient", "VikDB", "VikWire", nioCore, nioPosix, logging, arguments],
+            name: "VikDBMain",
+            dependencies: ["CVikLinux", "VikClient", "VikDB", "VikWire", nioCore, nioPosix, logging, arguments],
             path: "Sources/vikdb", swiftSettings: strict),
         .executableTarget(
             name: "VikBench",
@@ -85,7 +103,8 @@ let package = Package(
             ],
             swiftSettings: tests),
         .testTarget(
-            name: "VikClientTests", dependencies: ["VikClient", "VikTestSupport", nioCore, nioPosix, nioHTTP1],
+            name: "VikClientTests",
+            dependencies: ["VikClient", "VikTestSupport", nioCore, nioPosix, nioSSL, nioHTTP1, logging],
             swiftSettings: tests),
         .testTarget(
             name: "SimulationTests",

@@ -1,4 +1,4 @@
-import CZlib
+import CVikZlib
 import NIOCore
 
 /// Compresses chunks of a snapshot or blocks of a table, each on its own, in the zlib format (RFC 1950) at the fastest

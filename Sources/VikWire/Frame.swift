@@ -1,5 +1,5 @@
-import CDeflate
-import CZlib
+import CVikDeflate
+import CVikZlib
 import NIOCore
 
 /// A frame of the replication protocol whose checksum was verified, but whose body was not decoded yet.
@@ -217,7 +217,7 @@ package enum Checksum {
 
     /// The checksum of two parts together, given the checksum of each and the size of the second one in bytes.
     package static func crc32Combine(_ first: UInt32, _ second: UInt32, secondBytes: Int) -> UInt32 {
-        UInt32(truncatingIfNeeded: CZlib.crc32_combine(UInt(first), UInt(second), secondBytes))
+        UInt32(truncatingIfNeeded: CVikZlib.crc32_combine(UInt(first), UInt(second), secondBytes))
     }
 
     /// The checksum of the readable bytes of `buffer`.

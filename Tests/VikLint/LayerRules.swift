@@ -34,15 +34,15 @@ package struct LayerRules {
     package static let vikDB = LayerRules([
         Layer(
             "Storage",
-            imports: ["CLinux", "Dispatch", "Glibc", "NIOCore", "VikWire", "DequeModule", "Synchronization"]),
+            imports: ["CVikLinux", "Dispatch", "Glibc", "NIOCore", "VikWire", "DequeModule", "Synchronization"]),
         Layer("Sockets", imports: ["Glibc", "Logging", "NIOCore", "Synchronization"], usesEventLoops: true),
         Layer(
-            "Security", imports: ["COpenSSL", "Glibc", "NIOCore", "NIOSSL", "NIOTLS", "VikWire", "Synchronization"],
+            "Security", imports: ["CVikOpenSSL", "Glibc", "NIOCore", "NIOSSL", "NIOTLS", "VikWire", "Synchronization"],
             usesEventLoops: true),
         Layer("Raft", imports: ["NIOCore", "VikWire", "DequeModule"]),
         Layer("Log", imports: ["Glibc", "NIOCore", "VikWire", "Synchronization"], uses: ["Storage"]),
         Layer(
-            "Engine", imports: ["CLinux", "Glibc", "NIOCore", "VikWire", "Atomics", "Synchronization"],
+            "Engine", imports: ["CVikLinux", "Glibc", "NIOCore", "VikWire", "Atomics", "Synchronization"],
             uses: ["Storage"]),
         Layer(
             "Transport",
@@ -60,7 +60,7 @@ package struct LayerRules {
         Layer(
             "Gateway",
             imports: [
-                "CDocuments", "Glibc", "Logging", "NIOCore", "NIOPosix", "NIOHTTP1", "VikWire", "Synchronization",
+                "CVikDocuments", "Glibc", "Logging", "NIOCore", "NIOPosix", "NIOHTTP1", "VikWire", "Synchronization",
             ],
             // Uses Storage only to write log lines.
             uses: ["Node", "Sockets", "Security", "Storage"],

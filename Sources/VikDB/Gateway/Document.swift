@@ -1,4 +1,4 @@
-import CDocuments
+import CVikDocuments
 
 /// A file embedded in the program: the API description or one of the web page's assets.
 package struct Document: Equatable, Sendable {

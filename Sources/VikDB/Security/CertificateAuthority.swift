@@ -1,4 +1,4 @@
-import COpenSSL
+import CVikOpenSSL
 import Glibc
 
 /// A private CA that signs certificates for nodes and clients (`vikdb certs`).

@@ -1,4 +1,4 @@
-import COpenSSL
+import CVikOpenSSL
 import NIOSSL
 
 /// Reads certificates from a user-supplied file.

@@ -1,4 +1,4 @@
-import COpenSSL
+import CVikOpenSSL
 import VikWire
 
 /// A secret shared by the nodes of a cluster (`proto-spec.md`, Authentication). Neither its description nor its mirror

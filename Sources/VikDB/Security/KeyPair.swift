@@ -1,4 +1,4 @@
-import COpenSSL
+import CVikOpenSSL
 import Glibc
 import NIOSSL
 

@@ -1,4 +1,4 @@
-import COpenSSL
+import CVikOpenSSL
 import Glibc
 
 /// A certificate decoded by OpenSSL. It is immutable, and therefore thread-safe.

@@ -1,4 +1,4 @@
-import COpenSSL
+import CVikOpenSSL
 
 /// SHA-256 (FIPS 180-4).
 package enum SHA256 {

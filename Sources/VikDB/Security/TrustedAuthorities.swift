@@ -1,4 +1,4 @@
-import COpenSSL
+import CVikOpenSSL
 import Glibc
 
 /// Verifies certificates against the CAs that an operator trusts.

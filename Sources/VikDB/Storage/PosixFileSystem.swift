@@ -1,4 +1,4 @@
-import CLinux
+import CVikLinux
 import Glibc
 
 /// The production file system: plain system calls, which block the calling thread.

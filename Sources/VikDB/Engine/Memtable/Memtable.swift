@@ -1,5 +1,5 @@
 import Atomics
-import CLinux
+import CVikLinux
 import Glibc
 import Synchronization
 import VikWire

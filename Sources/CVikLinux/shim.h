@@ -1,3 +1,5 @@
+#include <sys/prctl.h>
+#include <sys/signalfd.h>
 #include <sys/types.h>
 #include <sys/vfs.h>
 
@@ -8,3 +10,7 @@ extern int sync_file_range(int descriptor, __off64_t offset, __off64_t count, un
 
 /* Tells the processor that this address will be read soon. */
 static inline void vik_prefetch(const void *address) { __builtin_prefetch(address); }
+
+/* Swift cannot call prctl, which is variadic. */
+static inline int vik_become_subreaper(void) { return prctl(PR_SET_CHILD_SUBREAPER, 1UL, 0UL, 0UL, 0UL); }
+static inline int vik_set_process_name(const char *name) { return prctl(PR_SET_NAME, name, 0UL, 0UL, 0UL); }

@@ -1,4 +1,4 @@
-#include "CDocuments.h"
+#include "CVikDocuments.h"
 
 #pragma clang diagnostic ignored "-Wc23-extensions"
 

@@ -1,4 +1,8 @@
-import FoundationEssentials
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
 
 /// A type that can be used as a key or a value. Strings are stored as UTF-8, without normalization.
 public protocol VikBytesConvertible: Sendable {

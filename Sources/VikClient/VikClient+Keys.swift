@@ -1,4 +1,8 @@
-import FoundationEssentials
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
 
 extension VikClient {
     /// A key with its value.
@@ -57,8 +61,7 @@ extension VikClient {
     /// Reads a key; nil if it does not exist.
     public func get(_ key: some VikBytesConvertible, consistency: Consistency = .linearizable) async throws -> Entry? {
         do {
-            let request = APIRequest(.get, try Self.path(of: key) + "?consistency=\(consistency.rawValue)")
-            return try await send(request, for: EntryBody.self).entry(key: key.vikBytes)
+            return try await send(.get(key, consistency), for: EntryBody.self).entry(key: key.vikBytes)
         } catch let error as VikError where error.code.rawValue == "key_not_found" {
             return nil
         }
@@ -88,6 +91,7 @@ extension VikClient {
         }
         var request = request
         if let precondition { request.fields = [precondition.field] }
+        request.idempotencyKey = idempotencyKey
         return try await send(request, for: Body.self).version
     }
 
@@ -98,19 +102,29 @@ extension VikClient {
     }
 }
 
+extension APIRequest {
+    package static func get(
+        _ key: some VikBytesConvertible, _ consistency: VikClient.Consistency
+    ) throws(VikError) -> APIRequest {
+        APIRequest(.get, try VikClient.path(of: key) + "?consistency=\(consistency.rawValue)")
+    }
+}
+
 /// The JSON of an entry. Each route leaves out other fields.
 struct EntryBody: Decodable {
-    let key: Data?
-    let value: Data?
-    let version: UInt64?
-    let expiresIn: UInt64?
-    let lease: UInt64?
+    var key: Data?
+    var value: Data?
+    var version: UInt64?
+    var expiresIn: UInt64?
+    var lease: UInt64?
     /// These two are in the results of transactions only.
-    let deleted: Int?
-    let omitted: Bool?
+    var deleted: Int?
+    var omitted: Bool?
 
-    func entry(key known: VikBytes? = nil) throws(VikError) -> VikClient.Entry {
-        guard let key = known ?? key?.vikBytes, let value, let version else { throw .unexpectedResponse() }
+    func entry(key known: VikBytes? = nil, hasValue: Bool = true) throws(VikError) -> VikClient.Entry {
+        guard let key = known ?? key?.vikBytes, let value = hasValue ? value : Data(), let version else {
+            throw .unexpectedResponse()
+        }
         return VikClient.Entry(
             key: key, value: value.vikBytes, version: version, expiresIn: expiresIn.map { .seconds($0) },
             lease: lease.map(VikClient.Lease.init))
@@ -126,6 +140,8 @@ struct OperationBody: Encodable {
     var ttl: Double?
     var lease: UInt64?
     var keepTtl: Bool?
+    var startKey: Data?
+    var endKey: Data?
 
     func expiring(_ expiry: VikClient.Expiry) -> OperationBody {
         var body = self

@@ -1,23 +1,41 @@
-import Glibc
-import Synchronization
+import Logging
 
 extension VikClient {
-    /// The value of a lock's key, for anyone who wonders who holds it: the host name and the process id.
-    package static let lockHolder: String = {
-        var name = [CChar](repeating: 0, count: 256)
-        gethostname(&name, name.count - 1)
-        let bytes = name.prefix { $0 != 0 }.map(UInt8.init(bitPattern:))
-        return "\(String(decoding: bytes, as: UTF8.self)) \(getpid())"
-    }()
+    /// How to take a lock with ``withLock(_:options:_:)``.
+    public struct LockOptions: Sendable {
+        /// How long the lock stays held if this process dies.
+        public var ttl: Duration
+        /// How long to wait for another holder before throwing ``VikError/Code/lockHeld``; nil for no limit.
+        public var wait: Duration?
+        /// If the body returns sooner than this, the lock stays held for the rest, even after this process exits.
+        public var minimumHold = Duration.zero
+        /// Whether the lock survives writes to its key that keep the key's lease, as ``Expiry/unchanged`` does.
+        public var allowsUpdates = false
+        /// Called at most once, with the lock's key, if another client holds it. The value names the holder.
+        public var whenHeld: (@Sendable (Entry) -> Void)?
 
-    /// The length of one long poll, in seconds. A hung node is noticed only after that.
-    private static let pollSeconds = 5
+        public init(ttl: Duration = .seconds(30), wait: Duration? = nil) {
+            self.ttl = ttl
+            self.wait = wait
+        }
+    }
+
+    /// A lock that this client holds.
+    public struct Lock: Sendable {
+        /// The fencing token, which grows from each holder to the next.
+        public let fence: UInt64
+        fileprivate let keeper: LeaseKeeper
+
+        /// The lock cannot expire before this. Each renewal moves it forward.
+        public var expiry: ContinuousClock.Instant { keeper.expiry }
+    }
 
     /// Runs `body` while holding a cluster-wide lock, the same one that `vikdb lock` takes.
     ///
     /// If the lock's lease cannot be renewed or someone changes its key, `body` is cancelled, and the call throws
-    /// ``VikError/Code/lockLost`` once `body` has returned. The lock is not reentrant. Tasks that share a
-    /// client get it in order of arrival; among clients there is no order.
+    /// ``VikError/Code/lockLost`` once `body` has returned. The lock is not reentrant. Waiters get it in order of
+    /// arrival; the tasks of one client join that queue one at a time. Once a node has responded, waiting outlasts
+    /// outages of any length.
     ///
     /// In a paused process or on a blocked actor, `body` can outlive its lock without noticing. So guard writes with
     /// the fencing token: by the condition `.version(of: name, .equal, fence)` in a transaction, or by a resource that
@@ -34,128 +52,69 @@ extension VikClient {
         _ name: some VikBytesConvertible, ttl: Duration = .seconds(30), wait: Duration? = nil,
         @_inheritActorContext _ body: @escaping @Sendable (_ fence: UInt64) async throws -> Value
     ) async throws -> Value {
-        let key = name.vikBytes
-        let attempt = LockAttempt(key: key, path: try Self.path(of: key), deadline: wait.map { .now + $0 })
+        try await withLock(name, options: LockOptions(ttl: ttl, wait: wait)) { try await body($0.fence) }
+    }
+
+    /// Like ``withLock(_:ttl:wait:_:)``, with more options.
+    public func withLock<Value: Sendable>(
+        _ name: some VikBytesConvertible, options: LockOptions,
+        @_inheritActorContext _ body: @escaping @Sendable (Lock) async throws -> Value
+    ) async throws -> Value {
+        let attempt = try LockAttempt(self, name.vikBytes, options)
         let dialer = try pool.get().dialer
-        let queue = lockQueues.join(key, dialer)
-        defer { lockQueues.leave(key) }
+        let local = localLocks.join(attempt.key, dialer)
+        defer { localLocks.leave(attempt.key) }
         let contactDeadline = Instant.now + timeout
-        guard try await queue.turnstile.enter(until: attempt.deadline) else { throw attempt.endOfWait }
-        defer { queue.turnstile.leave() }
+        guard try await local.turnstile.enter(until: attempt.deadline) else { throw attempt.endOfWait }
+        defer { local.turnstile.leave() }
         var backoff = Backoff(dialer)
         while true {
             do {
-                let client = queue.hasReachedCluster ? self : withTimeout(contactDeadline - Instant.now)
-                let keeper = try await LeaseKeeper(client, ttl: ttl)
-                queue.reachedCluster()
-                return try await keeper.hold(orThrow: .lockLost) {
-                    let fence = try await acquire(attempt, with: keeper.lease)
-                    try Task.checkCancellation()
-                    guard keeper.isFresh else { throw VikError(.unavailable, "the lock's lease could not be renewed") }
-                    attempt.hasRun.store(true, ordering: .releasing)
-                    return try await keeper.supervise({ try await body(fence) }, orThrow: .lockLost) {
-                        await waitForChange(of: attempt.path, from: fence) ? "the lock's key was changed" : nil
-                    }.get()
+                var client = attempt.client
+                if !local.hasReachedCluster {
+                    client = client.withTimeout(contactDeadline - Instant.now)
+                    client.patience.isStrict = patience.isStrict
                 }
-            } catch let error as VikError where !attempt.hasRun.load(ordering: .acquiring) {
-                // An outage while waiting costs the lease, but does not end the wait.
-                guard [.unavailable, .lockLost, .leaseNotFound].contains(error.code) else { throw error }
-                guard queue.hasReachedCluster, !attempt.isLate else { throw VikError(.unavailable, error.message) }
+                let keeper = try await LeaseKeeper(client, ttl: options.ttl)
+                local.reachedCluster()
+                return try await keeper.hold(orThrow: .lockLost) { try await attempt.run(body, keeper) }
+            } catch let error as VikError where !attempt.hasStarted {
+                // An outage while waiting may cost the lease, but does not end the wait.
+                let hasLostLease = [.lockLost, .leaseNotFound].contains(error.code)
+                guard hasLostLease || error.isTemporary else { throw error }
+                if error.origin == .node { local.reachedCluster() }
+                guard local.hasReachedCluster, !attempt.isLate else {
+                    throw hasLostLease ? VikError(.unavailable, "the lock's lease could not be renewed") : error
+                }
                 await backoff.pause()
+                try Task.checkCancellation()
             }
         }
     }
-
-    /// - Returns: the fencing token.
-    private func acquire(_ attempt: LockAttempt, with lease: Lease) async throws -> UInt64 {
-        while true {
-            do {
-                return try await put(attempt.key, Self.lockHolder, expires: .with(lease), if: .absent)
-            } catch let error as VikError where error.code == .preconditionFailed {
-                guard let version = error.currentVersion else { throw VikError.unexpectedResponse() }
-                // A proxy may have sent the put twice.
-                if error.currentLease == lease.id { return version }
-                guard await waitForChange(of: attempt.path, from: version, until: attempt.deadline) else {
-                    throw attempt.endOfWait
-                }
-            }
-        }
-    }
-
-    /// - Returns: true once the key no longer has this version; false at the deadline, or on cancellation.
-    private func waitForChange(of path: String, from version: UInt64, until deadline: Instant? = nil) async -> Bool {
-        guard var router = try? pool.get().dedicatedRouter() else { return false }
-        var request = APIRequest(.get, "\(path)?consistency=linearizable&wait=\(Self.pollSeconds)")
-        request.pollTime = .seconds(Self.pollSeconds)
-        request.fields = [("If-None-Match", "\"\(version)\"")]
-        var backoff = Backoff(router.dialer)
-        while !Task.isCancelled, deadline.map({ .now < $0 }) ?? true {
-            let end = Instant.now + request.pollTime + router.maxAttempt
-            let response = try? await router.send(request, until: min(end, deadline ?? end))
-            if response?.status == 304 { continue }
-            if response?.refusal?.code == "key_not_found" { return true }
-            // A proxy may drop the condition, so a 200 alone proves nothing.
-            let current = try? response?.decoded(EntryBody.self, answering: request).version
-            if let current, current != version { return true }
-            await backoff.pause(notBeyond: deadline)
-        }
-        return false
-    }
 }
 
-/// One call of `withLock`.
-private final class LockAttempt: Sendable {
-    let key: VikBytes
-    let path: String
-    let deadline: Instant?
-    /// Whether the body has started. It never runs twice.
-    let hasRun = Atomic(false)
-
-    init(key: VikBytes, path: String, deadline: Instant?) {
-        self.key = key
-        self.path = path
-        self.deadline = deadline
-    }
-
-    var isLate: Bool { deadline.map { $0 <= .now } ?? false }
-
-    var endOfWait: any Error {
-        if Task.isCancelled { return CancellationError() }
-        return VikError(.lockHeld, "someone else holds or is taking the lock \(key.description.debugDescription)")
-    }
-}
-
-/// Lets only one task of a client compete for each lock. Otherwise every release would cost a write for each waiting
-/// task, and each would need a lease and two connections. Thread-safe.
-final class LockQueues: Sendable {
-    fileprivate final class Queue: Sendable {
-        let turnstile: Turnstile
-        private let contact = Atomic(false)
-
-        init(_ dialer: Dialer) {
-            turnstile = Turnstile(places: 1, dialer)
+extension LockAttempt {
+    /// Acquires the lock, and runs `body` while watching the lock's key.
+    fileprivate func run<Value: Sendable>(
+        _ body: @escaping @Sendable (VikClient.Lock) async throws -> Value, _ keeper: LeaseKeeper
+    ) async throws -> Value {
+        let fence = try await acquire(with: keeper.lease)
+        try Task.checkCancellation()
+        guard keeper.isFresh else { throw VikError(.unavailable, "the lock's lease could not be renewed") }
+        start()
+        let end = Instant.now + options.minimumHold
+        let lock = VikClient.Lock(fence: fence, keeper: keeper)
+        let value = try await keeper.supervise({ try await body(lock) }, orThrow: .lockLost) { [self] in
+            await waitForLoss(of: fence, keeper.lease) ? "another client changed its key" : nil
+        }.get()
+        guard .now < end else { return value }
+        do {
+            try await detach(fence, from: keeper.lease, until: end)
+        } catch {
+            keeper.abandon()
+            let seconds = options.ttl.components.seconds
+            try client.pool.get().dialer.logger?.warning("the lock is kept for only \(seconds) s at most: \(error)")
         }
-
-        /// Once any task in the queue has, they all wait out outages. Until then they fail after the timeout.
-        var hasReachedCluster: Bool { contact.load(ordering: .relaxed) }
-
-        func reachedCluster() { contact.store(true, ordering: .relaxed) }
-    }
-
-    private let queues = Mutex<[VikBytes: (queue: Queue, tasks: Int)]>([:])
-
-    fileprivate func join(_ key: VikBytes, _ dialer: Dialer) -> Queue {
-        queues.withLock { queues in
-            let (queue, tasks) = queues[key] ?? (Queue(dialer), 0)
-            queues[key] = (queue, tasks + 1)
-            return queue
-        }
-    }
-
-    fileprivate func leave(_ key: VikBytes) {
-        queues.withLock { queues in
-            queues[key]?.tasks -= 1
-            if queues[key]?.tasks == 0 { queues[key] = nil }
-        }
+        return value
     }
 }

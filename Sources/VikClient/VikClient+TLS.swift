@@ -1,11 +1,19 @@
-import FoundationEssentials
-import Glibc
 import NIOSSL
+
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
 
 extension VikClient {
     /// The CAs to trust for `https` endpoints, and the certificate to present to nodes that require one.
     public struct TLS: Sendable {
         let trust: APITrust
+
+        package init(trust: APITrust) {
+            self.trust = trust
+        }
 
         /// Reads PEM files, once. Create a new client after they change.
         ///
@@ -54,7 +62,7 @@ extension VikClient {
         /// PEM is ASCII, so dropping all other bytes undoes byte order marks and UTF-16. Indentation goes too.
         private static func pem(in path: String) throws(VikError) -> [UInt8] {
             guard let contents = FileManager.default.contents(atPath: path) else {
-                let cause = access(path, R_OK) == 0 ? "not a regular file" : String(cString: strerror(errno))
+                let cause = Platform.readError(ofFile: path) ?? "not a regular file"
                 throw VikError(.invalidConfiguration, "cannot read \(path): \(cause)")
             }
             let text = String(decoding: contents.filter { 1...0x7F ~= $0 }, as: UTF8.self)

@@ -1,4 +1,10 @@
-import FoundationEssentials
+import NIOCore
+
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
 
 extension VikClient {
     /// A test of one key in a transaction.
@@ -12,8 +18,8 @@ extension VikClient {
 
         fileprivate let body: ConditionBody
 
-        private init(_ key: some VikBytesConvertible, _ op: Comparison, _ operand: ConditionBody.Operand) {
-            body = ConditionBody(key: key.vikBytes.data, target: operand.target, op: op.rawValue, value: operand)
+        private init(_ key: some VikBytesConvertible, _ target: String, _ op: Comparison, _ operand: Operand) {
+            body = ConditionBody(key: key.vikBytes.data, target: target, op: op.rawValue, value: operand)
         }
 
         public static func exists(_ key: some VikBytesConvertible) -> Condition { version(of: key, .notEqual, 0) }
@@ -23,14 +29,28 @@ extension VikClient {
         public static func version(
             of key: some VikBytesConvertible, _ comparison: Comparison, _ version: UInt64
         ) -> Condition {
-            Condition(key, comparison, .version(version))
+            Condition(key, "version", comparison, .number(version))
+        }
+
+        /// Compares the version at which the key was created. A put outside a transaction creates it anew.
+        public static func firstVersion(
+            of key: some VikBytesConvertible, _ comparison: Comparison, _ version: UInt64
+        ) -> Condition {
+            Condition(key, "created", comparison, .number(version))
+        }
+
+        /// Compares the number of writes since the key was created.
+        public static func writeCount(
+            of key: some VikBytesConvertible, _ comparison: Comparison, _ count: UInt64
+        ) -> Condition {
+            Condition(key, "writes", comparison, .number(count))
         }
 
         /// Compares bytes. No comparison holds for a missing key.
         public static func value(
             of key: some VikBytesConvertible, _ comparison: Comparison, _ value: some VikBytesConvertible
         ) -> Condition {
-            Condition(key, comparison, .value(value.vikBytes.data))
+            Condition(key, "value", comparison, .bytes(value.vikBytes.data))
         }
     }
 
@@ -56,6 +76,11 @@ extension VikClient {
         public mutating func delete(prefix: some VikBytesConvertible) {
             list.append(OperationBody(op: "delete_range", prefix: prefix.vikBytes.data))
         }
+
+        /// Deletes the keys from `start` up to, but not including, `end`, within the same limit.
+        public mutating func delete(from start: some VikBytesConvertible, to end: some VikBytesConvertible) {
+            list.append(OperationBody(op: "delete_range", startKey: start.vikBytes.data, endKey: end.vikBytes.data))
+        }
     }
 
     public enum OperationResult: Hashable, Sendable {
@@ -77,6 +102,10 @@ extension VikClient {
         public let version: UInt64
         /// One for each operation of the branch that ran.
         public let results: [OperationResult]
+        /// Whether this is the recorded result of an earlier attempt with the same idempotency key.
+        public let isReplayed: Bool
+        /// As the node sent it.
+        package let json: ByteBuffer
     }
 
     /// Atomically checks the conditions, and runs `then` if all of them hold, or `else` if not.
@@ -103,12 +132,18 @@ extension VikClient {
         var request = APIRequest(.post, "/kv/txn", json: body)
         request.isWrite = (body.then + body.else).contains { $0.op != "get" }
         request.mayRepeat = !request.isWrite
-        let response = try await send(request, for: TransactionResponse.self)
+        request.idempotencyKey = request.isWrite ? idempotencyKey : nil
+        let json = try await send(request)
+        guard let response: TransactionResponse = json.decoded() else {
+            throw VikError.unexpectedResponse(toWrite: request.isWrite)
+        }
         let operations = response.succeeded ? body.then : body.else
         guard let version = response.version ?? response.index, response.results.count == operations.count,
             let results = try? zip(operations, response.results).map(Self.result)
         else { throw VikError.unexpectedResponse(toWrite: request.isWrite) }
-        return TransactionResult(succeeded: response.succeeded, version: version, results: results)
+        return TransactionResult(
+            succeeded: response.succeeded, version: version, results: results, isReplayed: response.replayed == true,
+            json: json)
     }
 
     private static func result(of operation: OperationBody, _ body: EntryBody) throws -> OperationResult {
@@ -118,22 +153,20 @@ extension VikClient {
     }
 }
 
-private struct ConditionBody: Encodable {
-    enum Operand: Encodable {
-        case version(UInt64)
-        case value(Data)
+private enum Operand: Encodable {
+    case number(UInt64)
+    case bytes(Data)
 
-        var target: String { if case .version = self { "version" } else { "value" } }
-
-        func encode(to encoder: any Encoder) throws {
-            var container = encoder.singleValueContainer()
-            switch self {
-            case .version(let version): try container.encode(version)
-            case .value(let value): try container.encode(value)
-            }
+    func encode(to encoder: any Encoder) throws {
+        var container = encoder.singleValueContainer()
+        switch self {
+        case .number(let number): try container.encode(number)
+        case .bytes(let bytes): try container.encode(bytes)
         }
     }
+}
 
+private struct ConditionBody: Encodable {
     let key: Data
     let target: String
     let op: String
@@ -151,4 +184,5 @@ private struct TransactionResponse: Decodable {
     let version: UInt64?
     let index: UInt64?
     let results: [EntryBody]
+    let replayed: Bool?
 }

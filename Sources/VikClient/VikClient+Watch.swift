@@ -1,4 +1,10 @@
-import FoundationEssentials
+import NIOCore
+
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
 
 extension VikClient {
     /// A point in a cluster's history after which a watch can resume. Store it as its ``description``.
@@ -42,7 +48,7 @@ extension VikClient {
 
         public let kind: Kind
         public let key: VikBytes
-        /// Nil unless it is a put.
+        /// Nil unless it is a put, and the watch includes values.
         public let value: VikBytes?
         /// All changes of a transaction have the same version.
         public let version: UInt64
@@ -81,6 +87,10 @@ extension VikClient {
         fileprivate let client: VikClient
         fileprivate let filter: String
         fileprivate let position: Position?
+        fileprivate var hasValues = true
+
+        /// Leaves out the values: those of changes are nil, and those of the initial state are empty.
+        public func keysOnly() -> Watch { Watch(client: client, filter: filter, position: position, hasValues: false) }
 
         /// The same watch with transactions kept together, and with positions to resume from.
         ///
@@ -95,7 +105,8 @@ extension VikClient {
             fileprivate var pending: ArraySlice<Change> = []
 
             public nonisolated(nonsending) mutating func next() async throws -> Change? {
-                try Task.checkCancellation()
+                // Asking for an event then ends the iteration.
+                if Task.isCancelled { pending = [] }
                 while pending.isEmpty, let event = try await events.next() {
                     if case .changes(let changes, _) = event { pending = changes[...] }
                 }
@@ -112,25 +123,35 @@ extension VikClient {
         public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(source: self) }
 
         fileprivate func makeReader() throws(VikError) -> WatchReader {
-            WatchReader(
-                try watch.client.pool.get().dedicatedRouter(), query: "encoding=base64&" + watch.filter,
-                after: watch.position, wantsState: wantsState, timeout: watch.client.timeout, isStrict: true)
+            let query = "encoding=base64&" + watch.filter + (watch.hasValues ? "" : "&keys_only=true")
+            return try WatchReader(watch.client, query: query, after: watch.position, wantsState: wantsState)
         }
 
         public struct AsyncIterator: AsyncIteratorProtocol {
             fileprivate let source: Events
             fileprivate var reader: WatchReader?
+            fileprivate var hasFailed = false
 
             public nonisolated(nonsending) mutating func next() async throws -> Event? {
-                var reader = try reader.take() ?? source.makeReader()
-                defer { self.reader = reader }
+                while let line = try await nextLine() {
+                    if let event = line.event { return event }
+                }
+                return nil
+            }
+
+            /// The next line as the node sent it, and the event that it stands for, if any.
+            package nonisolated(nonsending) mutating func nextLine() async throws -> (json: ByteBuffer, event: Event?)?
+            {
+                guard !hasFailed else { return nil }
                 do {
-                    while true {
-                        try Task.checkCancellation()
-                        let line = try await reader.next().content
-                        if let event = try event(line, at: reader.position) { return event }
-                    }
+                    try Task.checkCancellation()
+                    var reader = try reader.take() ?? source.makeReader()
+                    let line = try await reader.next()
+                    let event = try event(line.content, at: reader.position)
+                    self.reader = reader
+                    return (line.text, event)
                 } catch {
+                    hasFailed = true
                     throw VikClient.publicError(error)
                 }
             }
@@ -139,10 +160,8 @@ extension VikClient {
                 switch (line.type, position) {
                 case ("reset", _): return .reset
                 case ("item", _):
-                    guard let key = line.key, let value = line.value, let version = line.version else {
-                        throw .unexpectedResponse()
-                    }
-                    return .item(Entry(key: key.vikBytes, value: value.vikBytes, version: version))
+                    let body = EntryBody(key: line.key, value: line.value, version: line.version)
+                    return .item(try body.entry(hasValue: source.watch.hasValues))
                 case ("synced", let position?): return .synced(position)
                 case ("change", let position?):
                     return .changes((line.changes ?? []).map { Change($0, version: position.version) }, position)

@@ -1,3 +1,4 @@
+import Logging
 import NIOCore
 import NIOPosix
 
@@ -22,6 +23,13 @@ public struct VikClient: Sendable {
         public var usesIdempotencyKeys: Bool
         /// Must outlive the client. By default NIO's shared group is used.
         public var eventLoopGroup: MultiThreadedEventLoopGroup?
+        /// Gets failed attempts at level `debug`, and at `warning` the failures that no error reports.
+        public var logger: Logger?
+        /// Whether each endpoint gets a full attempt, even if that takes longer than the timeout.
+        public var triesEveryEndpoint = false
+        /// Told when requests and watches wait for a node.
+        package var observer: @Sendable (WaitEvent) -> Void = { _ in }
+        package var resolver: HostResolver?
 
         public init(tls: TLS? = nil, token: String? = nil, maxConnections: Int = 64, usesIdempotencyKeys: Bool = true) {
             self.tls = tls
@@ -39,7 +47,10 @@ public struct VikClient: Sendable {
     /// The limit for each request, including retries. At most ten minutes.
     public private(set) var timeout: Duration
     let pool: Result<RouterPool, VikError>
-    let lockQueues = LockQueues()
+    let localLocks = LocalLocks()
+    /// Nil: the client chooses one for each write.
+    private(set) var idempotencyKey: String?
+    var patience: Patience
 
     /// Creates a client without connecting. If an argument is invalid, every request fails with
     /// ``VikError/Code/invalidConfiguration``.
@@ -52,6 +63,14 @@ public struct VikClient: Sendable {
     public init(_ endpoints: [String], timeout: Duration = .seconds(10), configuration: Configuration = .init()) {
         pool = Result { () throws(VikError) in try Self.makePool(endpoints, configuration) }
         self.timeout = min(timeout, Self.maxTimeout)
+        patience = Patience(isStrict: !configuration.triesEveryEndpoint)
+    }
+
+    /// For programs that have checked their endpoints, of which there must be at least one.
+    package init(targets: [APITarget], timeout: Duration, configuration: Configuration = .init()) {
+        pool = .success(RouterPool(targets, configuration))
+        self.timeout = timeout
+        patience = Patience(isStrict: !configuration.triesEveryEndpoint)
     }
 
     /// A client with another timeout that shares this one's connections.
@@ -61,25 +80,36 @@ public struct VikClient: Sendable {
         return client
     }
 
+    /// A client for one put, delete of a key, or transaction, which shares this one's connections. The write takes
+    /// effect only once, however often it is repeated with this key, even by another process.
+    public func withIdempotencyKey(_ key: String) -> VikClient {
+        var client = self
+        client.idempotencyKey = key
+        return client
+    }
+
+    func withoutIdempotencyKey() -> VikClient {
+        var client = self
+        client.idempotencyKey = nil
+        return client
+    }
+
     private static func makePool(_ urls: [String], _ configuration: Configuration) throws(VikError) -> RouterPool {
         guard !urls.isEmpty else { throw VikError(.invalidConfiguration, "at least one endpoint is required") }
         guard configuration.maxConnections > 0 else {
             throw VikError(.invalidConfiguration, "maxConnections must be at least 1")
         }
         let endpoints = try urls.map { url throws(VikError) in try endpoint(url) }
-        let token = configuration.token.map(trimmed)
-        if let token, token.isEmpty || !token.utf8.allSatisfy({ 0x21...0x7E ~= $0 }) {
+        var configuration = configuration
+        configuration.token = configuration.token.map(trimmed)
+        if let token = configuration.token, token.isEmpty || !token.utf8.allSatisfy({ 0x21...0x7E ~= $0 }) {
             throw VikError(.invalidConfiguration, "the token must be printable ASCII without spaces, and not empty")
         }
-        var tls = configuration.tls
-        if tls != nil, let plain = endpoints.first(where: { !$0.isSecure }) {
+        if configuration.tls != nil, let plain = endpoints.first(where: { !$0.isSecure }) {
             throw VikError(.invalidConfiguration, "TLS is configured, but \(plain) would not use it: write https://")
         }
-        if tls == nil, endpoints.contains(where: \.isSecure) { tls = try TLS() }
-        let group = configuration.eventLoopGroup ?? .singleton
-        var router = RequestRouter(endpoints, Dialer(group: group, trust: tls?.trust, token: token))
-        router.choosesIdempotencyKeys = configuration.usesIdempotencyKeys
-        return RouterPool(router, size: configuration.maxConnections)
+        if configuration.tls == nil, endpoints.contains(where: \.isSecure) { configuration.tls = try TLS() }
+        return RouterPool(endpoints, configuration)
     }
 
     private static func endpoint(_ url: String) throws(VikError) -> APITarget {
@@ -102,17 +132,43 @@ public struct VikClient: Sendable {
         return String(text)
     }
 
-    /// Sends a request over a pooled connection, and decodes the response.
-    func send<Body: Decodable>(_ request: APIRequest, for type: Body.Type) async throws -> Body {
+    /// Sends a request over a pooled connection, and returns the response whatever its status.
+    package func response(to request: APIRequest) async throws -> APIResponse {
         guard request.body?.readableBytes ?? 0 <= Self.maxRequestBytes else {
             throw VikError(.tooLarge, "the request is larger than \(Self.maxRequestBytes >> 20) MiB")
         }
+        // It is copied into a header.
+        guard request.idempotencyKey?.utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x7F }) != false else {
+            throw VikError(.badRequest, "the idempotency key must not contain control characters")
+        }
         do {
-            return try await pool.get().send(request, until: .now + timeout).decoded(type, answering: request)
+            return try await pool.get().send(request, until: .now + timeout, patience)
         } catch {
             throw Self.publicError(error)
         }
     }
+
+    /// Sends a request, and returns the body of a successful response.
+    @discardableResult
+    package func send(_ request: APIRequest) async throws -> ByteBuffer {
+        let response = try await response(to: request)
+        guard response.status == 200 else { throw VikError(response, toWrite: request.isWrite) }
+        return response.body
+    }
+
+    package func send<Body: Decodable>(_ request: APIRequest, for type: Body.Type) async throws -> Body {
+        try await response(to: request).decoded(type, answering: request)
+    }
+
+    /// Opens a connection outside the pool, for a response that is too large to hold in memory.
+    package func connect(to target: APITarget, _ limit: WaitLimit) async throws -> NodeConnection {
+        try await NodeConnection(to: target, pool.get().dialer, limit)
+    }
+
+    package var endpoints: [APITarget] { (try? pool.get())?.dedicatedRouter().endpoints ?? [] }
+
+    /// Makes the next endpoint the first to try.
+    package func moveOn() { (try? pool.get())?.moveOn() }
 
     /// The lower layers treat cancellation as a deadline that has passed.
     static func publicError(_ error: any Error) -> any Error {

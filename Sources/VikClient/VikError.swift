@@ -1,5 +1,10 @@
-import FoundationEssentials
 import NIOCore
+
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
 
 /// An error from the cluster, or a failure to reach it.
 ///
@@ -54,11 +59,37 @@ public struct VikError: Error, Hashable, CustomStringConvertible {
     /// The version of the key when a precondition failed; nil if it did not exist.
     public private(set) var currentVersion: UInt64?
     private(set) var currentLease: UInt64?
+    package private(set) var origin = Origin.client
+
+    /// Who reported an error.
+    package enum Origin: Sendable {
+        case client
+        /// The client, because no endpoint has ever accepted a connection.
+        case noConnection
+        case node
+        /// A proxy, or some other server at an endpoint.
+        case otherServer
+    }
 
     public init(_ code: Code, _ message: String, outcome: Outcome = .notApplied) {
         self.code = code
         self.message = message
         self.outcome = outcome
+    }
+
+    init(_ code: Code, _ message: String, origin: Origin) {
+        self.init(code, message)
+        self.origin = origin
+    }
+
+    public static func == (one: VikError, other: VikError) -> Bool {
+        (one.code, one.message, one.outcome, one.currentVersion)
+            == (other.code, other.message, other.outcome, other.currentVersion)
+    }
+
+    public func hash(into hasher: inout Hasher) {
+        hasher.combine(code)
+        hasher.combine(message)
     }
 
     public var description: String { "\(message) (\(code)\(outcome == .unknown ? ", outcome unknown" : ""))" }
@@ -76,28 +107,24 @@ extension VikError {
         "leader_unreachable", "outcome_unknown",
     ]
 
-    package init(_ response: APIResponse, toWrite isWrite: Bool) {
+    init(_ response: APIResponse, toWrite isWrite: Bool) {
         let outcome: Outcome = isWrite && response.leavesOutcomeOpen ? .unknown : .notApplied
         guard let refusal = response.refusal else {
             let text = String(decoding: response.body.readableBytesView.prefix(Self.quotedBytes), as: UTF8.self)
             self.init(
                 [429, 502, 503, 504].contains(response.status) ? .unavailable : .unexpectedResponse,
-                "not a VikDB response (\(response.status)): \(text.debugDescription)", outcome: outcome)
+                "not a VikDB response (\(response.status)): \(text.debugDescription)"
+                    + (outcome == .unknown ? "; the write may have taken effect, or may still do so" : ""),
+                outcome: outcome)
+            origin = .otherServer
             return
         }
         let code = Self.transientCodes.contains(refusal.code) ? .unavailable : Code(rawValue: refusal.code)
         self.init(code, refusal.error, outcome: outcome)
-        (currentVersion, currentLease) = (refusal.version, refusal.lease)
+        (currentVersion, currentLease, origin) = (refusal.version, refusal.lease, .node)
     }
 
-    init(_ failure: RoutingFailure) {
-        switch failure {
-        case .unavailable(let why): self.init(.unavailable, why)
-        case .unknown(let why): self.init(.unavailable, why, outcome: .unknown)
-        }
-    }
-
-    static func unexpectedResponse(toWrite isWrite: Bool = false) -> VikError {
+    package static func unexpectedResponse(toWrite isWrite: Bool = false) -> VikError {
         VikError(.unexpectedResponse, "not a VikDB response", outcome: isWrite ? .unknown : .notApplied)
     }
 }

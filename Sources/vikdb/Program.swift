@@ -14,9 +14,15 @@ enum Program {
             refuse("cannot read the arguments: start without LD_PRELOAD, or with /proc mounted", status: EX_USAGE)
         }
         var arguments = Arguments.all.dropFirst().map { String(decoding: $0, as: UTF8.self) }
+        if Arguments.all[0].elementsEqual(Supervisor.processName.utf8) { Supervisor.main(arguments) }
         let signals = AllCommands.areForNode(arguments) ? EndingSignals() : nil
+        if signals == nil {
+            Signals.actNormallyAsFirstProcess()
+            // Before anything is opened.
+            _ = Launch.ownDescriptors
+        }
         do throws(Misuse) {
-            try requireText()
+            try requireText(arguments)
             let settings = signals == nil ? nil : try SettingSources(commandLine: arguments)
             if let settings { arguments = settings.arguments }
             let command = try AllCommands.read(arguments, settings)
@@ -26,6 +32,8 @@ enum Program {
                 } else {
                     NodeProgram.run(flags, signals ?? EndingSignals(), notes: settings?.notes ?? [])
                 }
+            } else if let command = command as? any RemoteCommand {
+                command.runAndExit()
             } else if let command = command as? any Subcommand {
                 StandardError.end(status: command.execute())
             } else {
@@ -45,8 +53,13 @@ enum Program {
     }
 
     /// Rejects arguments that are not valid UTF-8. Swift would replace the invalid bytes, which names a different key.
-    private static func requireText() throws(Misuse) {
-        for (position, argument) in Arguments.all.enumerated().dropFirst()
+    /// Another program's arguments are passed on as bytes.
+    private static func requireText(_ arguments: [String]) throws(Misuse) {
+        let runsProgram = [LockCommand.configuration, WatchCommand.configuration].contains {
+            $0.commandName == arguments.first
+        }
+        let own = runsProgram ? arguments.prefix { $0 != "--" }.count : arguments.count
+        for (position, argument) in Arguments.all.enumerated().dropFirst().prefix(own)
         where String(validating: argument, as: UTF8.self) == nil {
             throw Misuse(
                 sentence: "argument \(position) is not UTF-8: give a key with -key-encoding hex, a value with -file")

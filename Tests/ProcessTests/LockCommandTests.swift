@@ -20,7 +20,9 @@ extension ProcessTests {
             let journal = directory.path + "/journal"
             let script = """
                 echo "$VIKDB_FENCE begins" >> \(journal); sleep 0.2
-                if [ $((VIKDB_FENCE % 7)) = 0 ]; then echo "$VIKDB_FENCE dies" >> \(journal); kill -9 $PPID; exit; fi
+                if [ $((VIKDB_FENCE % 7)) = 0 ]; then
+                    echo "$VIKDB_FENCE dies" >> \(journal); kill -9 $(cut -d " " -f 4 /proc/$PPID/stat); sleep 1
+                fi
                 sleep 0.2; echo "$VIKDB_FENCE ends" >> \(journal)
                 """
             let endpoints = cluster.nodes.map { "127.0.0.1:\($0.apiPort)" }.joined(separator: ",")
@@ -106,21 +108,38 @@ extension ProcessTests {
             #expect(try Finished(Program.vikdb, Self.lock(endpoint, ["-wait", "0"], "")).exit == .code(0))
         }
 
-        /// Stopping `vikdb lock` stops the command and its children before the lock is released.
-        @Test func whatTheCommandHasStartedEndsFirst() throws {
+        @Test func aJobMayUpdateTheValueOfItsLock() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
             let endpoint = "127.0.0.1:\(single.process.apiPort)"
+            let script = "\(Program.vikdb) put leader halfway -keep-ttl -endpoints \(endpoint); sleep 0.5"
+            let run = try Finished(Program.vikdb, Self.lock(endpoint, ["-keep", "60"], script))
+            #expect(run.exit == .code(0) && run.errors.isEmpty, "\(run.errors)")
+            #expect(try single.process.client().request("GET", "/raw/leader").status == 200)
+        }
+
+        /// The first endpoint hangs after the holder and the waiter have begun to poll it.
+        @Test(arguments: [false, true]) func aHungEndpointDelaysNeitherHolderNorWaiter(isLeader: Bool) throws {
+            let cluster = ClusterProcess()
+            defer { extendLifetime(cluster) }
+            try cluster.start()
+            let leader = try cluster.waitForLeader()
+            let nodes = cluster.nodes.sorted { ($0 === leader) == isLeader && ($1 === leader) != isLeader }
+            let endpoints = nodes.map { "127.0.0.1:\($0.apiPort)" }.joined(separator: ",")
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
-            let mark = directory.path + "/mark"
-            let script = "(trap '' TERM; touch \(mark); sleep 2; rm \(mark)) & sleep 60"
+            let flags = ["lock", "leader", "-ttl", "60", "-endpoints", endpoints, "--", "/bin/sh", "-c"]
             let holder = try ChildProcess(
-                "/usr/bin/setsid", [Program.vikdb] + Self.lock(endpoint, [], script), logs: directory.path + "/holder")
-            _ = try poll(within: 10, for: "the command") { access(mark, F_OK) == 0 ? () : nil }
-            kill(holder.id, SIGTERM)
-            let next = try Finished(Program.vikdb, Self.lock(endpoint, [], "test ! -e \(mark)"))
-            #expect(next.exit == .code(0), "\(next.errors)")
+                Program.vikdb, flags + ["trap 'echo stops; exit' TERM; echo runs; sleep 60 & wait"],
+                logs: directory.path + "/holder")
+            try poll(within: 10, for: "the command") { holder.output.contains("runs") ? () : nil }
+            let waiter = try ChildProcess(Program.vikdb, flags + ["echo runs"], logs: directory.path + "/waiter")
+            usleep(500_000)
+            nodes[0].signal(SIGSTOP)
+            let next = try cluster.waitForLeader(among: Array(nodes[1...]))
+            #expect(try next.client().request("DELETE", "/raw/leader").status == 200)
+            try poll(within: 1.5, for: "the holder's end") { holder.output.contains("stops") ? () : nil }
+            try poll(within: 2.5, for: "the waiter's turn") { waiter.output.contains("runs") ? () : nil }
         }
 
         /// The command and its children are stopped before another client can acquire the lock.
@@ -130,17 +149,15 @@ extension ProcessTests {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let mark = directory.path + "/mark"
-            // In a terminal, the command would not get its own process group.
             let holder = try ChildProcess(
-                "/usr/bin/setsid",
-                [Program.vikdb]
-                    + Self.lock(
-                        "127.0.0.1:\(single.process.apiPort)", [],
-                        "touch \(mark); (while :; do touch \(mark)-inner; sleep 0.1; done) & wait"),
+                Program.vikdb,
+                Self.lock(
+                    "127.0.0.1:\(single.process.apiPort)", [],
+                    "touch \(mark); (while :; do touch \(mark)-inner; sleep 0.1; done) & wait"),
                 logs: directory.path + "/holder")
             _ = try poll(within: 10, for: "the command") { access(mark, F_OK) == 0 ? () : nil }
             single.process.kill()
-            #expect(try holder.wait(within: 8) == .code(4))
+            #expect(try holder.wait(within: 10) == .code(4))
             #expect(holder.errors.contains("its lease could not be renewed in time"), "\(holder.errors)")
             unlink(mark + "-inner")
             usleep(500_000)

@@ -108,6 +108,34 @@ extension ProcessTests {
             #expect(nobody.exit == .code(4), "\(nobody.errors)")
         }
 
+        @Test func aWatchOutlastsAMissingScriptAndAKeyWithAZeroByte() throws {
+            let single = try SingleNode()
+            defer { extendLifetime(single) }
+            let (node, directory) = (single.process, TemporaryDirectory())
+            defer { extendLifetime(directory) }
+            let (script, hidden) = (directory.path + "/script", directory.path + "/hidden")
+            TextFile.write(#"echo "$VIKDB_KEY"; readlink /proc/self/fd/0 >&2"#, to: script)
+            chmod(script, 0o700)
+            let watcher = try ChildProcess(
+                "/usr/bin/env",
+                [
+                    "TMPDIR=\(directory.path)", Program.vikdb, "watch", "-limit", "3", "-endpoints",
+                    "127.0.0.1:\(node.apiPort)", "--", script,
+                ], logs: directory.path + "/watcher")
+            try poll(within: 10, for: "the watch") { Self.watchers(of: node) == 1 ? () : nil }
+            rename(script, hidden)
+            for key in ["a", "b%00", "c"] { _ = try node.client().request("PUT", "/raw/\(key)", body: "value") }
+            try poll(within: 10, for: "the first attempt") { watcher.errors.contains("retrying") ? () : nil }
+            rename(hidden, script)
+            #expect(try watcher.wait(within: 10) == .code(0))
+            #expect(watcher.output == "a\nc\n")
+            #expect(watcher.errors.contains("skipped b"))
+            #expect(watcher.errors.contains("\(directory.path)/vikdb-"))
+
+            let misspelled = ["watch", "-initial", "-endpoints", "127.0.0.1:\(node.apiPort)", "--", hidden]
+            #expect(try Finished(Program.vikdb, misspelled).exit == .code(64))
+        }
+
         /// A node dies partway through sending the initial state. The next stream resends all of it.
         @Test func aStateThatBreaksOffComesAgain() throws {
             let single = try SingleNode()

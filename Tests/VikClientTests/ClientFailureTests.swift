@@ -1,4 +1,6 @@
+import Logging
 import NIOHTTP1
+import Synchronization
 import Testing
 import VikClient
 import VikTestSupport
@@ -125,6 +127,59 @@ import VikTestSupport
         for task in tasks { await #expect(throws: VikError.self) { try await task.value } }
         let time = ContinuousClock.now - start
         #expect(time < .seconds(5))
+    }
+
+    /// Both before it has a lease and afterwards. It keeps that lease, and so its place in the queue.
+    @Test(arguments: [
+        PlayedNode.Reply.text(.insufficientStorage, #"{"error":"","code":"disk_full","outcome":"not_applied"}"#),
+        .refusal("not_applied", code: "node_failed"),
+    ])
+    func aLockWaiterOutlastsTemporaryErrors(error: PlayedNode.Reply) async throws {
+        let node = try PlayedNode(level: 4) { path, number in
+            if [0, 2, 5].contains(number) { return error }
+            if number == 3 { return .text(.notFound, "<html>") }
+            if path.hasPrefix("/lease") { return .text(.ok, #"{"id":5,"deleted":0,"gone":[]}"#) }
+            if path.hasPrefix("/kv/range") { return .text(.ok, #"{"items":[]}"#) }
+            return path.hasPrefix("/kv/txn") ? .text(.ok, #"{"succeeded":true,"version":9,"results":[{}]}"#) : .silence
+        }
+        #expect(try await VikClient([node.url]).withLock("a") { $0 } == 9)
+        #expect(node.targets.count { $0 == "/lease" } == 2)
+    }
+
+    @Test func aChosenIdempotencyKeyIsSentAsItIs() async throws {
+        let node = try PlayedNode(level: 4) { _, _ in .ok }
+        let db = VikClient([node.url])
+        try await db.withIdempotencyKey("order-7").put("a", "b")
+        let error = await #expect(throws: VikError.self) { try await db.withIdempotencyKey("a\r\nb: c").delete("a") }
+        #expect(error?.code == .badRequest)
+        #expect(node.values(of: "Idempotency-Key") == ["order-7"])
+    }
+
+    private struct Recorder: LogHandler {
+        final class Lines: Sendable {
+            let all = Mutex<[String]>([])
+        }
+
+        let lines = Lines()
+        var logLevel = Logger.Level.debug
+        var metadata = Logger.Metadata()
+
+        subscript(metadataKey key: String) -> Logger.Metadata.Value? {
+            get { metadata[key] }
+            set { metadata[key] = newValue }
+        }
+
+        func log(event: LogEvent) { lines.all.withLock { $0.append("\(event.metadata?["endpoint"] ?? "")") } }
+    }
+
+    @Test func onlyFailedAttemptsAreLogged() async throws {
+        let (broken, healthy) = (try PlayedNode { _, _ in .hangUp }, try PlayedNode { _, _ in .ok })
+        let recorder = Recorder()
+        var configuration = VikClient.Configuration()
+        configuration.logger = Logger(label: "test") { _ in recorder }
+        let db = VikClient([broken.url, healthy.url], configuration: configuration)
+        for _ in 0..<2 { _ = try await db.get("a") }
+        #expect(recorder.lines.all.withLock { $0 } == [broken.url])
     }
 
     @Test func aTokenGoesToEndpointsOnly() async throws {

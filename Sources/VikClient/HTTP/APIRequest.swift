@@ -1,6 +1,11 @@
-import FoundationEssentials
 import NIOCore
 import NIOHTTP1
+
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
 
 /// A request to the HTTP API, and the rules for retrying it.
 package struct APIRequest: Sendable {

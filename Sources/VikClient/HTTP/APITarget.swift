@@ -1,4 +1,3 @@
-import Glibc
 import NIOCore
 
 /// The address of a node's HTTP API.
@@ -41,13 +40,7 @@ package struct APITarget: Equatable, Sendable, CustomStringConvertible {
     package var description: String { (isSecure ? "https://" : "http://") + address }
 
     /// The host in canonical notation; nil if it is a name.
-    fileprivate var ipAddress: String? {
-        var address = sockaddr_in()
-        address.sin_family = sa_family_t(AF_INET)
-        // The resolver also accepts short forms such as 127.1.
-        if inet_aton(host, &address.sin_addr) != 0 { return SocketAddress(address).ipAddress }
-        return (try? SocketAddress(ipAddress: host, port: port))?.ipAddress
-    }
+    fileprivate var ipAddress: String? { Platform.address(literal: host)?.ipAddress }
 
     var isLoopback: Bool {
         guard let ipAddress else { return ["localhost", "localhost."].contains(host.lowercased()) }

@@ -1,7 +1,8 @@
-import Glibc
+import Logging
 import NIOCore
 import NIOHTTP1
 import NIOPosix
+import NIOSSL
 import Synchronization
 
 /// Why a request got no response.
@@ -14,11 +15,16 @@ package struct ConnectionError: Error, CustomStringConvertible {
 }
 
 /// How long to wait for a node.
-struct WaitLimit {
+package struct WaitLimit: Sendable {
     /// How long the node may send nothing.
     var silence: Duration
     /// When to give up even if it is still sending.
     var deadline: Instant?
+
+    package init(silence: Duration, deadline: ContinuousClock.Instant? = nil) {
+        self.silence = silence
+        self.deadline = deadline
+    }
 
     fileprivate var end: Instant {
         let end = Instant.now + silence
@@ -30,14 +36,16 @@ struct WaitLimit {
 struct Dialer: Sendable {
     let group: any EventLoopGroup
     let trust: APITrust?
-    var token: String?
+    let token: String?
+    let resolver: HostResolver
+    let logger: Logger?
 }
 
 /// One HTTP connection to a node, for one task at a time. It closes when the last reference goes, and must not be
 /// reused after an error.
 ///
 /// The socket is read no faster than the caller consumes the response.
-final class NodeConnection: Sendable {
+package final class NodeConnection: Sendable {
     /// Larger than any line of a watch, and any response except a backup.
     static let maxBodyBytes = 64 << 20
 
@@ -50,7 +58,14 @@ final class NodeConnection: Sendable {
         guard !target.isSecure || dialer.trust != nil else { throw ConnectionError("\(target) needs TLS settings") }
         let inbox = Inbox(on: dialer.group.next())
         let end = limit.end
+        let addresses: [SocketAddress]
+        do throws(ConnectionError) {
+            addresses = try await dialer.resolver.addresses(of: target.host, inbox.wakeup, until: end)
+        } catch {
+            throw ConnectionError("cannot connect to \(target): \(error)")
+        }
         let connecting = ClientBootstrap(group: inbox.wakeup.eventLoop)
+            .resolver(ResolvedAddresses(addresses: addresses, eventLoop: inbox.wakeup.eventLoop))
             .connectTimeout(TimeAmount(limit.silence))
             .channelOption(.autoRead, value: false)
             .connect(host: target.host, port: target.port)
@@ -72,7 +87,7 @@ final class NodeConnection: Sendable {
         connecting.whenComplete { inbox.connected($0) }
         while inbox.channel == nil, inbox.failure == nil, await inbox.wakeup.wait(until: end) {}
         guard let channel = inbox.channel else {
-            connecting.whenSuccess { $0.close(promise: nil) }
+            connecting.whenSuccess { $0.closeAtOnce() }
             throw ConnectionError("cannot connect to \(target): \(inbox.failure ?? "timed out")")
         }
         self.target = target
@@ -89,7 +104,7 @@ final class NodeConnection: Sendable {
     var isOpen: Bool { channel.isActive && inbox.failure == nil }
 
     func close() {
-        if channel.isActive { channel.close(promise: nil) }
+        if channel.isActive { channel.closeAtOnce() }
     }
 
     /// Sends a request and reads the whole response.
@@ -100,7 +115,7 @@ final class NodeConnection: Sendable {
     }
 
     /// Sends a request and waits for the head of the response. The previous body must have been read.
-    func send(_ request: APIRequest, _ limit: WaitLimit) async throws(ConnectionError) -> APIResponse {
+    package func send(_ request: APIRequest, _ limit: WaitLimit) async throws(ConnectionError) -> APIResponse {
         var head = HTTPRequestHead(
             version: .http1_1, method: HTTPMethod(rawValue: request.method.rawValue), uri: request.path)
         head.headers.add(name: "Host", value: target.address)
@@ -123,12 +138,12 @@ final class NodeConnection: Sendable {
     }
 
     /// The next piece of the response body; nil after the last.
-    func nextPiece(_ limit: WaitLimit) async throws(ConnectionError) -> ByteBuffer? {
+    package func nextPiece(_ limit: WaitLimit) async throws(ConnectionError) -> ByteBuffer? {
         if case .body(let bytes) = try await next(limit) { bytes } else { nil }
     }
 
     /// The rest of the response body.
-    func body(_ limit: WaitLimit) async throws(ConnectionError) -> ByteBuffer {
+    package func body(_ limit: WaitLimit) async throws(ConnectionError) -> ByteBuffer {
         var body = ByteBuffer()
         while var piece = try await nextPiece(limit) {
             guard body.readableBytes + piece.readableBytes <= Self.maxBodyBytes else {
@@ -152,6 +167,18 @@ final class NodeConnection: Sendable {
                 close()
                 throw ConnectionError("\(target) does not answer")
             }
+        }
+    }
+}
+
+extension Channel {
+    /// TLS would keep the socket open for seconds while it waits for the node's close_notify, and so delay the shutdown
+    /// of the event loop.
+    fileprivate func closeAtOnce() {
+        eventLoop.execute {
+            let tls = try? self.pipeline.syncOperations.context(handlerType: NIOSSLClientHandler.self)
+            self.close(promise: nil)
+            tls?.close(promise: nil)
         }
     }
 }
@@ -195,7 +222,7 @@ private final class Inbox: Sendable {
         switch error {
         case let error as NIOConnectionError:
             error.connectionErrors.last.map { text(of: $0.error) } ?? "the name cannot be resolved"
-        case let error as IOError: String(cString: strerror(error.errnoCode))
+        case let error as IOError: Platform.errorText(error.errnoCode)
         case ChannelError.connectTimeout: "timed out"
         default: VikClient.TLS.explanation(of: error) ?? "\(error)"
         }
@@ -223,7 +250,7 @@ private final class InboxHandler: ChannelInboundHandler {
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         inbox.end(Inbox.text(of: error))
-        context.close(promise: nil)
+        context.channel.closeAtOnce()
     }
 
     func channelInactive(context: ChannelHandlerContext) {

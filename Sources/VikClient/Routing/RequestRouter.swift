@@ -1,16 +1,5 @@
+import Logging
 import NIOHTTP1
-
-/// Why no node gave a final response. The text describes the last attempt.
-package enum RoutingFailure: Error, Equatable {
-    /// The request had no effect.
-    case unavailable(String)
-    /// The write may have taken effect, or may still do so.
-    case unknown(String)
-
-    fileprivate static func lost(_ trouble: String) -> Self {
-        .unknown("\(trouble); the write may have taken effect, or may still do so")
-    }
-}
 
 /// Sends one request at a time to whichever node of a cluster can serve it. Copies share a connection, so only one copy
 /// may be in use.
@@ -31,6 +20,7 @@ struct RequestRouter: Sendable {
         var forwardsUntil: Instant?
     }
 
+    static let defaultMaxAttempt = Duration.seconds(3)
     /// The connect timeout after a redirect. It is short because advertised addresses, such as those of containers, may
     /// be unreachable from here; the follower can then forward the write.
     private static let maxDetour = Duration.milliseconds(400)
@@ -52,13 +42,11 @@ struct RequestRouter: Sendable {
     let dialer: Dialer
     var route: Route
     /// How long one node may be silent while there are others to try.
-    var maxAttempt = Duration.seconds(3)
+    var maxAttempt = defaultMaxAttempt
     var choosesIdempotencyKeys = true
-    /// Called before a pause, with the reason and ``hasConnected``.
-    var whenWaiting: @Sendable (String, Bool) -> Void = { _, _ in }
-    /// Whether any node has ever accepted a connection.
-    private(set) var hasConnected = false
 
+    /// Whether any node has ever accepted a connection.
+    private var hasConnected = false
     private var connection: NodeConnection?
     private var lastResponse = Instant.now
     /// Nil until a probe has told.
@@ -117,10 +105,13 @@ struct RequestRouter: Sendable {
 
     /// Retries a request until a node gives a final response, the deadline passes or the task is cancelled.
     ///
-    /// - Parameter isStrict: if false, every endpoint gets a full attempt even after the deadline.
+    /// - Parameters:
+    ///   - isStrict: if false, every endpoint gets a full attempt even after the deadline.
+    ///   - whenPausing: called after each round of failed attempts.
     mutating func send(
-        _ request: APIRequest, until deadline: Instant, isStrict: Bool = true
-    ) async throws(RoutingFailure) -> APIResponse {
+        _ request: APIRequest, until deadline: Instant, isStrict: Bool = true,
+        whenPausing: (VikError) -> Void = { _ in }
+    ) async throws(VikError) -> APIResponse {
         let start = Instant.now
         var call = Call(
             idempotencyKey: request.idempotencyKey, deadline: isStrict ? deadline : nil,
@@ -157,24 +148,34 @@ struct RequestRouter: Sendable {
                 // An attempt that the deadline cut short says less than the one before it.
                 if attempts == 1 || !call.isOver { trouble = why }
             }
+            if !Task.isCancelled {
+                dialer.logger?.debug("request failed", metadata: ["endpoint": "\(endpoint)", "reason": "\(trouble)"])
+            }
             // The request itself may be slow, wherever it goes.
             if isStrict, .now - now >= call.silence { call.silence *= 2 }
             if !Task.isCancelled || .now - now >= Self.suspiciousSilence { moveOn() }
             guard hasTriedAll else { continue }
             guard .now < deadline, request.isPatient else { break }
             guard attempts % endpoints.count == 0 else { continue }
-            whenWaiting(trouble, hasConnected)
+            whenPausing(unavailable(trouble))
             await backoff.pause(notBeyond: deadline)
         }
         if call.isLost { throw .lost(trouble) }
-        guard let busy else { throw .unavailable(trouble) }
+        guard let busy else { throw unavailable(trouble) }
         return busy
     }
 
     private var endpoint: APITarget { endpoints[route.position] }
 
+    /// - Parameter trouble: why the last attempt failed.
+    private func unavailable(_ trouble: String) -> VikError {
+        let others = endpoints.map(\.description).filter { !trouble.contains($0) }
+        let tried = others.isEmpty ? "" : "; tried \(others.joined(separator: ", ")) too"
+        return VikError(.unavailable, trouble + tried, origin: hasConnected ? .client : .noConnection)
+    }
+
     /// Tries the current endpoint and the nodes that it redirects to.
-    private mutating func attempt(_ request: APIRequest, _ call: inout Call) async throws(RoutingFailure) -> Attempt {
+    private mutating func attempt(_ request: APIRequest, _ call: inout Call) async throws(VikError) -> Attempt {
         let routed = RoutedRequest(request, forwarded: route.forwards)
         if let shortcut = route.shortcut {
             let outcome = try await follow(routed, from: shortcut, &call)
@@ -197,7 +198,7 @@ struct RequestRouter: Sendable {
 
     private mutating func follow(
         _ routed: RoutedRequest, from first: APITarget, _ call: inout Call
-    ) async throws(RoutingFailure) -> Attempt {
+    ) async throws(VikError) -> Attempt {
         var target = first
         let canForward = routed.request.isRoutedByClient && !route.forwards
         for _ in 0...Self.maxRedirects {
@@ -237,7 +238,7 @@ struct RequestRouter: Sendable {
     /// - Returns: a failure if the request can safely be retried.
     private mutating func exchange(
         _ routed: RoutedRequest, with target: APITarget, _ call: inout Call
-    ) async throws(RoutingFailure) -> Result<APIResponse, ConnectionError> {
+    ) async throws(VikError) -> Result<APIResponse, ConnectionError> {
         var request = routed.request
         let connection: NodeConnection
         do throws(ConnectionError) {
@@ -247,7 +248,7 @@ struct RequestRouter: Sendable {
         }
         let key = idempotencyKey(routed, call)
         guard request.idempotencyKey == nil || key != nil else {
-            throw .unavailable("not every member of the cluster supports idempotency keys yet")
+            throw VikError(.unavailable, "not every member of the cluster supports idempotency keys yet")
         }
         if let key { request.fields.append((name: "Idempotency-Key", value: key)) }
         let canRetry = routed.mayRepeat || key != nil
@@ -299,5 +300,11 @@ struct RequestRouter: Sendable {
         clusterHasIdempotencyKeys = clusterHasIdempotencyKeys == true || level >= Self.idempotencyLevel
         // The node is stopping, or a proxy does not keep connections. Another request on this one would be lost.
         return response.endsConnection ? try await connect(to: target, probes: false, call) : connection
+    }
+}
+
+extension VikError {
+    fileprivate static func lost(_ trouble: String) -> VikError {
+        VikError(.unavailable, "\(trouble); the write may have taken effect, or may still do so", outcome: .unknown)
     }
 }

@@ -1,58 +1,57 @@
-import FoundationEssentials
+import Logging
 import NIOCore
 
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
+
 /// One line of `GET /kv/watch`.
-package struct WatchLine: Sendable {
-    package struct Content: Decodable, Sendable {
-        package struct Change: Decodable, Sendable {
-            package let op: String
-            package let key: Data
-            package let value: Data?
+struct WatchLine: Sendable {
+    struct Content: Decodable, Sendable {
+        struct Change: Decodable, Sendable {
+            let op: String
+            let key: Data
+            let value: Data?
             let reason: String?
         }
 
-        package let type: String
-        package let id: UInt64?
-        package let changes: [Change]?
-        package let key: Data?
-        package let value: Data?
-        package let version: UInt64?
+        let type: String
+        let id: UInt64?
+        let changes: [Change]?
+        let key: Data?
+        let value: Data?
+        let version: UInt64?
         let cluster: String?
         let retryMs: UInt64?
     }
 
     /// As received, including the newline.
-    package let text: ByteBuffer
-    package let content: Content
+    let text: ByteBuffer
+    let content: Content
 
-    package init(_ text: ByteBuffer) throws(VikError) {
+    init(_ text: ByteBuffer) throws(VikError) {
         guard let content: Content = text.decoded() else { throw .unexpectedResponse() }
         self.text = text
         self.content = content
     }
 }
 
-/// The steps of looking for a node that serves a watch.
-package enum WatchWait {
-    case connecting
-    /// With the reason why the last endpoint failed.
-    case retrying(String)
-    case done
-}
-
 /// Reads a watch without gaps or duplicates: when a stream ends, it resumes at the next endpoint.
 struct WatchReader: Sendable {
     private static let maxRetryMilliseconds: UInt64 = 10_000
-    private static let laterAttempt = Duration.seconds(6)
+    /// Longer than a node waits for a majority, so that its own explanation arrives.
+    private static let fullAttempt = Duration.seconds(6)
     /// A healthy node sends a line at least every ten seconds.
     private static let silence = WaitLimit(silence: .seconds(15))
 
     /// The caller has received everything up to here. Nil at first, and in the middle of the initial state.
     private(set) var position: VikClient.Position?
-    var whenWaiting: @Sendable (WatchWait) -> Void = { _ in }
 
     private let endpoints: [APITarget]
     private let dialer: Dialer
+    private let observer: @Sendable (WaitEvent) -> Void
     private let query: String
     private let wantsState: Bool
     private let timeout: Duration
@@ -68,17 +67,14 @@ struct WatchReader: Sendable {
     /// How many bytes of ``received`` are known to contain no newline.
     private var searched = 0
 
-    /// - Parameters:
-    ///   - timeout: for the first stream. Later outages are waited out.
-    ///   - isStrict: if false, every endpoint gets a full attempt, and changes count as gone only once all say so.
-    init(
-        _ router: RequestRouter, query: String, after position: VikClient.Position?, wantsState: Bool,
-        timeout: Duration, isStrict: Bool
-    ) {
-        (endpoints, dialer, current) = (router.endpoints, router.dialer, router.route.position)
+    /// The client's timeout applies to the first stream. Later outages are waited out.
+    init(_ client: VikClient, query: String, after position: VikClient.Position?, wantsState: Bool) throws(VikError) {
+        let pool = try client.pool.get()
+        let router = pool.dedicatedRouter()
+        (endpoints, dialer, current, observer) = (router.endpoints, pool.dialer, router.route.position, pool.observer)
         (self.query, self.position, self.wantsState) = (query, position, wantsState)
-        (self.timeout, self.isStrict) = (timeout, isStrict)
-        maxAttempt = isStrict ? router.firstAttempt(within: timeout) : router.maxAttempt
+        (timeout, isStrict) = (client.timeout, client.patience.isStrict)
+        maxAttempt = isStrict ? router.firstAttempt(within: timeout) : Self.fullAttempt
         backoff = Backoff(router.dialer)
     }
 
@@ -108,6 +104,7 @@ struct WatchReader: Sendable {
                 pause = line.content.retryMs
             }
             connection.take()?.close()
+            dialer.logger?.debug("watch interrupted", metadata: ["endpoint": "\(endpoints[current])"])
             current = (current + 1) % endpoints.count
             if let pause, pause > 0 {
                 try? await Task.sleep(for: .milliseconds(min(pause, Self.maxRetryMilliseconds)))
@@ -137,8 +134,8 @@ struct WatchReader: Sendable {
     }
 
     private mutating func connect() async throws(VikError) {
-        whenWaiting(.connecting)
-        defer { whenWaiting(.done) }
+        observer(.began)
+        defer { observer(.ended) }
         let deadline = Instant.now + timeout
         // A node that has just installed a snapshot has no old entries, but others may.
         var gone: Set<Int> = []
@@ -147,27 +144,31 @@ struct WatchReader: Sendable {
         while !Task.isCancelled {
             attempts += 1
             // Later rounds allow for a slow network.
-            let silence = attempts > endpoints.count ? max(maxAttempt, Self.laterAttempt) : maxAttempt
+            let silence = attempts > endpoints.count ? max(maxAttempt, Self.fullAttempt) : maxAttempt
             let limit = WaitLimit(silence: silence, deadline: isStrict && !hasBegun ? deadline : nil)
             var refusal: VikError?
             do throws(ConnectionError) {
                 guard let response = try await open(limit) else { return }
                 let error = VikError(response, toWrite: false)
                 trouble = "\(endpoints[current]): \(error.message)"
-                if response.status == 410 { gone.insert(current) }
-                if ![410, 429].contains(response.status), response.status < 500 { refusal = error }
+                if error.code == .gone { gone.insert(current) }
+                // A proxy that has served the watch before may be in the middle of a reload.
+                let isTemporary = hasBegun && error.origin == .otherServer || response.status >= 500
+                if !isTemporary, response.status != 429, error.code != .gone { refusal = error }
             } catch {
                 if attempts == 1 || limit.deadline.map({ .now < $0 }) ?? true { trouble = "\(error)" }
             }
             if let refusal { throw refusal }
+            dialer.logger?.debug("watch failed to start", metadata: ["reason": "\(trouble)"])
             let isLate = .now >= deadline
-            if gone.count == endpoints.count || isStrict && isLate && !gone.isEmpty && attempts >= endpoints.count {
+            // The other nodes may never return, as after `vikdb recover`.
+            if gone.count == endpoints.count || isLate && !gone.isEmpty && attempts >= endpoints.count {
                 throw VikError(.gone, "the changes after entry \(position?.version ?? 0) are gone")
             }
             current = (current + 1) % endpoints.count
             if !hasBegun, isLate, isStrict || attempts >= endpoints.count { break }
             guard attempts % endpoints.count == 0 else { continue }
-            whenWaiting(.retrying(trouble))
+            observer(.retrying(VikError(.unavailable, trouble)))
             await backoff.pause(notBeyond: limit.deadline)
         }
         throw VikError(.unavailable, trouble)

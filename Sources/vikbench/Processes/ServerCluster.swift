@@ -1,6 +1,7 @@
 import FoundationEssentials
 import Glibc
 import NIOCore
+import NIOPosix
 import VikClient
 import VikDB
 import VikWire
@@ -119,11 +120,13 @@ extension ServerCluster {
 extension APITarget {
     /// The body of a successful response, or nil if the request fails.
     fileprivate func answer(to path: String) -> String? {
-        guard let client = try? APIClient(to: self, nil) else { return nil }
-        defer { client.close() }
-        guard let answer = try? client.send(APIRequest(.get, path)), answer.status == 200,
-            let body = try? client.body()
-        else { return nil }
-        return String(buffer: body)
+        var configuration = VikClient.Configuration()
+        configuration.eventLoopGroup = Self.eventLoops
+        configuration.triesEveryEndpoint = true
+        let db = VikClient(targets: [self], timeout: .zero, configuration: configuration)
+        let body = Self.eventLoops.next().makeFutureWithTask { try await db.send(APIRequest(.get, path)) }
+        return (try? body.wait()).map { String(buffer: $0) }
     }
+
+    private static let eventLoops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
 }

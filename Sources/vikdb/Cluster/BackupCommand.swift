@@ -1,6 +1,7 @@
 import ArgumentParser
 import Glibc
 import NIOCore
+import NIOPosix
 import VikClient
 import VikDB
 import VikWire
@@ -52,7 +53,10 @@ struct BackupCommand: Subcommand {
 
     /// Timeouts for the start of the response and for later pauses, used while there are other nodes to try. A node
     /// that is waiting for a majority gives up sooner.
-    private static let patience: (atFirst: UInt64, later: UInt64) = (6_000, 20_000)
+    private static let patience: (atFirst: Duration, later: Duration) = (.seconds(6), .seconds(20))
+    /// For the last node.
+    private static let fullPatience = Duration.seconds(60)
+    private static let connectLimit = WaitLimit(silence: .seconds(5))
 
     private enum Trouble: Error {
         /// Another node may succeed.
@@ -63,14 +67,15 @@ struct BackupCommand: Subcommand {
     /// Takes the backup from the first node that delivers a complete one. Nodes differ in their state, so each attempt
     /// starts with an empty file.
     private func write() throws(CommandFailure) {
-        let (targets, trust) = try cluster.nodes()
+        let db = try cluster.client(for: "backup")
+        let targets = db.endpoints
         var output = try OutputStream(file)
         for (number, target) in targets.enumerated() {
             let isLast = number == targets.count - 1
             var written = 0
             let summary: String
             do throws(Trouble) {
-                summary = try read(from: target, trust, hasTime: isLast) { piece throws(CommandFailure) in
+                summary = try read(from: target, db, hasTime: isLast) { piece throws(CommandFailure) in
                     try output.write(piece)
                     written += piece.readableBytes
                 }
@@ -106,35 +111,36 @@ struct BackupCommand: Subcommand {
     /// - Parameter hasTime: whether to wait for the node's full timeout.
     /// - Returns: a summary of the backup.
     private func read(
-        from target: APITarget, _ trust: APITrust?, hasTime: Bool,
+        from target: APITarget, _ db: VikClient, hasTime: Bool,
         _ write: @escaping (ByteBuffer) throws(CommandFailure) -> Void
     ) throws(Trouble) -> String {
-        let client: APIClient
+        let firstLimit = WaitLimit(silence: hasTime ? Self.fullPatience : Self.patience.atFirst)
+        let laterLimit = WaitLimit(silence: hasTime ? Self.fullPatience : Self.patience.later)
+        let node: NodeConnection
         let refusal: ByteBuffer?
-        do throws(ConnectionError) {
-            client = try APIClient(to: target, trust)
+        do {
+            node = try Self.wait { try await db.connect(to: target, Self.connectLimit) }
         } catch {
             throw .withNode(CommandFailure("\(error)", status: 2))
         }
-        defer { client.close() }
-        do throws(ConnectionError) {
-            if !hasTime { client.patienceMilliseconds = Self.patience.atFirst }
-            let path = "/cluster/backup" + (stale ? "?consistency=stale" : "")
-            refusal = try client.send(APIRequest(.get, path)).status == 200 ? nil : try client.body()
-            if !hasTime { client.patienceMilliseconds = Self.patience.later }
+        do {
+            let request = APIRequest(.get, "/cluster/backup" + (stale ? "?consistency=stale" : ""))
+            refusal = try Self.wait {
+                try await node.send(request, firstLimit).status == 200 ? nil : node.body(firstLimit)
+            }
         } catch {
             throw .withNode(CommandFailure("\(error)"))
         }
         if let refusal {
-            throw .withNode(
-                CommandFailure("\(target) rejected the request: \(ClusterClient.reason(in: refusal))", status: 2))
+            let reason = refusal.decoded(as: APIResponse.Refusal.self)?.error ?? String(buffer: refusal)
+            throw .withNode(CommandFailure("\(target) rejected the request: \(reason)", status: 2))
         }
         var pace = Pace(bytesPerSecond: rate)
         var trouble: Trouble?
         do throws(CommandFailure) {
             return try read { () throws(BackupError) in
-                do throws(ConnectionError) {
-                    let piece = try client.nextPiece() ?? ByteBuffer()
+                do {
+                    let piece = try Self.wait { try await node.nextPiece(laterLimit) } ?? ByteBuffer()
                     do throws(CommandFailure) {
                         try write(piece)
                     } catch {
@@ -151,6 +157,11 @@ struct BackupCommand: Subcommand {
         } catch {
             throw trouble ?? .withNode(error)
         }
+    }
+
+    /// This command blocks the main thread, because ``BackupReader`` pulls its input synchronously.
+    private static func wait<Value: Sendable>(_ body: @escaping @Sendable () async throws -> Value) throws -> Value {
+        try ClusterFlags.eventLoops.next().makeFutureWithTask(body).wait()
     }
 
     /// Verifies a backup and returns its summary.

@@ -88,20 +88,16 @@ extension APIRequest {
     }
 }
 
-extension ClusterClient {
+extension VikClient {
     /// The cluster as its leader sees it or, if the leader does not respond, as the contacted node sees it.
-    func clusterStatus() throws(CommandFailure) -> ClusterAnswer {
-        var own = try ask(APIRequest(.get, "/cluster/status"), for: ClusterAnswer.self)
+    func clusterStatus() async throws -> ClusterAnswer {
+        var own = try await send(APIRequest(.get, "/cluster/status"), for: ClusterAnswer.self)
         // A node that is partitioned or not yet a member knows no leader, but the next endpoint may.
-        for _ in 1..<endpoints.count where own.replication && own.leaderId == nil {
+        for _ in endpoints.dropFirst() where own.replication && own.leaderId == nil {
             moveOn()
-            own = try ask(APIRequest(.get, "/cluster/status"), for: ClusterAnswer.self)
+            own = try await send(APIRequest(.get, "/cluster/status"), for: ClusterAnswer.self)
         }
         guard own.isLeader == false, let leader = own.members?.first(where: \.leads) else { return own }
-        do throws(CommandFailure) {
-            return try ask(.about(leader, "/status"), for: ClusterAnswer.self)
-        } catch {
-            return own
-        }
+        return (try? await send(.about(leader, "/status"), for: ClusterAnswer.self)) ?? own
     }
 }

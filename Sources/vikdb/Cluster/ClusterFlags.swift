@@ -1,5 +1,7 @@
 import ArgumentParser
 import Glibc
+import Logging
+import NIOPosix
 import VikClient
 import VikDB
 
@@ -89,24 +91,45 @@ struct ClusterFlags: ParsableArguments {
         }
     }
 
-    /// A client for requests that any node may serve.
-    func client() throws(CommandFailure) -> ClusterClient {
+    /// NIO's shared group would start a thread for each core.
+    static let eventLoops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+
+    /// - Parameter command: the name that warnings start with.
+    func client(for command: String) throws(CommandFailure) -> VikClient {
         let targets = try targets()
-        return ClusterClient(targets, try trust(for: targets), timeout: .seconds(timeout)) {
-            WaitingNotice.note(ClusterClient.sentence(after: $0, targets, hasConnected: $1))
-        }
+        var configuration = try configuration(for: targets)
+        configuration.logger = Logger(label: command) { WarningPrinter(command: $0) }
+        configuration.observer = WaitingNotice.observe
+        return VikClient(targets: targets, timeout: .seconds(timeout), configuration: configuration)
     }
 
-    /// One client per node, each of which contacts only that node.
-    func clientOfEach() throws(CommandFailure) -> [(target: APITarget, client: ClusterClient)] {
+    /// One client per node, each of which contacts only that node, once.
+    func clientOfEach() throws(CommandFailure) -> [(target: APITarget, db: VikClient)] {
         let targets = try targets()
-        let trust = try trust(for: targets)
-        return targets.map { ($0, ClusterClient([$0], trust, timeout: .zero)) }
+        let configuration = try configuration(for: targets)
+        return targets.map { ($0, VikClient(targets: [$0], timeout: .zero, configuration: configuration)) }
     }
 
-    /// The nodes and the TLS settings, for commands that stream their responses.
-    func nodes() throws(CommandFailure) -> (targets: [APITarget], trust: APITrust?) {
-        let targets = try targets()
-        return (targets, try trust(for: targets))
+    private func configuration(for targets: [APITarget]) throws(CommandFailure) -> VikClient.Configuration {
+        var configuration = VikClient.Configuration(tls: try trust(for: targets).map(VikClient.TLS.init(trust:)))
+        configuration.eventLoopGroup = Self.eventLoops
+        configuration.triesEveryEndpoint = true
+        return configuration
+    }
+}
+
+/// Prints the client's warnings as a command's own messages.
+private struct WarningPrinter: LogHandler {
+    let command: String
+    var logLevel = Logger.Level.warning
+    var metadata = Logger.Metadata()
+
+    subscript(metadataKey key: String) -> Logger.Metadata.Value? {
+        get { metadata[key] }
+        set { metadata[key] = newValue }
+    }
+
+    func log(event: LogEvent) {
+        StandardError.write(line: "vikdb \(command): \(LogText.escaped(event.message.description))")
     }
 }

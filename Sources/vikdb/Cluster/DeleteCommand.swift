@@ -26,40 +26,24 @@ struct DeleteCommand: RemoteCommand {
     @OptionGroup var keys: KeyFlags
     @OptionGroup var cluster: ClusterFlags
 
-    private struct Deleted: Decodable {
-        let deleted: Int
-        let nextPath: String?
-    }
-
     func validate() throws {
         guard (key == nil) != (prefix == nil) else { throw ValidationError("expected either a key or -prefix") }
         if prefix != nil, repetition.idempotencyKey != nil {
             throw ValidationError("-idempotency-key needs a single key: deleting a prefix is already safe to retry")
         }
-        if prefix != nil, !condition.fields.isEmpty { throw ValidationError("a condition needs a single key") }
+        if prefix != nil, !condition.preconditions.isEmpty { throw ValidationError("a condition needs a single key") }
     }
 
-    func run(_ client: ClusterClient) throws(CommandFailure) {
-        if let prefix { return try deleteAll(beginningWith: prefix, client) }
-        var request = APIRequest(.delete, try keys.path(of: key!))
-        request.fields = condition.fields
-        request.idempotencyKey = repetition.idempotencyKey
-        _ = try client.ask(request)
-    }
-
-    private func deleteAll(beginningWith prefix: String, _ client: ClusterClient) throws(CommandFailure) {
+    func run(_ db: VikClient) async throws {
+        guard let prefix else {
+            try await repetition.apply(to: db).delete(keys.key(key ?? ""), if: condition.preconditions.first)
+            return
+        }
         let bytes = try keys.keyEncoding.bytes(of: prefix)
         guard !bytes.isEmpty else {
             throw CommandFailure("an empty -prefix would delete every key", status: EX_USAGE)
         }
-        var path: String? = "/kv/range?prefix=\(bytes.urlSafeBase64)&encoding=base64"
-        var count = 0
-        while let part = path {
-            let answer = try client.ask(APIRequest(.delete, part), for: Deleted.self)
-            count += answer.deleted
-            path = answer.nextPath
-            StandardError.writeProgress("vikdb delete: \(count) keys")
-        }
+        let count = try await db.delete(prefix: bytes) { StandardError.writeProgress("vikdb delete: \($0) keys") }
         StandardError.writeProgress("")
         try StandardOutput.write(line: "\(count)")
     }

@@ -31,15 +31,14 @@ struct GetCommand: RemoteCommand {
 
     @OptionGroup var cluster: ClusterFlags
 
-    private struct Found: Decodable {
-        let value: Data
-    }
-
-    func run(_ client: ClusterClient) throws(CommandFailure) {
-        let path = try keys.path(of: key) + (stale ? "?consistency=stale" : "")
-        let answer = try client.ask(APIRequest(.get, path))
-        if output == .json { return try StandardOutput.write(line: String(buffer: answer)) }
-        let value = try ClusterClient.decode(Found.self, from: answer).value
+    func run(_ db: VikClient) async throws {
+        let (key, consistency): (Data, VikClient.Consistency) = (try keys.key(key), stale ? .stale : .linearizable)
+        if output == .json {
+            return try StandardOutput.write(line: String(buffer: await db.send(.get(key, consistency))))
+        }
+        guard let value = try await db.get(key, consistency: consistency)?.value.data else {
+            throw CommandFailure("key not found", status: ClusterStatus.notFound)
+        }
         switch output {
         case .raw: try StandardOutput.write(value)
         // Values are escaped only on a terminal, where control characters could spoof other output.

@@ -4,7 +4,7 @@ import VikClient
 import VikDB
 
 /// `vikdb import`: loads keys and values from JSON Lines into a running cluster.
-struct ImportCommand: Subcommand {
+struct ImportCommand: RemoteCommand {
     static let configuration = CommandConfiguration(
         commandName: "import",
         abstract: "Loads keys and values from JSON Lines into a running cluster.",
@@ -34,71 +34,77 @@ struct ImportCommand: Subcommand {
         transform: FlagValues.number(1...1_000))
     var maxBatchPairs = 1_000
 
-    func execute() -> Int32 {
-        CommandFailure.report(as: "import") { () throws(CommandFailure) in
-            let input = try ClusterStatus.local { () throws(CommandFailure) in try InputStream(file) }
-            let client = try cluster.client()
-            var (imported, leftOut) = (0, 0)
-            var batch = PairBatch()
-            func send() throws(CommandFailure) {
-                guard batch.count + batch.leftOut > 0 else { return }
-                for (path, body) in batch.requests { try write(body, to: path, over: client, after: imported) }
-                imported += batch.count
-                leftOut += batch.leftOut
-                batch = PairBatch()
-                StandardError.writeProgress("vikdb import: \(imported) keys")
-            }
-            try forEachLine(of: input) { number, line throws(CommandFailure) in
-                if let problem = batch.append(line: line.span) {
-                    throw CommandFailure("line \(number): \(problem). \(imported) keys were imported before this error")
-                }
-                if !batch.hasRoom || batch.count >= maxBatchPairs { try send() }
-            }
-            try send()
-            StandardError.writeProgress("")
-            let others = leftOut == 0 ? "" : "; skipped \(leftOut) attached to a lease"
-            try StandardOutput.write(line: "imported \(imported) keys" + others)
+    func run(_ db: VikClient) async throws {
+        let input = try ClusterStatus.local { () throws(CommandFailure) in try InputStream(file) }
+        var (imported, leftOut) = (0, 0)
+        var batch = PairBatch()
+        func send() async throws {
+            guard batch.count + batch.leftOut > 0 else { return }
+            for (path, body) in batch.requests { try await write(body, to: path, db, after: imported) }
+            imported += batch.count
+            leftOut += batch.leftOut
+            batch = PairBatch()
+            StandardError.writeProgress("vikdb import: \(imported) keys")
         }
+        var lines = LineReader(input: input)
+        while let line = try lines.next() {
+            if let problem = batch.append(line: line.span) {
+                throw CommandFailure(
+                    "line \(lines.number): \(problem). \(imported) keys were imported before this error")
+            }
+            if !batch.hasRoom || batch.count >= maxBatchPairs { try await send() }
+        }
+        try await send()
+        StandardError.writeProgress("")
+        let others = leftOut == 0 ? "" : "; skipped \(leftOut) attached to a lease"
+        try StandardOutput.write(line: "imported \(imported) keys" + others)
     }
 
-    private func forEachLine(
-        of input: InputStream, _ body: (_ number: Int, _ line: [UInt8]) throws(CommandFailure) -> Void
-    ) throws(CommandFailure) {
-        var number = 1
-        var rest: [UInt8] = []
-        while true {
-            let piece = try input.next()
-            guard piece.readableBytes > 0 else { break }
-            rest.append(contentsOf: piece.readableBytesView)
-            var start = 0
-            while let end = rest[start...].firstIndex(of: UInt8(ascii: "\n")) {
-                try body(number, Array(rest[start..<end]))
-                start = end + 1
-                number += 1
-            }
-            rest.removeFirst(start)
-            guard rest.count <= Self.maxLineBytes else {
-                throw CommandFailure("line \(number) is too long, expected one key and value per line")
-            }
-        }
-        if !rest.isEmpty { try body(number, rest) }
-    }
-
-    /// The largest key and value in Base64, with every slash escaped.
-    private static let maxLineBytes = 4 << 20
-
-    private func write(
-        _ body: ByteBuffer, to path: String, over client: ClusterClient, after imported: Int
-    ) throws(CommandFailure) {
+    private func write(_ body: ByteBuffer, to path: String, _ db: VikClient, after imported: Int) async throws {
         var request = APIRequest(.post, path, body: body)
         // Writing a batch twice is harmless.
         request.mayRepeat = true
-        do throws(CommandFailure) {
-            _ = try client.ask(request)
+        do {
+            try await db.send(request)
         } catch {
+            let failure = CommandFailure(error)
             throw CommandFailure(
-                "\(error.sentence). \(imported) keys were imported before this error; the import can be run again",
-                status: error.status)
+                "\(failure.sentence). \(imported) keys were imported before this error; the import can be run again",
+                status: failure.status)
         }
+    }
+}
+
+private struct LineReader {
+    /// The largest key and value in Base64, with every slash escaped.
+    private static let maxLineBytes = 4 << 20
+
+    let input: InputStream
+    /// Of the line last returned, from 1.
+    private(set) var number = 0
+    private var pending: ArraySlice<UInt8> = []
+    private var isAtEnd = false
+
+    init(input: InputStream) {
+        self.input = input
+    }
+
+    /// Without its newline.
+    mutating func next() throws(CommandFailure) -> [UInt8]? {
+        number += 1
+        while !isAtEnd {
+            if let end = pending.firstIndex(of: UInt8(ascii: "\n")) {
+                defer { pending = pending[(end + 1)...] }
+                return Array(pending[..<end])
+            }
+            guard pending.count <= Self.maxLineBytes else {
+                throw CommandFailure("line \(number) is too long, expected one key and value per line")
+            }
+            let piece = try input.next()
+            isAtEnd = piece.readableBytes == 0
+            pending = (Array(pending) + piece.readableBytesView)[...]
+        }
+        defer { pending = [] }
+        return pending.isEmpty ? nil : Array(pending)
     }
 }

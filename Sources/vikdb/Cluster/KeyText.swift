@@ -1,9 +1,7 @@
 import ArgumentParser
-import Dispatch
 import FoundationEssentials
 import Glibc
 import NIOCore
-import VikClient
 import VikDB
 
 /// The text encoding in which a command reads and prints keys or values.
@@ -42,16 +40,16 @@ enum KeyEncoding: String, CaseIterable, ExpressibleByArgument {
     }
 
     /// Appends ``text(of:)`` to `output`, with a fast path for plain text, the common case.
-    func write(_ bytes: [UInt8], to output: inout Data) {
+    func write(_ bytes: Data, to output: inout Data) {
         if self == .text, Self.isPlain(bytes) {
-            output.append(contentsOf: bytes)
+            output.append(bytes)
         } else {
-            output.append(contentsOf: text(of: Data(bytes)).utf8)
+            output.append(contentsOf: text(of: bytes).utf8)
         }
     }
 
-    private static func isPlain(_ bytes: some Sequence<UInt8>) -> Bool {
-        bytes.allSatisfy { (0x20...0x7E).contains($0) && $0 != UInt8(ascii: "\\") }
+    private static func isPlain(_ bytes: Data) -> Bool {
+        bytes.withUnsafeBytes { $0.allSatisfy { (0x20...0x7E).contains($0) && $0 != UInt8(ascii: "\\") } }
     }
 
     private static func line(of bytes: Data) -> String {
@@ -100,13 +98,11 @@ struct KeyFlags: ParsableArguments {
         help: .value("text|base64|hex", "Encoding of keys in input and output."))
     var keyEncoding = KeyEncoding.text
 
-    /// The path of a key.
-    ///
     /// - Throws: ``CommandFailure`` if `text` is not a valid key.
-    func path(of text: String) throws(CommandFailure) -> String {
+    func key(_ text: String) throws(CommandFailure) -> Data {
         let key = try keyEncoding.bytes(of: text)
         guard !key.isEmpty else { throw CommandFailure("the key is empty", status: EX_USAGE) }
-        return "/kv/" + key.urlSafeBase64
+        return key
     }
 }
 
@@ -121,12 +117,10 @@ enum StandardOutput {
 
     /// Ends the process as soon as the reader closes the pipe, without waiting for the next write.
     static func endWithReader() {
-        DispatchQueue.global().async {
+        _ = DetachedThread.run {
             var output = pollfd(fd: STDOUT_FILENO, events: 0, revents: 0)
             while poll(&output, 1, -1) < 0 {}
-            guard output.revents & Int16(POLLERR) != 0 else { return }
-            signal(SIGPIPE, SIG_DFL)
-            kill(getpid(), SIGPIPE)
+            if output.revents & Int16(POLLERR) != 0 { Signals.die(by: SIGPIPE) }
         }
     }
 

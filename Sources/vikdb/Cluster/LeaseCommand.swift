@@ -39,29 +39,6 @@ struct LeaseCommands: RemoteCommand {
     @OptionGroup var keys: KeyFlags
     @OptionGroup var cluster: ClusterFlags
 
-    private struct Grant: Encodable {
-        let ttl: Double
-    }
-
-    private struct Renewal: Encodable {
-        let ids: [UInt64]
-    }
-
-    private struct Answer: Decodable {
-        struct Lease: Decodable {
-            let id: UInt64
-            let ttl: Double
-            let expiresIn: UInt64
-        }
-
-        var id: UInt64?
-        var gone: [UInt64]?
-        var deleted: UInt64?
-        var keys: [Data]?
-        var leases: [Lease]?
-        var nextPath: String?
-    }
-
     func validate() throws {
         switch action {
         case .grant:
@@ -77,45 +54,32 @@ struct LeaseCommands: RemoteCommand {
         }
     }
 
-    func run(_ client: ClusterClient) throws(CommandFailure) {
-        let ids = values.compactMap { UInt64($0) }
+    func run(_ db: VikClient) async throws {
+        let leases = values.compactMap { UInt64($0).map(VikClient.Lease.init) }
         switch action {
         case .grant:
-            let milliseconds = (try? FlagValues.duration(WireLimits.lifetimes)(values[0])) ?? 0
-            let answer = try ask(client, .post, "/lease", Grant(ttl: Double(milliseconds) / 1_000))
-            try StandardOutput.write(line: "\(answer.id ?? 0)")
+            let lease = try await db.grantLease(
+                ttl: .milliseconds(FlagValues.duration(WireLimits.lifetimes)(values[0])))
+            try StandardOutput.write(line: "\(lease.id)")
         case .renew:
-            let gone = try ask(client, .post, "/lease/renew", Renewal(ids: ids)).gone ?? []
+            let gone = try await db.renew(all: leases).map { "\($0.id)" }
             guard gone.isEmpty else {
-                throw CommandFailure(
-                    "over: " + gone.map(String.init).joined(separator: ", "), status: ClusterStatus.notFound)
+                throw CommandFailure("over: " + gone.joined(separator: ", "), status: ClusterStatus.notFound)
             }
         case .end:
-            for id in ids { _ = try client.ask(APIRequest(.delete, "/lease/\(id)")) }
-        case .show where ids.isEmpty:
-            var path: String? = "/lease"
-            while let part = path {
-                let page = try client.ask(APIRequest(.get, part), for: Answer.self)
-                for lease in page.leases ?? [] {
-                    let ttl = Seconds.text(ofMilliseconds: UInt64(lease.ttl * 1_000))
-                    try StandardOutput.write(line: "\(lease.id)\tends in \(lease.expiresIn) s of \(ttl) s")
-                }
-                path = page.nextPath
+            for lease in leases { try await db.revoke(existing: lease) }
+        case .show where leases.isEmpty:
+            for status in try await db.leases() {
+                let ttl = Seconds.text(ofMilliseconds: UInt64((status.ttl / .milliseconds(1)).rounded()))
+                let left = status.expiresIn.components.seconds
+                try StandardOutput.write(line: "\(status.lease.id)\tends in \(left) s of \(ttl) s")
             }
         case .show:
-            for id in ids {
-                let lease = try client.ask(APIRequest(.get, "/lease/\(id)"), for: Answer.self)
-                for key in lease.keys ?? [] { try StandardOutput.write(line: keys.keyEncoding.text(of: key)) }
+            for lease in leases {
+                for key in try await db.keys(of: lease) {
+                    try StandardOutput.write(line: keys.keyEncoding.text(of: key.data))
+                }
             }
         }
-    }
-
-    private func ask(
-        _ client: ClusterClient, _ method: APIRequest.Method, _ path: String, _ body: some Encodable
-    ) throws(CommandFailure) -> Answer {
-        var request = APIRequest(method, path, json: body)
-        // Safe to retry: renewing twice is harmless, and an orphaned lease expires.
-        request.mayRepeat = true
-        return try client.ask(request, for: Answer.self)
     }
 }

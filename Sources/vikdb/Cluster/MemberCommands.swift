@@ -14,10 +14,10 @@ struct MembersCommand: RemoteCommand {
 
     @OptionGroup var cluster: ClusterFlags
 
-    func run(_ client: ClusterClient) throws(CommandFailure) {
-        let answer = try client.ask(APIRequest(.get, "/cluster/members"))
-        if json { return try StandardOutput.write(line: String(buffer: answer)) }
-        for member in try ClusterClient.decode(MembersAnswer.self, from: answer).members.sorted() {
+    func run(_ db: VikClient) async throws {
+        let request = APIRequest(.get, "/cluster/members")
+        if json { return try StandardOutput.write(line: String(buffer: await db.send(request))) }
+        for member in try await db.send(request, for: MembersAnswer.self).members.sorted() {
             try StandardOutput.write(line: LogText.escaped(member.nodeId))
         }
     }
@@ -62,11 +62,11 @@ struct AddCommand: RemoteCommand {
         let voter: Bool
     }
 
-    func run(_ client: ClusterClient) throws(CommandFailure) {
-        let before = try client.ask(APIRequest(.get, "/cluster/members"), for: MembersAnswer.self)
+    func run(_ db: VikClient) async throws {
+        let before = try await db.send(APIRequest(.get, "/cluster/members"), for: MembersAnswer.self)
             .members.first { $0.nodeId == nodeName }
         let body = Body(nodeId: nodeName, address: "\(address)", voter: !isLearner)
-        _ = try client.ask(APIRequest(.post, "/cluster/members?forward=true", json: body))
+        try await db.send(APIRequest(.post, "/cluster/members?forward=true", json: body))
         if let before, !HostPort.areSame(before.address, "\(address)") {
             try StandardOutput.write(
                 line: "\(nodeName) was a member at \(LogText.escaped(before.address)); its address is now \(address)")
@@ -84,8 +84,8 @@ struct PromoteCommand: RemoteCommand {
 
     @OptionGroup var cluster: ClusterFlags
 
-    func run(_ client: ClusterClient) throws(CommandFailure) {
-        _ = try client.ask(
+    func run(_ db: VikClient) async throws {
+        try await db.send(
             APIRequest(.post, ClusterAnswer.Member.path(of: nodeName) + "/promote?forward=true"))
     }
 }
@@ -101,8 +101,8 @@ struct RemoveCommand: RemoteCommand {
 
     @OptionGroup var cluster: ClusterFlags
 
-    func run(_ client: ClusterClient) throws(CommandFailure) {
-        _ = try client.ask(APIRequest(.delete, ClusterAnswer.Member.path(of: nodeName) + "?forward=true"))
+    func run(_ db: VikClient) async throws {
+        try await db.send(APIRequest(.delete, ClusterAnswer.Member.path(of: nodeName) + "?forward=true"))
     }
 }
 
@@ -125,14 +125,14 @@ struct TransferCommand: RemoteCommand {
         let nodeId: String
     }
 
-    func run(_ client: ClusterClient) throws(CommandFailure) {
+    func run(_ db: VikClient) async throws {
         if isFromSelf {
-            let status = try client.ask(APIRequest(.get, "/cluster/status"), for: ClusterAnswer.self)
+            let status = try await db.send(APIRequest(.get, "/cluster/status"), for: ClusterAnswer.self)
             guard status.isLeader == true else { return }
         }
         let path = "/cluster/leader?forward=true"
-        _ = try client.ask(
+        try await db.send(
             nodeName.map { APIRequest(.post, path, json: Body(nodeId: $0)) } ?? APIRequest(.post, path))
-        try StandardOutput.write(line: LogText.escaped(try client.clusterStatus().leaderId ?? "no leader yet"))
+        try StandardOutput.write(line: LogText.escaped(try await db.clusterStatus().leaderId ?? "no leader yet"))
     }
 }

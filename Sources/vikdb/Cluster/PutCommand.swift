@@ -52,13 +52,6 @@ struct PutCommand: RemoteCommand {
     @OptionGroup var keys: KeyFlags
     @OptionGroup var cluster: ClusterFlags
 
-    private struct Body: Encodable {
-        let value: Data
-        var ttl: Double?
-        var lease: Int?
-        var keepTtl: Bool?
-    }
-
     func validate() throws {
         guard (value == nil) != (file == nil) else {
             throw ValidationError(
@@ -69,15 +62,16 @@ struct PutCommand: RemoteCommand {
         }
     }
 
-    func run(_ client: ClusterClient) throws(CommandFailure) {
-        var request = APIRequest(
-            .put, try keys.path(of: key),
-            json: Body(
-                value: try content(), ttl: ttl.map { Double($0) / 1_000 }, lease: lease,
-                keepTtl: keepsTTL ? true : nil))
-        request.fields = condition.fields
-        request.idempotencyKey = repetition.idempotencyKey
-        try StandardOutput.write(line: "\(try client.ask(request, for: Written.self).version)")
+    func run(_ db: VikClient) async throws {
+        let version = try await repetition.apply(to: db)
+            .put(keys.key(key), content(), expires: expiry, if: condition.preconditions.first)
+        try StandardOutput.write(line: "\(version)")
+    }
+
+    private var expiry: VikClient.Expiry {
+        if let ttl { return .after(.milliseconds(ttl)) }
+        if let lease { return .with(VikClient.Lease(id: UInt64(lease))) }
+        return keepsTTL ? .unchanged : .never
     }
 
     private func content() throws(CommandFailure) -> Data {
@@ -94,12 +88,6 @@ struct PutCommand: RemoteCommand {
     }
 }
 
-/// The response to a write.
-struct Written: Decodable {
-    /// The index of its log entry.
-    let version: UInt64
-}
-
 /// Lets a script safely retry a command after exit status 3.
 struct RepetitionFlags: ParsableArguments {
     @Option(
@@ -108,6 +96,8 @@ struct RepetitionFlags: ParsableArguments {
             "text", "Makes retries safe: a write takes effect only once per idempotency key.",
             default: "a new one per run"))
     var idempotencyKey: String?
+
+    func apply(to db: VikClient) -> VikClient { idempotencyKey.map(db.withIdempotencyKey) ?? db }
 }
 
 /// The condition that a key must meet for a write to take effect.
@@ -124,17 +114,13 @@ struct ConditionFlags: ParsableArguments {
     var exists = false
 
     func validate() throws {
-        guard fields.count <= 1 else {
+        guard preconditions.count <= 1 else {
             throw ValidationError("-if-version, -if-absent and -if-exists are mutually exclusive")
         }
     }
 
-    /// The condition as request header fields.
-    var fields: [(name: String, value: String)] {
-        var fields: [(name: String, value: String)] = []
-        if let version { fields.append(("If-Match", "\"\(version)\"")) }
-        if exists { fields.append(("If-Match", "*")) }
-        if isAbsent { fields.append(("If-None-Match", "*")) }
-        return fields
+    /// At most one, once validated.
+    var preconditions: [VikClient.Precondition] {
+        [version.map { .version(UInt64($0)) }, exists ? .exists : nil, isAbsent ? .absent : nil].compactMap(\.self)
     }
 }

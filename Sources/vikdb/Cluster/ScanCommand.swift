@@ -64,15 +64,15 @@ struct ScanCommand: RemoteCommand {
         let key: Data
         let value: Data?
         let version: UInt64
-        let expiresIn: UInt64?
+        let expiresIn: Int64?
         let lease: UInt64?
 
-        init(_ item: RangeAnswer.Item) {
-            key = Data(item.key)
-            value = item.value.map { Data($0) }
-            version = item.version
-            expiresIn = item.expiresIn
-            lease = item.lease
+        init(_ entry: VikClient.Entry, value: Data?) {
+            key = entry.key.data
+            self.value = value
+            version = entry.version
+            expiresIn = entry.expiresIn?.components.seconds
+            lease = entry.lease?.id
         }
     }
 
@@ -85,56 +85,46 @@ struct ScanCommand: RemoteCommand {
         }
     }
 
-    func run(_ client: ClusterClient) throws(CommandFailure) {
-        var path: String? = try firstPath()
-        var (found, counted) = (0, UInt64(0))
-        while let part = path {
-            guard let page = RangeAnswer(try client.ask(APIRequest(.get, part))) else {
-                throw ClusterClient.unexpectedAnswer
+    func run(_ db: VikClient) async throws {
+        let scan = try scan(db)
+        if count { return try StandardOutput.write(line: "\(await scan.count())") }
+        var left = limit ?? .max
+        for try await page in scan.pageSize(min(left, Self.pageKeys)).pages where !page.isEmpty {
+            try StandardOutput.write(text(of: page.prefix(left)))
+            left -= page.count
+            if left <= 0 { break }
+        }
+    }
+
+    private func scan(_ db: VikClient) throws(CommandFailure) -> VikClient.Scan {
+        let bytes = keys.keyEncoding.bytes(of:)
+        let consistency: VikClient.Consistency = stale ? .stale : .linearizable
+        var scan =
+            if let prefix {
+                db.scan(prefix: try bytes(prefix), consistency: consistency)
+            } else {
+                db.scan(from: try bytes(start ?? ""), to: try bytes(end ?? ""), consistency: consistency)
             }
-            let items = page.items.prefix((limit ?? .max) - found)
-            found += items.count
-            let (sum, isTooLarge) = counted.addingReportingOverflow(page.count)
-            guard !isTooLarge else { throw ClusterClient.unexpectedAnswer }
-            counted = sum
-            if !items.isEmpty { try StandardOutput.write(try text(of: items)) }
-            path = found < limit ?? .max ? page.nextPath : nil
-        }
-        if count { try StandardOutput.write(line: "\(counted)") }
+        if keysOnly { scan = scan.keysOnly() }
+        if reverse { scan = scan.descending() }
+        return snapshot ? scan.snapshot() : scan
     }
 
-    private func firstPath() throws(CommandFailure) -> String {
-        var parameters = ["encoding=base64"]
-        for (name, text) in [("prefix", prefix), ("start", start), ("end", end)] {
-            guard let text else { continue }
-            parameters.append("\(name)=\(try keys.keyEncoding.bytes(of: text).urlSafeBase64)")
-        }
-        if count {
-            parameters.append("count_only=true")
-        } else {
-            parameters.append("limit=\(min(limit ?? Self.pageKeys, Self.pageKeys))")
-            if keysOnly { parameters.append("keys_only=true") }
-        }
-        if reverse { parameters.append("order=desc") }
-        if snapshot { parameters.append("snapshot=true") }
-        if stale { parameters.append("consistency=stale") }
-        return "/kv/range?" + parameters.joined(separator: "&")
-    }
-
-    private func text(of items: ArraySlice<RangeAnswer.Item>) throws(CommandFailure) -> Data {
+    private func text(of entries: ArraySlice<VikClient.Entry>) throws -> Data {
         var text = Data()
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         encoder.keyEncodingStrategy = .convertToSnakeCase
-        for item in items {
+        for entry in entries {
+            let value = keysOnly ? nil : entry.value.data
             switch output {
-            case .json: text.append(try! encoder.encode(Line(item)))
+            case .json: text.append(try encoder.encode(Line(entry, value: value)))
             case .raw:
-                text.append(contentsOf: item.value ?? item.key)
+                text.append(value ?? entry.key.data)
                 continue
             case .text, .base64, .hex:
-                keys.keyEncoding.write(item.key, to: &text)
-                guard let value = item.value else { break }
+                keys.keyEncoding.write(entry.key.data, to: &text)
+                guard let value else { break }
                 text.append(UInt8(ascii: "\t"))
                 output.encoding.write(value, to: &text)
             }

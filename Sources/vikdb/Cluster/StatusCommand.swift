@@ -19,12 +19,12 @@ struct StatusCommand: RemoteCommand {
 
     @OptionGroup var cluster: ClusterFlags
 
-    func run(_ client: ClusterClient) throws(CommandFailure) {
+    func run(_ db: VikClient) async throws {
         if json {
-            let answer = try client.ask(APIRequest(.get, "/cluster/status"))
+            let answer = try await db.send(APIRequest(.get, "/cluster/status"))
             return try StandardOutput.write(line: String(buffer: answer))
         }
-        let status = try client.clusterStatus()
+        let status = try await db.clusterStatus()
         guard status.replication, let members = status.members else {
             return try StandardOutput.write(line: "standalone node, not part of a cluster")
         }
@@ -48,36 +48,32 @@ struct StatusCommand: RemoteCommand {
 }
 
 /// `vikdb health`: checks whether nodes are ready for clients.
-struct HealthCommand: Subcommand {
+struct HealthCommand: RemoteCommand {
     static let configuration = CommandConfiguration(
         commandName: "health", abstract: "Checks whether each endpoint is ready for clients.",
         discussion: "The exit status is 0 if all -endpoints are ready, and 4 otherwise.")
 
     @OptionGroup var cluster: ClusterFlags
 
-    func execute() -> Int32 {
-        CommandFailure.report(as: "health") { () throws(CommandFailure) in
-            var isReady = true
-            for (target, client) in try cluster.clientOfEach() {
-                let (good, text) = Self.health(of: client)
-                isReady = isReady && good
-                try StandardOutput.write(line: "\(target) \(good ? "ready" : Terminal.red("not ready") + ": " + text)")
-            }
-            if !isReady { throw CommandFailure("", status: ClusterStatus.unavailable) }
+    func run(_ db: VikClient) async throws {
+        var isReady = true
+        for (target, node) in try cluster.clientOfEach() {
+            let (good, text) = await Self.health(of: node)
+            isReady = isReady && good
+            try StandardOutput.write(line: "\(target) \(good ? "ready" : Terminal.red("not ready") + ": " + text)")
         }
+        if !isReady { throw CommandFailure("", status: ClusterStatus.unavailable) }
     }
 
     /// Whether the node is ready and, if not, which checks fail.
-    private static func health(of client: ClusterClient) -> (isReady: Bool, text: String) {
-        do throws(RoutingFailure) {
-            let answer = try client.send(APIRequest(.get, "/readyz"))
+    private static func health(of node: VikClient) async -> (isReady: Bool, text: String) {
+        do {
+            let answer = try await node.response(to: APIRequest(.get, "/readyz"))
             let lines = String(buffer: answer.body).split(separator: "\n")
             let failed = lines.filter { $0.hasPrefix("failed ") }.map { LogText.escaped(String($0.dropFirst(7))) }
             return (answer.status == 200, failed.joined(separator: "; "))
         } catch {
-            switch error {
-            case .unavailable(let why), .unknown(let why): return (false, why)
-            }
+            return (false, (error as? VikError)?.message ?? "\(error)")
         }
     }
 }

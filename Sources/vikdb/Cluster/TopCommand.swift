@@ -33,19 +33,19 @@ struct TopCommand: RemoteCommand {
     /// The maximum number of samples in the sparkline.
     private static let longestCurve = 200
 
-    func run(_ client: ClusterClient) throws(CommandFailure) {
+    func run(_ db: VikClient) async throws {
         var samples: [String: MetricsSample] = [:]
         var curve: [Double] = []
         var isFirst = true
         while true {
-            guard let status = try status(client) else { continue }
+            guard let status = try await status(db) else { continue }
             guard let members = status.members else {
                 throw CommandFailure("a standalone node has no members", status: ClusterStatus.refused)
             }
             var table = TextTable(Self.columns)
             for member in members.sorted() {
                 let earlier = samples[member.nodeId]
-                samples[member.nodeId] = Self.sample(of: member, client)
+                samples[member.nodeId] = await Self.sample(of: member, db)
                 table.append(Self.row(of: member, in: status, samples[member.nodeId], since: earlier))
                 if member.leads, let now = samples[member.nodeId], let earlier {
                     curve.append(now.rate(of: "vikdb_commit_latency_seconds_count", since: earlier) ?? 0)
@@ -58,18 +58,19 @@ struct TopCommand: RemoteCommand {
                 if !Terminal.isInteractive { return }
             }
             isFirst = false
-            sleep(UInt32(interval))
+            try await Task.sleep(for: .seconds(interval))
         }
     }
 
     /// On a terminal, pauses and returns nil if no node responds, so that the display resumes when one does.
-    private func status(_ client: ClusterClient) throws(CommandFailure) -> ClusterAnswer? {
-        do throws(CommandFailure) {
-            return try client.clusterStatus()
+    private func status(_ db: VikClient) async throws -> ClusterAnswer? {
+        do {
+            return try await db.clusterStatus()
         } catch {
             guard Terminal.isInteractive else { throw error }
-            try StandardOutput.write(line: Self.cleared("no node responds: \(LogText.escaped(error.sentence))"))
-            sleep(UInt32(interval))
+            let reason = LogText.escaped(CommandFailure(error).sentence)
+            try StandardOutput.write(line: Self.cleared("no node responds: \(reason)"))
+            try await Task.sleep(for: .seconds(interval))
             return nil
         }
     }
@@ -94,8 +95,8 @@ struct TopCommand: RemoteCommand {
     }
 
     /// Nil if the member is unreachable.
-    private static func sample(of member: ClusterAnswer.Member, _ client: ClusterClient) -> MetricsSample? {
-        guard let text = try? client.ask(.about(member, "/metrics")) else { return nil }
+    private static func sample(of member: ClusterAnswer.Member, _ db: VikClient) async -> MetricsSample? {
+        guard let text = try? await db.send(.about(member, "/metrics")) else { return nil }
         return MetricsSample(String(buffer: text))
     }
 

@@ -47,19 +47,7 @@ struct TransactionCommand: RemoteCommand {
     /// In bytes; larger than any transaction that a node accepts.
     private static let maxScriptBytes = 2 * WireLimits.maxCommandPayloadBytes
 
-    private struct Answer: Decodable {
-        struct Result: Decodable {
-            let op: String
-            let value: Data?
-            let omitted: Bool?
-        }
-
-        let succeeded: Bool
-        let results: [Result]
-        let replayed: Bool?
-    }
-
-    func run(_ client: ClusterClient) throws(CommandFailure) {
+    func run(_ db: VikClient) async throws {
         let text = try text()
         let script: TransactionScript
         do throws(TransactionScript.Failure) {
@@ -67,21 +55,27 @@ struct TransactionCommand: RemoteCommand {
         } catch {
             throw CommandFailure(error.sentence, status: EX_USAGE)
         }
-        let body = script.body
-        var request = APIRequest(.post, "/kv/txn", json: body)
-        request.idempotencyKey = repetition.idempotencyKey
-        let answer = try client.ask(request)
-        let outcome = try ClusterClient.decode(Answer.self, from: answer)
+        let outcome = try await repetition.apply(to: db).transaction(if: script.conditions) {
+            for operation in script.then { operation.add(to: &$0) }
+        } else: {
+            for operation in script.otherwise { operation.add(to: &$0) }
+        }
         if output == .json {
-            try StandardOutput.write(line: String(buffer: answer))
+            try StandardOutput.write(line: String(buffer: outcome.json))
         } else {
-            for (operation, result) in zip(outcome.succeeded ? body.then : body.else, outcome.results)
-            where operation.op == "get" {
-                let value = result.value.map(output.encoding.text) ?? (result.omitted == true ? "(omitted)" : "(none)")
-                try StandardOutput.write(line: keys.keyEncoding.text(of: operation.key ?? Data()) + "\t" + value)
+            for case (.get(let key), let result) in zip(
+                outcome.succeeded ? script.then : script.otherwise, outcome.results)
+            {
+                let value =
+                    switch result {
+                    case .found(let entry): output.encoding.text(of: entry.value.data)
+                    case .omitted: "(omitted)"
+                    default: "(none)"
+                    }
+                try StandardOutput.write(line: keys.keyEncoding.text(of: key) + "\t" + value)
             }
         }
-        if outcome.replayed == true, outcome.results.contains(where: { $0.omitted == true }) {
+        if outcome.isReplayed, outcome.results.contains(.omitted) {
             throw CommandFailure(
                 "the transaction has taken effect, but the values it read were lost with the first response",
                 status: ClusterStatus.unknown)

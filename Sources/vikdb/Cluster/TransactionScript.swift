@@ -1,4 +1,5 @@
 import FoundationEssentials
+import VikClient
 
 /// The text form of a transaction, with one condition or operation per line:
 ///
@@ -17,43 +18,25 @@ struct TransactionScript {
         let sentence: String
     }
 
-    /// The body of `POST /kv/txn`.
-    struct Body: Encodable {
-        var `if`: [Condition] = []
-        var then: [Operation] = []
-        var `else`: [Operation] = []
-    }
+    enum Operation {
+        case get(Data)
+        case put(Data, value: String)
+        case delete(Data)
+        case deletePrefix(Data)
 
-    struct Condition: Encodable {
-        let key: Data
-        let target: String
-        let op: String
-        let value: Value
-    }
-
-    enum Value: Encodable {
-        case number(UInt64)
-        case bytes(Data)
-        case boolean(Bool)
-
-        func encode(to encoder: any Encoder) throws {
-            var container = encoder.singleValueContainer()
+        func add(to operations: inout VikClient.Operations) {
             switch self {
-            case .number(let number): try container.encode(number)
-            case .bytes(let bytes): try container.encode(bytes)
-            case .boolean(let boolean): try container.encode(boolean)
+            case .get(let key): operations.get(key)
+            case .put(let key, let value): operations.put(key, value)
+            case .delete(let key): operations.delete(key)
+            case .deletePrefix(let prefix): operations.delete(prefix: prefix)
             }
         }
     }
 
-    struct Operation: Encodable {
-        var op: String
-        var key: Data?
-        var value: Data?
-        var prefix: Data?
-    }
-
-    private(set) var body = Body()
+    private(set) var conditions: [VikClient.Condition] = []
+    private(set) var then: [Operation] = []
+    private(set) var otherwise: [Operation] = []
     private var isInElse = false
     private let key: (String) throws -> Data
 
@@ -72,46 +55,42 @@ struct TransactionScript {
     }
 
     private mutating func read(_ verb: String, _ words: [String]) throws {
-        var operation = Operation(op: verb)
+        let operation: Operation
         switch (verb, words.count) {
-        case ("if", _) where body.then.isEmpty && !isInElse: return body.if.append(try condition(words))
+        case ("if", _) where then.isEmpty && !isInElse: return conditions.append(try condition(words))
         case ("if", _): throw Failure(sentence: "conditions must come before all operations")
         case ("else", 0) where !isInElse:
             isInElse = true
             return
-        case ("put", 2):
-            operation.key = try key(words[0])
-            operation.value = Data(words[1].utf8)
-        case ("get", 1), ("delete", 1): operation.key = try key(words[0])
-        case ("delete-prefix", 1):
-            operation.op = "delete_range"
-            operation.prefix = try key(words[0])
+        case ("put", 2): operation = .put(try key(words[0]), value: words[1])
+        case ("get", 1): operation = .get(try key(words[0]))
+        case ("delete", 1): operation = .delete(try key(words[0]))
+        case ("delete-prefix", 1): operation = .deletePrefix(try key(words[0]))
         default:
             throw Failure(
                 sentence: "expected if …, put KEY VALUE, get KEY, delete KEY, delete-prefix KEY, or a single else")
         }
-        if isInElse { body.else.append(operation) } else { body.then.append(operation) }
+        if isInElse { otherwise.append(operation) } else { then.append(operation) }
     }
 
-    private func condition(_ words: [String]) throws -> Condition {
-        switch words.count {
-        case 2 where words[0] == "exists" || words[0] == "missing":
-            return Condition(
-                key: try key(words[1]), target: "exists", op: "==", value: .boolean(words[0] == "exists"))
-        case 4 where ["==", "!=", "<", ">"].contains(words[2]):
-            let value: Value
-            switch words[0] {
-            case "value": value = .bytes(Data(words[3].utf8))
-            case "version", "created", "writes":
-                guard let number = UInt64(words[3]) else {
-                    throw Failure(sentence: "\"\(words[3])\" is not a whole number")
-                }
-                value = .number(number)
-            default: throw Failure(sentence: "\"\(words[0])\" is not version, created, writes or value")
-            }
-            return Condition(key: try key(words[1]), target: words[0], op: words[2], value: value)
-        default:
+    private func condition(_ words: [String]) throws -> VikClient.Condition {
+        if words.count == 2, words[0] == "exists" { return .exists(try key(words[1])) }
+        if words.count == 2, words[0] == "missing" { return .absent(try key(words[1])) }
+        guard words.count == 4, let comparison = VikClient.Condition.Comparison(rawValue: words[2]) else {
             throw Failure(sentence: "expected if exists KEY, if missing KEY, or if version KEY == NUMBER")
+        }
+        func number() throws(Failure) -> UInt64 {
+            guard let number = UInt64(words[3]) else {
+                throw Failure(sentence: "\"\(words[3])\" is not a whole number")
+            }
+            return number
+        }
+        return switch words[0] {
+        case "value": try .value(of: key(words[1]), comparison, words[3])
+        case "version": try .version(of: key(words[1]), comparison, number())
+        case "created": try .firstVersion(of: key(words[1]), comparison, number())
+        case "writes": try .writeCount(of: key(words[1]), comparison, number())
+        default: throw Failure(sentence: "\"\(words[0])\" is not version, created, writes or value")
         }
     }
 

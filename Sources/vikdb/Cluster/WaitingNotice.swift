@@ -1,6 +1,7 @@
 import Dispatch
 import Glibc
 import Synchronization
+import VikClient
 import VikDB
 
 /// Reports on standard error what a slow command is waiting for. On a terminal the notice stays up during the wait.
@@ -22,7 +23,15 @@ enum WaitingNotice {
     /// In nanoseconds. A request that completes sooner prints no notice.
     private static let delay: UInt64 = 700_000_000
 
-    static func begin() {
+    @Sendable static func observe(_ event: WaitEvent) {
+        switch event {
+        case .began: begin()
+        case .retrying(let error): state.withLock { $0.trouble = CommandFailure(error).sentence }
+        case .ended: end()
+        }
+    }
+
+    private static func begin() {
         state.withLock { state in
             state.isWaiting = true
             state.start = MonotonicClock.nanoseconds
@@ -31,11 +40,7 @@ enum WaitingNotice {
         }
     }
 
-    static func note(_ trouble: String) {
-        state.withLock { $0.trouble = trouble }
-    }
-
-    static func end() {
+    private static func end() {
         state.withLock { state in
             state.isWaiting = false
             state.trouble = nil

@@ -6,7 +6,7 @@ import VikClient
 import VikDB
 
 /// `vikdb watch`: prints changes as they happen, or runs a command for each.
-struct WatchCommand: Subcommand {
+struct WatchCommand: RemoteCommand {
     static let configuration = CommandConfiguration(
         commandName: "watch", abstract: "Prints changes as they happen, or runs a command for each.",
         discussion: """
@@ -21,7 +21,8 @@ struct WatchCommand: Subcommand {
 
             A command after -- runs once for each change, one at a time. It gets the value on standard input, and \
             VIKDB_EVENT (put, delete or reset), VIKDB_KEY and VIKDB_ID in its environment. If it fails, the watch \
-            reports the error and continues with the next change.
+            reports the error and continues with the next change. If it cannot be started, as during a deployment, the \
+            watch waits until it can. A key with a zero byte is reported and skipped, unless -key-encoding is set.
             """)
 
     @Argument(help: "Watch only keys with this prefix.")
@@ -67,35 +68,44 @@ struct WatchCommand: Subcommand {
         if let since, UInt64(since.prefix { $0 != "@" }) == nil { throw ValidationError("-since is not a valid id") }
     }
 
-    func execute() -> Int32 {
-        CommandFailure.report(as: "watch") { () throws(CommandFailure) in
-            if command.isEmpty { StandardOutput.endWithReader() } else { Subprocess.endWithThis() }
-            let (targets, trust) = try cluster.nodes()
-            var stream = try WatchStream(
-                targets, trust, filter: try filter(), since: since, wantsState: initial,
-                isStateKept: !command.isEmpty,
-                timeout: .seconds(cluster.timeout))
-            var count = 0
-            while count < limit ?? .max {
-                let line = try stream.next()
-                if output == .json, command.isEmpty {
-                    try StandardOutput.write(Data(line.text.readableBytesView))
-                    count += line.events.count { $0.name != .reset }
+    func run(_ db: VikClient) async throws {
+        var handler: ChangeHandler?
+        if command.isEmpty {
+            StandardOutput.endWithReader()
+        } else {
+            handler = try ChangeHandler(Arguments.all.suffix(command.count), keys.keyEncoding)
+        }
+        var stream = WatchStream(
+            try watch(db).events(initialState: initial), hasValues: !keysOnly, isResumed: since != nil,
+            spoolsState: handler != nil)
+        var left = limit ?? .max
+        do {
+            while left > 0, let line = try await stream.next() {
+                if output == .json, handler == nil {
+                    try StandardOutput.write(line.json.data)
+                    left -= line.events.count { $0.name != .reset }
                     continue
                 }
-                for event in line.events where count < limit ?? .max {
-                    if command.isEmpty { try StandardOutput.write(text(of: event)) } else { try run(for: event) }
-                    count += event.name == .reset ? 0 : 1
+                for event in line.events where left > 0 {
+                    if handler == nil { try StandardOutput.write(text(of: event)) }
+                    try await handler?.run(for: event)
+                    left -= event.name == .reset ? 0 : 1
                 }
             }
+        } catch let error as VikError where error.code == .gone {
+            throw CommandFailure(
+                "\(error.message); use -initial to start from the current state", status: ClusterStatus.refused)
         }
     }
 
-    private func filter() throws(CommandFailure) -> String {
-        var parameters = "encoding=base64"
-        if let prefix { parameters += "&prefix=\(try keys.keyEncoding.bytes(of: prefix).urlSafeBase64)" }
-        if let key { parameters += "&key=\(try keys.keyEncoding.bytes(of: key).urlSafeBase64)" }
-        return parameters + (keysOnly ? "&keys_only=true" : "")
+    private func watch(_ db: VikClient) throws(CommandFailure) -> VikClient.Watch {
+        let position = since.flatMap { VikClient.Position($0) }
+        guard position != nil || since == nil else {
+            throw CommandFailure("-since has an invalid cluster id after the @", status: ClusterStatus.refused)
+        }
+        let bytes = try keys.keyEncoding.bytes(of: key ?? prefix ?? "")
+        let watch = key == nil ? db.watch(prefix: bytes, after: position) : db.watch(key: bytes, after: position)
+        return keysOnly ? watch.keysOnly() : watch
     }
 
     private func text(of event: WatchEvent) -> Data {
@@ -103,29 +113,13 @@ struct WatchCommand: Subcommand {
         var text = Data(event.name.rawValue.utf8)
         if let key = event.key {
             text.append(UInt8(ascii: "\t"))
-            keys.keyEncoding.write(Array(key), to: &text)
+            keys.keyEncoding.write(key, to: &text)
         }
         if let value = event.value {
             text.append(UInt8(ascii: "\t"))
-            output.encoding.write(Array(value), to: &text)
+            output.encoding.write(value, to: &text)
         }
         text.append(UInt8(ascii: "\n"))
         return text
-    }
-
-    private func run(for event: WatchEvent) throws(CommandFailure) {
-        var variables = ["VIKDB_EVENT": Data(event.name.rawValue.utf8), "VIKDB_ID": Data("\(event.id)".utf8)]
-        if let key = event.key {
-            guard keys.keyEncoding != .text || !key.contains(0) else {
-                throw CommandFailure(
-                    "a key has a zero byte, which VIKDB_KEY cannot hold: use -key-encoding hex", status: EX_USAGE)
-            }
-            variables["VIKDB_KEY"] = keys.keyEncoding == .text ? key : Data(keys.keyEncoding.text(of: key).utf8)
-        }
-        let status = try Subprocess.run(command, variables, input: event.value ?? Data())
-        if status != 0 {
-            StandardError.write(
-                line: "vikdb watch: \(LogText.escaped(command[0])) exited with status \(status) at entry \(event.id)")
-        }
     }
 }

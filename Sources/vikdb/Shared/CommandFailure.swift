@@ -18,14 +18,20 @@ struct CommandFailure: Error {
     static func report(as name: String, _ body: () throws(CommandFailure) -> Void) -> Int32 {
         do throws(CommandFailure) {
             try body()
-            StandardError.writeProgress("")
-            return 0
+            return report(nil, as: name)
         } catch {
-            StandardError.writeProgress("")
-            if !error.sentence.isEmpty {
-                StandardError.write(line: "vikdb \(name): \(LogText.escaped(error.sentence))")
-            }
-            return error.status
+            return report(error, as: name)
         }
+    }
+
+    /// Prints how a command ended.
+    ///
+    /// - Returns: The exit status.
+    static func report(_ failure: CommandFailure?, as name: String) -> Int32 {
+        StandardError.writeProgress("")
+        if let sentence = failure?.sentence, !sentence.isEmpty {
+            StandardError.write(line: "vikdb \(name): \(LogText.escaped(sentence))")
+        }
+        return failure?.status ?? 0
     }
 }

@@ -119,8 +119,7 @@ final class OutputStream {
         }
         if code == EPIPE, descriptor == STDOUT_FILENO {
             // The reader closed the pipe. NIO ignores SIGPIPE, so raise it to exit as other programs do.
-            signal(SIGPIPE, SIG_DFL)
-            raise(SIGPIPE)
+            Signals.die(by: SIGPIPE)
         }
         guard code == 0 else { throw CommandFailure("\(path): \(errorText(code))") }
     }

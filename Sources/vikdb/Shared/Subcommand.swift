@@ -1,6 +1,6 @@
 import ArgumentParser
 
-/// A command of the program, with its parsed arguments.
+/// A synchronous command of the program, with its parsed arguments. See also ``RemoteCommand``.
 protocol Subcommand: ParsableCommand {
     /// Runs the command and prints any error.
     ///

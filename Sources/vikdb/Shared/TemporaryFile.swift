@@ -2,12 +2,17 @@ import FoundationEssentials
 import Glibc
 import VikDB
 
-/// An unnamed file, deleted when its last user closes it.
+/// An unnamed file in `TMPDIR`, deleted when its last user closes it.
 final class TemporaryFile {
+    private static let directory =
+        getenv("TMPDIR").map { String(cString: $0) }.flatMap { $0.isEmpty ? nil : $0 } ?? "/tmp"
+
     private let file: UnsafeMutablePointer<FILE>
 
     init() throws(CommandFailure) {
-        guard let file = tmpfile() else { throw Self.failure() }
+        var path = Array("\(Self.directory)/vikdb-XXXXXX".utf8CString)
+        let descriptor = mkstemp(&path)
+        guard descriptor >= 0, unlink(path) == 0, let file = fdopen(descriptor, "w+") else { throw Self.failure() }
         self.file = file
     }
 
@@ -23,7 +28,8 @@ final class TemporaryFile {
     }
 
     private static func failure() -> CommandFailure {
-        CommandFailure("a temporary file: \(errorText(errno))", status: EX_IOERR)
+        CommandFailure(
+            "a temporary file in \(directory): \(errorText(errno)); set TMPDIR to another directory", status: EX_IOERR)
     }
 
     var descriptor: Int32 { fileno(file) }

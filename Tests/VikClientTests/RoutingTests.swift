@@ -3,8 +3,8 @@ import Testing
 import VikClient
 import VikTestSupport
 
-/// How the commands' client routes and retries requests.
-@Suite(.ownThreads) struct ClusterClientTests {
+/// How a client routes and retries writes that have no idempotency key.
+@Suite(.timeLimit(.minutes(1))) struct RoutingTests {
     /// A write that is safe to apply twice in a row, and one that is not.
     private static let batch = request(.post, "/kv/batch", mayRepeat: true)
     private static let put = request(.put, "/kv/YQ", mayRepeat: false)
@@ -20,32 +20,40 @@ import VikTestSupport
     private static func passedOn(_ request: APIRequest) -> String { request.path + "?forward=true" }
     private static func direct(_ request: APIRequest) -> String { request.path + "?forward=false" }
 
-    private func client(_ nodes: PlayedNode..., patience: UInt64 = 5_000) -> ClusterClient {
-        ClusterClient(nodes.map(\.target), nil, timeout: .milliseconds(patience))
+    private func client(_ nodes: PlayedNode..., patience: UInt64 = 5_000) -> VikClient {
+        client(nodes.map(\.target), timeout: .milliseconds(patience))
+    }
+
+    private func client(_ targets: [APITarget], timeout: Duration) -> VikClient {
+        var configuration = VikClient.Configuration()
+        configuration.triesEveryEndpoint = true
+        return VikClient(targets: targets, timeout: timeout, configuration: configuration)
     }
 
     /// A frozen node finds a buffered batch when it resumes. By then the client has retried it elsewhere and others may
     /// have overwritten the keys, so the node must not forward it.
-    @Test func whatASilentNodeHasIsNeverPassedOn() throws {
+    @Test func whatASilentNodeHasIsNeverPassedOn() async throws {
         let (frozen, leader) = (try PlayedNode { _, _ in .silence }, try PlayedNode { _, _ in .ok })
-        #expect(try client(frozen, leader).send(Self.batch).status == 200)
+        #expect(try await client(frozen, leader).response(to: Self.batch).status == 200)
         #expect(frozen.targets == [Self.direct(Self.batch)] && leader.targets == [Self.direct(Self.batch)])
     }
 
     /// Once a client has found the leader, it contacts no other node.
-    @Test func redirectsAreRemembered() throws {
+    @Test func redirectsAreRemembered() async throws {
         let leader = try PlayedNode { _, _ in .ok }
         let target = leader.target
         let follower = try PlayedNode { _, _ in .redirect(target) }
         let client = client(follower, follower)
-        for request in [Self.batch, Self.put, Self.batch] { #expect(try client.send(request).status == 200) }
+        for request in [Self.batch, Self.put, Self.batch] {
+            #expect(try await client.response(to: request).status == 200)
+        }
         #expect(follower.targets == [Self.direct(Self.batch)])
         #expect(leader.targets == [Self.batch, Self.put, Self.batch].map(Self.direct))
     }
 
     /// An announced address may be unreachable from the client, or belong to a different node.
     @Test(arguments: [true, false], [true, false])
-    func aLeaderOutOfReachGetsWritesByWayOfTheNode(announcesAddress: Bool, mayRepeat: Bool) throws {
+    func aLeaderOutOfReachGetsWritesByWayOfTheNode(announcesAddress: Bool, mayRepeat: Bool) async throws {
         let nowhere = try APITarget(url: "http://127.0.0.1:\(Ports.take())")
         let request = mayRepeat ? Self.batch : Self.put
         let follower = try PlayedNode { path, _ in
@@ -53,78 +61,74 @@ import VikTestSupport
             return announcesAddress ? .redirect(nowhere) : .refusal("not_applied", code: "leader_unreachable")
         }
         let client = client(follower, follower, patience: 1_000)
-        for _ in 0..<2 { #expect(try client.send(request).status == 200) }
+        for _ in 0..<2 { #expect(try await client.response(to: request).status == 200) }
         #expect(follower.targets.suffix(3) == [Self.direct, Self.passedOn, Self.passedOn].map { $0(request) })
     }
 
     /// A remote node may announce localhost. For the client that is a different machine, perhaps with its own cluster.
-    @Test func theLocalhostOfOthers() throws {
+    @Test func theLocalhostOfOthers() async throws {
         let stranger = try PlayedNode { _, _ in .ok }
         let target = stranger.target
         let follower = try PlayedNode { path, _ in path == Self.passedOn(Self.put) ? .ok : .redirect(target) }
         // This address also reaches the local machine, but is not a loopback address.
         let endpoint = try APITarget(url: "http://0.0.0.0:\(follower.target.port)")
-        let client = ClusterClient([endpoint, endpoint], nil, timeout: .seconds(5))
-        #expect(try client.send(Self.put).status == 200)
+        let client = client([endpoint, endpoint], timeout: .seconds(5))
+        #expect(try await client.response(to: Self.put).status == 200)
         #expect(stranger.targets.isEmpty)
     }
 
     /// A single endpoint may be a proxy, so a request without a response may still be delivered.
-    @Test(arguments: [batch, put]) func silenceOfASingleEndpointIsFinal(request: APIRequest) throws {
+    @Test(arguments: [batch, put]) func silenceOfASingleEndpointIsFinal(request: APIRequest) async throws {
         let proxy = try PlayedNode { _, _ in .hangUp }
-        #expect(Self.isUnknown { try client(proxy).send(request) })
+        #expect(await Self.isUnknown { try await client(proxy).response(to: request) })
         #expect(proxy.targets == [Self.passedOn(request)])
     }
 
     /// Only a write that is safe to apply twice is retried. Both kinds are reported as having an unknown outcome.
-    @Test func silenceOfSeveral() throws {
+    @Test func silenceOfSeveral() async throws {
         let node = try PlayedNode { _, number in number == 0 ? .hangUp : .refusal("not_applied", code: "no_leader") }
-        #expect(Self.isUnknown { try client(node, node, patience: 100).send(Self.batch) })
+        #expect(await Self.isUnknown { try await client(node, node, patience: 100).response(to: Self.batch) })
         #expect(node.targets.count >= 2)
         let other = try PlayedNode { _, _ in .hangUp }
-        #expect(Self.isUnknown { try client(other, other).send(Self.put) })
+        #expect(await Self.isUnknown { try await client(other, other).response(to: Self.put) })
         #expect(other.targets == [Self.direct(Self.put)])
     }
 
-    private static func isUnknown(_ send: () throws -> APIResponse) -> Bool {
-        do {
-            _ = try send()
-            return false
-        } catch {
-            if case .unknown? = error as? RoutingFailure { return true }
-            return false
-        }
+    private static func isUnknown(_ send: () async throws -> APIResponse) async -> Bool {
+        await #expect(throws: VikError.self) { try await send() }?.outcome == .unknown
     }
 
     /// A write that was not applied is retried. After an unknown outcome, it is retried only if it is safe to apply
     /// twice and went directly to a leader, since a forwarded write may still be in flight.
-    @Test func whatIsRepeatedAfterAnAnswer() throws {
+    @Test func whatIsRepeatedAfterAnAnswer() async throws {
         for (outcome, endpoints, request, status) in [
             ("not_applied", 1, Self.batch, 200), ("not_applied", 1, Self.put, 200), ("not_applied", 2, Self.put, 200),
             ("unknown", 1, Self.batch, 503), ("unknown", 2, Self.batch, 200), ("unknown", 2, Self.put, 503),
         ] {
             let node = try PlayedNode { _, number in number < 2 ? .refusal(outcome, code: "no_leader") : .ok }
             let client = endpoints == 1 ? client(node) : client(node, node)
-            #expect(try client.send(request).status == status, "\(outcome), \(endpoints), \(request.path)")
+            #expect(
+                try await client.response(to: request).status == status, "\(outcome), \(endpoints), \(request.path)")
             #expect(node.targets.count == (status == 200 ? 3 : 1))
         }
     }
 
     /// A stopping node, like some proxies, closes the connection after responding to the probe. The write must use a
     /// new connection, or it would count as lost.
-    @Test func aConnectionThatEndsBehindTheProbe() throws {
+    @Test func aConnectionThatEndsBehindTheProbe() async throws {
         let node = try PlayedNode(endsProbes: true) { _, _ in .ok }
-        for _ in 0..<2 { #expect(try client(node).send(Self.put).status == 200) }
+        for _ in 0..<2 { #expect(try await client(node).response(to: Self.put).status == 200) }
         #expect(node.targets == [Self.put, Self.put].map(Self.passedOn))
     }
 
     /// Each page of a range deletion carries the parameters of the previous request.
-    @Test func otherParametersStay() throws {
+    @Test func otherParametersStay() async throws {
         let node = try PlayedNode { _, _ in .ok }
         let request = Self.request(.delete, "/kv/range?prefix=YQ&forward=false&encoding=base64", mayRepeat: false)
-        _ = try client(node).send(request)
+        _ = try await client(node).response(to: request)
         // Membership changes are forwarded rather than redirected.
-        _ = try client(node, node).send(Self.request(.post, "/cluster/members?forward=true", mayRepeat: false))
+        _ = try await client(node, node).response(
+            to: Self.request(.post, "/cluster/members?forward=true", mayRepeat: false))
         #expect(
             node.targets == ["/kv/range?prefix=YQ&encoding=base64&forward=true", "/cluster/members?forward=true"])
     }

@@ -1,0 +1,88 @@
+import Dispatch
+import NIOCore
+import NIOPosix
+import Synchronization
+
+/// Resolves each host name on a thread of its own. Thread-safe.
+///
+/// NIO's resolver has one queue per event loop, where a slow name holds up all others, and IP addresses too.
+package final class HostResolver: Sendable {
+    /// How long to wait for a lookup before using the name's previous addresses.
+    private static let refreshTime = Duration.milliseconds(200)
+    /// Limits the threads and the memory that redirects can cause.
+    private static let maxNames = 256
+
+    private struct Name {
+        /// From the last lookup that succeeded.
+        var addresses: [SocketAddress] = []
+        /// The tasks that wait for the lookup in progress; nil if there is none.
+        var waiters: [ObjectIdentifier: Wakeup]?
+    }
+
+    private let names = Mutex<[String: Name]>([:])
+    private let lookUp: @Sendable (String) -> [SocketAddress]
+
+    /// - Parameter lookUp: may block. By default the system's resolver is used.
+    package init(lookUp: (@Sendable (String) -> [SocketAddress])? = nil) {
+        self.lookUp = lookUp ?? { Platform.addresses(of: $0) }
+    }
+
+    /// - Returns: at least one address, without a port.
+    func addresses(of host: String, _ wakeup: Wakeup, until end: Instant) async throws(ConnectionError)
+        -> [SocketAddress]
+    {
+        if let address = Platform.address(literal: host) { return [address] }
+        let isKnown = try join(lookupOf: host, wakeup)
+        let (id, end) = (ObjectIdentifier(wakeup), isKnown ? min(end, .now + Self.refreshTime) : end)
+        while names.withLock({ $0[host]?.waiters?[id] != nil }), await wakeup.wait(until: end) {}
+        let (isPending, addresses) = names.withLock { names in
+            (names[host]?.waiters?.removeValue(forKey: id) != nil, names[host]?.addresses ?? [])
+        }
+        guard addresses.isEmpty else { return addresses }
+        throw ConnectionError(isPending ? "the name lookup timed out" : "the name cannot be resolved")
+    }
+
+    /// Starts a lookup unless one is in progress.
+    ///
+    /// - Returns: whether the name was resolved before.
+    private func join(lookupOf host: String, _ wakeup: Wakeup) throws(ConnectionError) -> Bool {
+        try names.withLock { names throws(ConnectionError) in
+            if names[host] == nil, names.count >= Self.maxNames {
+                names = names.filter { $0.value.waiters != nil }
+                guard names.count < Self.maxNames else { throw ConnectionError("too many name lookups are pending") }
+            }
+            if names[host]?.waiters == nil {
+                names[host, default: Name()].waiters = [:]
+                // A new serial queue gets a thread even when those of the global queues are all blocked.
+                DispatchQueue(label: "vikdb.resolver").async { self.finish(host, self.lookUp(host)) }
+            }
+            names[host]?.waiters?[ObjectIdentifier(wakeup)] = wakeup
+            return names[host]?.addresses.isEmpty == false
+        }
+    }
+
+    private func finish(_ host: String, _ addresses: [SocketAddress]) {
+        let waiters = names.withLock { names in
+            // A cluster stays reachable while the name server is down.
+            if !addresses.isEmpty { names[host]?.addresses = addresses }
+            return names[host]?.waiters.take()
+        }
+        for wakeup in (waiters ?? [:]).values { wakeup.signal() }
+    }
+}
+
+/// Hands addresses to NIO, which tries both IP versions in parallel.
+struct ResolvedAddresses: Resolver, Sendable {
+    let addresses: [SocketAddress]
+    let eventLoop: any EventLoop
+
+    func initiateAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> { query(.inet, port) }
+    func initiateAAAAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> { query(.inet6, port) }
+    func cancelQueries() {}
+
+    private func query(_ family: NIOBSDSocket.ProtocolFamily, _ port: Int) -> EventLoopFuture<[SocketAddress]> {
+        var matches = addresses.filter { $0.protocol == family }
+        for index in matches.indices { matches[index].port = port }
+        return eventLoop.makeSucceededFuture(matches)
+    }
+}

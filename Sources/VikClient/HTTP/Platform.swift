@@ -1,0 +1,52 @@
+import NIOCore
+
+#if canImport(Darwin)
+    import Darwin
+#elseif canImport(Glibc)
+    import Glibc
+#elseif canImport(Musl)
+    import Musl
+#elseif canImport(Android)
+    import Android
+#endif
+
+/// The client's only calls to the C library.
+enum Platform {
+    static var processID: Int { Int(getpid()) }
+
+    static var hostName: String {
+        var name = [CChar](repeating: 0, count: 256)
+        gethostname(&name, name.count - 1)
+        return String(decoding: name.prefix { $0 != 0 }.map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
+    }
+
+    static func errorText(_ code: Int32) -> String { String(cString: strerror(code)) }
+
+    /// Why a file cannot be read; nil if its permissions allow it.
+    static func readError(ofFile path: String) -> String? { access(path, R_OK) == 0 ? nil : errorText(errno) }
+
+    /// Parses an IP address as the resolver would, which also accepts short forms such as 127.1.
+    static func address(literal host: String) -> SocketAddress? {
+        var address = sockaddr_in()
+        address.sin_family = sa_family_t(AF_INET)
+        return inet_aton(host, &address.sin_addr) != 0
+            ? SocketAddress(address) : try? SocketAddress(ipAddress: host, port: 0)
+    }
+
+    /// Looks up a name, which may block for many seconds. The result is empty if that fails.
+    static func addresses(of host: String) -> [SocketAddress] {
+        var hints = addrinfo()
+        hints.ai_protocol = Int32(IPPROTO_TCP)
+        var list: UnsafeMutablePointer<addrinfo>?
+        guard getaddrinfo(host, nil, &hints, &list) == 0, let list else { return [] }
+        defer { freeaddrinfo(list) }
+        return sequence(first: list) { $0.pointee.ai_next }.compactMap { entry in
+            guard let address = UnsafeRawPointer(entry.pointee.ai_addr) else { return nil }
+            switch entry.pointee.ai_family {
+            case AF_INET: return SocketAddress(address.loadUnaligned(as: sockaddr_in.self), host: host)
+            case AF_INET6: return SocketAddress(address.loadUnaligned(as: sockaddr_in6.self), host: host)
+            default: return nil
+            }
+        }
+    }
+}

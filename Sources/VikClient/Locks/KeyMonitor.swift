@@ -1,0 +1,57 @@
+/// Waits for a key to change, by long polling.
+///
+/// A hung node looks the same as a key that does not change. So two polls run at once, each among its own half of the
+/// endpoints.
+struct KeyMonitor {
+    enum Change {
+        case deleted
+        case updated(VikClient.Entry)
+    }
+
+    /// The length of one poll.
+    private static let pollSeconds = 5
+
+    private let routers: [RequestRouter]
+
+    init(_ client: VikClient) {
+        guard let router = try? client.pool.get().dedicatedRouter() else {
+            routers = []
+            return
+        }
+        let (count, first) = (router.endpoints.count, router.route.position)
+        routers = (0..<min(count, 2)).map { half in
+            let endpoints = stride(from: half, to: count, by: 2).map { router.endpoints[(first + $0) % count] }
+            return RequestRouter(endpoints, router.dialer)
+        }
+    }
+
+    /// - Returns: nil at the deadline, or on cancellation.
+    func change(of entry: VikClient.Entry, until deadline: Instant? = nil) async -> Change? {
+        await withTaskGroup { group in
+            for router in routers { group.addTask { await Self.poll(entry, router, until: deadline) } }
+            defer { group.cancelAll() }
+            return await group.next() ?? nil
+        }
+    }
+
+    private static func poll(
+        _ entry: VikClient.Entry, _ router: RequestRouter, until deadline: Instant?
+    ) async -> Change? {
+        guard var request = try? APIRequest.get(entry.key, .linearizable) else { return nil }
+        request.path += "&wait=\(pollSeconds)"
+        request.pollTime = .seconds(pollSeconds)
+        request.fields = [("If-None-Match", "\"\(entry.version)\"")]
+        var (router, backoff) = (router, Backoff(router.dialer))
+        while !Task.isCancelled, deadline.map({ .now < $0 }) ?? true {
+            let end = Instant.now + request.pollTime + router.maxAttempt
+            let response = try? await router.send(request, until: min(end, deadline ?? end))
+            if response?.status == 304 { continue }
+            if response?.refusal?.code == "key_not_found" { return .deleted }
+            // A proxy may drop the condition, so a 200 alone proves nothing.
+            let current = try? response?.decoded(EntryBody.self, answering: request).entry(key: entry.key)
+            if let current, current.version != entry.version { return .updated(current) }
+            await backoff.pause(notBeyond: deadline)
+        }
+        return nil
+    }
+}

@@ -1,0 +1,125 @@
+import Synchronization
+
+/// One call of `withLock`: takes the lock's key when it is this caller's turn. Thread-safe.
+///
+/// The key alone decides who holds the lock. The ``LockQueue`` only decides who tries next, so clients that ignore it
+/// are still excluded.
+final class LockAttempt: Sendable {
+    /// The value of a lock's key, for anyone who wonders who holds it.
+    static let holder = "\(Platform.hostName) \(Platform.processID)"
+    /// A hung node delays each step by this much.
+    private static let maxAttempt = Duration.seconds(1)
+
+    let client: VikClient
+    let key: VikBytes
+    let options: VikClient.LockOptions
+    let deadline: Instant?
+    private let isStarted = Atomic(false)
+    private let hasReportedHolder = Atomic(false)
+
+    init(_ client: VikClient, _ key: VikBytes, _ options: VikClient.LockOptions) throws(VikError) {
+        _ = try VikClient.path(of: key)
+        var strict = client.withoutIdempotencyKey()
+        if !client.patience.isStrict {
+            strict = strict.withTimeout(max(client.timeout, RequestRouter.defaultMaxAttempt))
+        }
+        strict.patience = Patience(isStrict: true, maxAttempt: Self.maxAttempt)
+        self.client = strict
+        self.key = key
+        self.options = options
+        deadline = options.wait.map { .now + $0 }
+    }
+
+    /// Whether the body has started. It never runs twice.
+    var hasStarted: Bool { isStarted.load(ordering: .acquiring) }
+    var isLate: Bool { deadline.map { $0 <= .now } ?? false }
+
+    var endOfWait: any Error {
+        if Task.isCancelled { return CancellationError() }
+        return VikError(.lockHeld, "someone else holds or is taking the lock \(key.description.debugDescription)")
+    }
+
+    func start() { isStarted.store(true, ordering: .releasing) }
+
+    /// - Returns: the fencing token.
+    func acquire(with lease: VikClient.Lease) async throws -> UInt64 {
+        var queue = LockQueue(client, lock: key, lease: lease)
+        var backoff = Backoff(try client.pool.get().dialer)
+        // Set once the key may already be this lease's, in which case those ahead are waiting for this client.
+        var skipsQueue = false
+        // A waiter usually leaves the queue by taking the lock, and a read is cheaper than a write that fails.
+        var expectsHolder = false
+        while true {
+            do {
+                let keepsOrder = !skipsQueue && !isLate
+                if keepsOrder, let ahead = try await queue.waitersAhead() {
+                    if needsHolder, let holder = try await client.get(key) { report(holder) }
+                    try await queue.wait(behind: ahead, until: deadline)
+                    expectsHolder = true
+                    continue
+                }
+                var holder = exchange(&expectsHolder, with: false) ? try await client.get(key) : nil
+                if holder == nil {
+                    let result = try await client.transaction(if: [.absent(key)]) {
+                        $0.put(key, Self.holder, expires: .with(lease))
+                        queue.leave(isFirst: keepsOrder, in: &$0)
+                    } else: {
+                        $0.get(key)
+                    }
+                    if result.succeeded { return result.version }
+                    if case .found(let entry) = result.results.first { holder = entry }
+                }
+                // A replay has no values.
+                guard let holder else { continue }
+                if holder.lease == lease { return holder.version }
+                if needsHolder { report(holder) }
+                guard !isLate else { throw endOfWait }
+                // Others may have arrived at the same time.
+                expectsHolder = try await queue.join()
+                if expectsHolder { continue }
+                guard await KeyMonitor(client).change(of: holder, until: deadline) != nil else { throw endOfWait }
+            } catch let error as VikError where error.isTemporary && !isLate {
+                skipsQueue = skipsQueue || error.outcome == .unknown
+                await backoff.pause(notBeyond: deadline)
+            }
+            try Task.checkCancellation()
+        }
+    }
+
+    private var needsHolder: Bool { options.whenHeld != nil && !hasReportedHolder.load(ordering: .relaxed) }
+
+    private func report(_ holder: VikClient.Entry) {
+        hasReportedHolder.store(true, ordering: .relaxed)
+        options.whenHeld?(holder)
+    }
+
+    /// - Returns: true once the key no longer stands for this holder; false on cancellation.
+    func waitForLoss(of fence: UInt64, _ lease: VikClient.Lease) async -> Bool {
+        var entry = VikClient.Entry(key: key, value: "", version: fence)
+        while let change = await KeyMonitor(client).change(of: entry) {
+            guard options.allowsUpdates, case .updated(let current) = change, current.lease == lease else {
+                return true
+            }
+            entry = current
+        }
+        return false
+    }
+
+    /// Gives the key an expiry of its own, so that it outlives the lease.
+    func detach(_ version: UInt64, from lease: VikClient.Lease, until end: Instant) async throws {
+        let expiry = VikClient.Expiry.after(max(end - Instant.now, .seconds(1)))
+        do {
+            try await client.put(key, Self.holder, expires: expiry, if: .version(version))
+        } catch let error as VikError where error.currentLease == lease.id {
+            guard let current = error.currentVersion else { throw error }
+            try await client.put(key, Self.holder, expires: expiry, if: .version(current))
+        }
+    }
+}
+
+extension VikError {
+    /// Whether the cause may go away without the caller changing anything. A proxy can say anything while it reloads.
+    var isTemporary: Bool {
+        [.unavailable, .diskFull, .unexpectedResponse, Code(rawValue: "too_many_idempotency_keys")].contains(code)
+    }
+}

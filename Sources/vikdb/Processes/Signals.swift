@@ -1,0 +1,77 @@
+@preconcurrency import Glibc
+import Synchronization
+import VikDB
+
+/// Signal handling for commands. A node has its own, in ``EndingSignals``.
+enum Signals {
+    struct Received: Sendable {
+        let number: Int32
+        /// A terminal sends a signal to its whole foreground process group, so other processes have it too.
+        let isFromTerminal: Bool
+    }
+
+    /// Linux's SI_KERNEL.
+    private static let sentByKernel: Int32 = 0x80
+    /// Leads from the signal handler to the thread that acts on signals.
+    private static let pipeInput = Atomic<Int32>(-1)
+
+    static func set(_ numbers: [Int32]) -> sigset_t {
+        var set = sigset_t()
+        sigemptyset(&set)
+        for number in numbers { sigaddset(&set, number) }
+        return set
+    }
+
+    /// Calls `handler` for each of these signals, on a thread of its own. Call it once. Signals that are ignored, as
+    /// under `nohup`, stay so.
+    static func handle(_ numbers: [Int32], _ handler: @escaping @Sendable (Received) -> Void) throws(CommandFailure) {
+        var ends: [Int32] = [-1, -1]
+        guard pipe(&ends) == 0 else { throw CommandFailure("pipe: \(errorText(errno))", status: EX_OSERR) }
+        _ = fcntl(ends[1], F_SETFL, O_NONBLOCK)
+        pipeInput.store(ends[1], ordering: .relaxed)
+        var action = sigaction()
+        action.sa_flags = SA_SIGINFO | SA_RESTART
+        action.__sigaction_handler.sa_sigaction = { number, info, _ in
+            let saved = errno
+            var received = Received(number: number, isFromTerminal: info?.pointee.si_code == Signals.sentByKernel)
+            _ = write(Signals.pipeInput.load(ordering: .relaxed), &received, MemoryLayout<Received>.size)
+            errno = saved
+        }
+        for number in numbers where !isIgnored(number) { sigaction(number, &action, nil) }
+        let isStarted = DetachedThread.run { [output = ends[0]] in
+            // Some parent processes leave signals blocked.
+            var signals = set(numbers)
+            pthread_sigmask(SIG_UNBLOCK, &signals, nil)
+            var received = Received(number: 0, isFromTerminal: false)
+            while true {
+                if read(output, &received, MemoryLayout<Received>.size) > 0 { handler(received) }
+            }
+        }
+        guard isStarted else { throw CommandFailure("cannot start a thread", status: EX_OSERR) }
+    }
+
+    private static func isIgnored(_ number: Int32) -> Bool {
+        var action = sigaction()
+        sigaction(number, nil, &action)
+        return unsafeBitCast(action.__sigaction_handler.sa_handler, to: Int.self)
+            == unsafeBitCast(SIG_IGN, to: Int.self)
+    }
+
+    /// Ends the process as the signal's default action would, which tells a calling shell to stop its script too.
+    static func die(by number: Int32) -> Never {
+        signal(number, SIG_DFL)
+        var signals = set([number])
+        pthread_sigmask(SIG_UNBLOCK, &signals, nil)
+        raise(number)
+        // PID 1 is immune.
+        _exit(128 + number)
+    }
+
+    /// Makes PID 1 of a container behave like other processes. Signals have no default action for it, and it inherits
+    /// orphans, which the kernel reaps if SIGCHLD is ignored.
+    static func actNormallyAsFirstProcess() {
+        guard getpid() == 1 else { return }
+        for number in [SIGHUP, SIGINT, SIGQUIT, SIGTERM] where !isIgnored(number) { signal(number) { _exit(128 + $0) } }
+        signal(SIGCHLD, SIG_IGN)
+    }
+}

@@ -1,0 +1,88 @@
+import CVikLinux
+@preconcurrency import Glibc
+import VikDB
+
+/// A command that runs under a ``Supervisor``, as `vikdb lock` sees it. Thread-safe.
+final class SupervisedCommand: Sendable {
+    private static let tickMilliseconds: Int32 = 50
+
+    private let link: SupervisorLink
+    private let supervisor: pid_t
+    /// A shell that runs `exec vikdb lock` hands down its background jobs, which are not the command's.
+    private let otherChildren: Set<pid_t>
+
+    init(
+        _ command: [[UInt8]], variables: [String: [UInt8]], _ deadlines: SupervisorLink.Deadlines
+    ) throws(CommandFailure) {
+        var ends: [Int32] = [-1, -1]
+        guard socketpair(AF_UNIX, Int32(SOCK_SEQPACKET.rawValue), 0, &ends) == 0 else {
+            throw CommandFailure("socketpair: \(errorText(errno))", status: EX_OSERR)
+        }
+        defer { close(ends[1]) }
+        link = SupervisorLink(descriptor: ends[0])
+        link.send(SupervisorLink.Request.setDeadlines(deadlines))
+        // In case the supervisor is killed.
+        vik_become_subreaper()
+        otherChildren = Set(ProcessTree().members.map(\.id))
+
+        let terminal = open("/dev/tty", O_RDWR | O_NOCTTY | O_CLOEXEC)
+        if terminal >= 0 { close(terminal) }
+        let descriptor = Launch.ownDescriptors[0]
+        let arguments = [Supervisor.processName, "\(descriptor)"] + (terminal >= 0 ? ["terminal"] : [])
+        var launch = Launch(
+            arguments: arguments.map { Array($0.utf8) }, variables: variables, descriptor: (ends[1], descriptor),
+            hasOwnGroup: terminal < 0, blocksSignals: true)
+        for (position, argument) in command.enumerated() {
+            launch.variables[Supervisor.argumentVariable + "\(position)"] = argument
+        }
+        do throws(Launch.Failure) {
+            // This name works even after an upgrade has replaced the file.
+            let executable = access("/proc/self/exe", X_OK) == 0 ? Array("/proc/self/exe".utf8) : Arguments.all[0]
+            supervisor = try launch.start(Launch.locate(executable))
+        } catch {
+            throw CommandFailure(error.sentence(for: command), status: EX_USAGE)
+        }
+    }
+
+    func send(_ request: SupervisorLink.Request) { link.send(request) }
+
+    /// Waits until the command has ended, with its descendants unless it exited normally.
+    ///
+    /// - Parameter tick: called many times a second meanwhile.
+    /// - Returns: nil if the supervisor was killed, in which case the command has been too.
+    func wait(tick: @escaping @Sendable () -> Void) async -> SupervisorLink.Report? {
+        await withCheckedContinuation { continuation in
+            let work: @Sendable () -> Void = { continuation.resume(returning: self.block(tick)) }
+            if !DetachedThread.run(work) { work() }
+        }
+    }
+
+    private func block(_ tick: () -> Void) -> SupervisorLink.Report? {
+        var isReaped = false
+        while true {
+            tick()
+            var status: Int32 = 0
+            // Other children too: as PID 1, this process inherits all orphans.
+            while case let process = waitpid(-1, &status, WNOHANG | WUNTRACED), process > 0 {
+                guard process == supervisor else { continue }
+                // A frozen supervisor would miss its deadlines.
+                if status & 0xFF == 0x7F { kill(supervisor, SIGCONT) } else { isReaped = true }
+            }
+            switch link.receive(SupervisorLink.Report.self) {
+            case .message(let report):
+                if !isReaped { waitpid(supervisor, nil, WUNTRACED) }
+                return report
+            case .closed:
+                // Its children become this process's only once it has exited.
+                if !isReaped { waitpid(supervisor, nil, 0) }
+                let survivors = ProcessTree.killAll { !otherChildren.contains($0) }
+                while waitpid(-1, nil, WNOHANG) > 0 {}
+                if !survivors.isEmpty { StandardError.write(line: "vikdb lock: cannot kill \(survivors.text)") }
+                return nil
+            case .nothing:
+                var source = pollfd(fd: link.descriptor, events: Int16(POLLIN), revents: 0)
+                poll(&source, 1, Self.tickMilliseconds)
+            }
+        }
+    }
+}

@@ -1,0 +1,194 @@
+import CVikLinux
+@preconcurrency import Glibc
+import VikDB
+
+/// The process between `vikdb lock` and its command, which sees to it that no descendant outlives the lock.
+///
+/// It knows nothing of the cluster, only deadlines that `vikdb lock` keeps moving forward. So it still acts when that
+/// process is killed or frozen. It adopts orphaned descendants, stays out of the process group of `vikdb lock`, and
+/// blocks all signals. Neither its name nor its arguments match a `pkill` aimed at vikdb or at the command.
+struct Supervisor {
+    static let processName = "lock-supervisor"
+    /// Followed by a number: the environment variables that carry the command's arguments.
+    static let argumentVariable = "VIKDB_ARGUMENT_"
+
+    /// In milliseconds. Timers stand still while the machine is suspended, and orphans arrive unannounced.
+    private static let tick: Int64 = 200
+    /// In nanoseconds. After Ctrl-C, processes get this long to finish before they get SIGTERM too.
+    private static let interruptTime: Int64 = 1_000_000_000
+    /// In nanoseconds. A longer wait for remaining processes is reported.
+    private static let quietTime: Int64 = 5_000_000_000
+
+    private let link: SupervisorLink
+    /// In a terminal the command stays in the group of `vikdb lock`, because only one group can be in the foreground.
+    private let hasTerminal: Bool
+    private var deadlines = SupervisorLink.Deadlines(terminate: 0, kill: 0)
+    private var report = SupervisorLink.Report()
+    /// 0 until the command is started.
+    private var command: pid_t = 0
+    /// When the command itself ended.
+    private var endTime: Int64?
+    /// The last signal that asked the command to stop.
+    private var stopSignal: Int32?
+    private var terminated: Set<pid_t> = []
+    private var hasReportedWait = false
+
+    /// - Parameter arguments: the link's descriptor, and "terminal" if there is one.
+    static func main(_ arguments: [String]) -> Never {
+        guard let descriptor = arguments.first.flatMap({ Int32($0) }), fcntl(descriptor, F_SETFD, FD_CLOEXEC) == 0
+        else { Program.refuse("\(processName) is started by vikdb lock", status: EX_USAGE) }
+        vik_set_process_name(processName)
+        vik_become_subreaper()
+        var supervisor = Supervisor(link: SupervisorLink(descriptor: descriptor), hasTerminal: arguments.count > 1)
+        supervisor.run(takeCommand())
+        StandardError.drain()
+        supervisor.link.send(supervisor.report)
+        exit(EXIT_SUCCESS)
+    }
+
+    private static func takeCommand() -> [[UInt8]] {
+        var command: [[UInt8]] = []
+        while let argument = getenv(argumentVariable + "\(command.count)") {
+            command.append(Array(bytesOf: argument))
+            unsetenv(argumentVariable + "\(command.count - 1)")
+        }
+        return command
+    }
+
+    private mutating func run(_ arguments: [[UInt8]]) {
+        // What arrived while this process was starting.
+        receiveRequests()
+        if let stopSignal { report.status = 128 + stopSignal }
+        report.hasExpired = SupervisorLink.Deadlines.now >= deadlines.terminate
+        guard stopSignal == nil, !report.hasExpired, !arguments.isEmpty else { return }
+        var wakingSignals = Signals.set([SIGCHLD])
+        let signals = signalfd(-1, &wakingSignals, Int32(SFD_NONBLOCK | SFD_CLOEXEC))
+        do throws(Launch.Failure) {
+            command = try Launch(arguments: arguments, hasOwnGroup: !hasTerminal).start()
+        } catch {
+            report.startError = error.code
+            return
+        }
+        if hasTerminal { setsid() }
+        while step() {
+            let next = report.hasExpired ? deadlines.kill : deadlines.terminate
+            let time = min(max((next - SupervisorLink.Deadlines.now) / 1_000_000 + 1, 0), Self.tick)
+            var sources = [link.descriptor, signals].map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
+            poll(&sources, nfds_t(sources.count), Int32(time))
+            var info = signalfd_siginfo()
+            while read(signals, &info, MemoryLayout<signalfd_siginfo>.size) > 0 {}
+        }
+    }
+
+    /// - Returns: false once nothing is left to supervise.
+    private mutating func step() -> Bool {
+        receiveRequests()
+        guard reap() else { return false }
+        let now = SupervisorLink.Deadlines.now
+        // A status above 128 means a signal, even if a wrapper script passed it on.
+        let hasExitedNormally = endTime != nil && stopSignal == nil && !(129..<160 ~= report.status)
+        if hasExitedNormally { return false }
+        if now >= deadlines.kill {
+            report.hasExpired = true
+            killAll()
+            return false
+        }
+        if now >= deadlines.terminate, !report.hasExpired {
+            report.hasExpired = true
+            signalAll(SIGTERM)
+        }
+        if let endTime { stopRemainingProcesses(after: now - endTime) }
+        return true
+    }
+
+    private mutating func receiveRequests() {
+        while true {
+            switch link.receive(SupervisorLink.Request.self) {
+            case .nothing: return
+            case .closed:
+                deadlines = SupervisorLink.Deadlines(terminate: 0, kill: 0)
+                stopSignal = SIGKILL
+                return
+            case .message(.setDeadlines(let later)):
+                deadlines.terminate = later.terminate
+                deadlines.kill = report.hasExpired ? min(later.kill, deadlines.kill) : later.kill
+            case .message(.forward(let signal)): forward(signal)
+            }
+        }
+    }
+
+    private mutating func forward(_ signal: Signals.Received) {
+        if command == 0 || hasTerminal && signal.isFromTerminal && [SIGINT, SIGQUIT].contains(signal.number) {
+            stopSignal = signal.number
+        } else if [SIGINT, SIGQUIT, SIGTERM].contains(signal.number) {
+            signalAll(signal.number)
+        } else if endTime == nil {
+            // It may mean "reload" to the command, but would kill its workers.
+            kill(command, signal.number)
+        }
+    }
+
+    /// - Returns: whether any descendant is left.
+    private mutating func reap() -> Bool {
+        var status: Int32 = 0
+        while case let process = waitpid(-1, &status, WNOHANG), process != 0 {
+            guard process > 0 else { return false }
+            if process == command, endTime == nil {
+                (report.status, endTime) = (Launch.exitStatus(status), SupervisorLink.Deadlines.now)
+            }
+        }
+        return true
+    }
+
+    /// The command's process group, or the command alone; nil once its number may have been reused.
+    private var commandTarget: pid_t? {
+        hasTerminal ? (endTime == nil ? command : nil) : (endTime == nil || !ProcessTree.isVisible ? -command : nil)
+    }
+
+    private mutating func signalAll(_ number: Int32) {
+        stopSignal = number
+        let tree = ProcessTree()
+        // Unlike a scan, a signal to a group cannot miss a process that is being born.
+        if let commandTarget { kill(commandTarget, number) }
+        send(number, to: tree.members, except: commandTarget)
+    }
+
+    private mutating func send(_ number: Int32, to members: [ProcessTree.Member], except target: pid_t? = nil) {
+        var denied: [ProcessTree.Member] = []
+        for member in members where !member.isZombie {
+            let hasIt = target == member.id || target == -member.group
+            if kill(member.id, hasIt ? 0 : number) != 0, errno == EPERM { denied.append(member) }
+            if member.isSuspended { kill(member.id, SIGCONT) }
+            if number == SIGTERM { terminated.insert(member.id) }
+        }
+        if !denied.isEmpty { StandardError.write(line: "vikdb lock: not permitted to signal \(denied.text)") }
+    }
+
+    /// Terminates orphans that have not been told yet. Processes that a terminated one starts to clean up are spared
+    /// while it runs.
+    private mutating func stopRemainingProcesses(after time: Int64) {
+        let isInterrupted = [SIGINT, SIGQUIT].contains(stopSignal ?? report.status - 128)
+        guard !isInterrupted || time >= Self.interruptTime else { return }
+        if !ProcessTree.isVisible, stopSignal != SIGTERM { signalAll(SIGTERM) }
+        let orphans = ProcessTree { [terminated] in !terminated.contains($0) }
+        send(SIGTERM, to: orphans.members.filter { !terminated.contains($0.id) })
+        guard time >= Self.quietTime, !hasReportedWait, !report.hasExpired else { return }
+        hasReportedWait = true
+        let running = ProcessTree().members.filter { !$0.isZombie }
+        StandardError.write(
+            line: "vikdb lock: keeping the lock until \(running.isEmpty ? "its processes" : running.text) exit"
+                + (running.count == 1 ? "s" : ""))
+    }
+
+    private mutating func killAll() {
+        if let commandTarget { kill(commandTarget, SIGKILL) }
+        var survivors = ProcessTree.killAll()
+        // Some may be hidden, or just exiting.
+        let end = SupervisorLink.Deadlines.now + Self.interruptTime
+        while reap(), SupervisorLink.Deadlines.now < end { survivors = ProcessTree.killAll() }
+        guard reap() else { return }
+        report.hasSurvivors = true
+        let names = survivors.isEmpty ? "processes that /proc does not show" : survivors.text
+        StandardError.write(line: "vikdb lock: cannot kill \(names), which will run without the lock")
+    }
+}

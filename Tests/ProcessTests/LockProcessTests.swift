@@ -1,0 +1,201 @@
+import Glibc
+import Testing
+import VikTestSupport
+
+extension ProcessTests {
+    /// What `vikdb lock` does to its command's processes. The argument `hasTerminal` runs each case both ways.
+    @Suite struct LockProcessTests {
+        private let node: SingleNode
+
+        init() throws {
+            node = try SingleNode()
+        }
+
+        private var lock: [String] {
+            [Program.vikdb, "lock", "job", "-ttl", "5", "-endpoints", "127.0.0.1:\(node.process.apiPort)", "--"]
+        }
+
+        private func start(_ script: String, _ hasTerminal: Bool, with wrapper: [String]? = nil) throws -> ShellSession
+        {
+            try ShellSession(script, lock: wrapper ?? lock, hasTerminal: hasTerminal)
+        }
+
+        private func isLocked() throws -> Bool { try node.process.client().request("GET", "/raw/job").status == 200 }
+
+        private func waitForExit(of ids: [pid_t], within seconds: Double = 2) throws {
+            try poll(within: seconds, for: "the end of \(ids)") {
+                ids.contains(where: ShellSession.isRunning) ? nil : ()
+            }
+        }
+
+        /// Descendants in the command's group, in another group, and in another session without a parent.
+        private static let family = """
+            (trap '' HUP; exec sleep 60) & note bystander $!
+            exec $LOCK sh -c '
+                note command; note supervisor $PPID
+                sleep 60 & note child $!
+                (setsid sleep 60 & note daemon $!)
+                timeout 60 sh -c "note grouped; exec sleep 60"; true'
+            """
+
+        private func descendants(in session: ShellSession) throws -> [pid_t] {
+            try ["command", "child", "daemon", "grouped"].map(session.process)
+        }
+
+        enum Ending: CaseIterable {
+            case terminated, interrupted, keyDeleted, supervisorKilled
+        }
+
+        @Test(arguments: Ending.allCases, [false, true])
+        func allDescendantsAndNoOthersEndBeforeTheLockIsReleased(ending: Ending, hasTerminal: Bool) throws {
+            let session = try start(Self.family, hasTerminal)
+            let (descendants, bystander) = (try descendants(in: session), try session.process("bystander"))
+            let expected: ChildProcess.Exit
+            switch ending {
+            case .terminated:
+                session.shell.signal(SIGTERM)
+                expected = .code(128 + SIGTERM)
+            case .interrupted:
+                session.shell.signal(SIGINT)
+                expected = .signal(SIGINT)
+            case .keyDeleted:
+                _ = try node.process.client().request("DELETE", "/raw/job")
+                expected = .code(4)
+            case .supervisorKilled:
+                kill(try session.process("supervisor"), SIGKILL)
+                expected = .code(128 + SIGKILL)
+            }
+            #expect(try session.shell.wait(within: 3) == expected, "\(session.shell.errors)")
+            #expect(descendants.filter(ShellSession.isRunning) == [])
+            #expect(ShellSession.isRunning(bystander))
+            #expect(try !isLocked())
+        }
+
+        @Test(arguments: [false, true], [false, true])
+        func descendantsDieWithVikdb(killsGroup: Bool, hasTerminal: Bool) throws {
+            let session = try start(Self.family, hasTerminal)
+            let descendants = try descendants(in: session) + [session.process("supervisor")]
+            _ = try session.process("bystander")
+            kill(killsGroup ? -session.shell.id : session.shell.id, SIGKILL)
+            try waitForExit(of: descendants)
+        }
+
+        /// The command ignores SIGTERM, and keeps starting processes.
+        @Test func theCommandIsKilledBeforeTheLockOfAFrozenVikdbExpires() throws {
+            let session = try start(
+                "exec $LOCK sh -c 'trap \"\" TERM; note command; while :; do (sleep 0.05; touch ran) & wait; done'",
+                false)
+            let command = try session.process("command")
+            session.shell.signal(SIGSTOP)
+            try poll(within: 8, for: "the lease's expiry") { try isLocked() ? nil : () }
+            #expect(!ShellSession.isRunning(command))
+            unlink(session.path("ran"))
+            session.shell.signal(SIGCONT)
+            #expect(try session.shell.wait(within: 5) == .code(4))
+            usleep(200_000)
+            #expect(!session.exists("ran"))
+        }
+
+        /// The wrapper dies at once. The service needs longer than the lease's time to live.
+        @Test func aSlowShutdownKeepsTheLockAndIsNotCutShort() throws {
+            let service = "trap 'sleep 6 && touch clean; exit' TERM; note service; while :; do sleep 0.1; done"
+            let session = try start("export SERVICE=\"\(service)\"; exec $LOCK sh -c 'sh -c \"$SERVICE\"; true'", false)
+            let id = try session.process("service")
+            session.shell.signal(SIGTERM)
+            try poll(within: 10, for: "the lock's release") { try isLocked() ? nil : () }
+            #expect(session.exists("clean"))
+            #expect(session.shell.errors.contains("keeping the lock until processes \(id) (sh)"))
+        }
+
+        @Test(arguments: [false, true]) func sighupReachesOnlyTheCommand(hasTerminal: Bool) throws {
+            let session = try start(
+                "exec $LOCK sh -c 'trap \"note reloaded\" HUP; sleep 60 & note worker $!; while :; do wait; done'",
+                hasTerminal)
+            let worker = try session.process("worker")
+            session.shell.signal(SIGHUP)
+            _ = try session.process("reloaded")
+            usleep(200_000)
+            #expect(ShellSession.isRunning(worker))
+            #expect(try isLocked())
+        }
+
+        @Test(arguments: [false, true]) func onlyANormalExitLeavesBackgroundProcesses(hasTerminal: Bool) throws {
+            for (ending, isLeft) in [("exit 3", true), ("kill -USR1 $$", false)] {
+                let session = try start(
+                    "trap '' HUP; exec $LOCK sh -c 'sleep 60 & note daemon $!; \(ending)'", hasTerminal)
+                #expect(try session.shell.wait(within: 10) == .code(isLeft ? 3 : 128 + SIGUSR1))
+                #expect(ShellSession.isRunning(try session.process("daemon")) == isLeft)
+            }
+        }
+
+        /// `vikdb lock`, and the programs whose behavior it follows.
+        private var wrappers: [[String]] { [lock, ["flock", "file"], ["timeout", "--foreground", "60"], ["env"]] }
+
+        @Test func controlCStopsTheCallingScript() throws {
+            for wrapper in [lock, ["flock", "file"], ["env"]] {
+                let session = try start("$LOCK sh -c 'note command; exec sleep 60'; touch next", true, with: wrapper)
+                _ = try session.process("command")
+                session.type("\u{3}")
+                #expect(try session.shell.wait(within: 3) == .signal(SIGINT), "\(wrapper)")
+                #expect(!session.exists("next"))
+            }
+            #expect(try !isLocked())
+        }
+
+        @Test func aCommandThatHandlesControlCGetsItOnceAndKeepsItsTerminal() throws {
+            let session = try start(
+                "exec $LOCK sh -c 'trap \"echo interrupted\" INT; note command; until read a; do :; done; echo $a'",
+                true)
+            _ = try session.process("command")
+            session.type("\u{3}")
+            usleep(300_000)
+            session.type("typed\n")
+            #expect(try session.shell.wait(within: 3) == .code(0))
+            #expect(session.shell.output == "interrupted\ntyped\n")
+        }
+
+        @Test(arguments: [false, true]) func aCommandStartsAsItDoesUnderOtherWrappers(hasTerminal: Bool) throws {
+            let script = #"""
+                printf 'printf %%s "$1" | od -An -tx1' > plain; chmod +x plain
+                $LOCK plain $'\xff\n' ; $LOCK ./plain ''
+                $LOCK sh -c 'ls -l /proc/$$/fd | grep -c -e socket: -e anon_inode -e pipe:; echo open >&7' 7>&1
+                (trap '' USR1; $LOCK grep -E 'Sig(Blk|Ign)' /proc/self/status | grep -o '....$')
+                echo input | $LOCK cat
+                A=$'\xfe' $LOCK env | grep -a -e ^A= -e ^VIKDB_ARG | od -An -tx1
+                $LOCK sh -c 'exit 42'; echo $?
+                """#
+            let outputs = try wrappers.map { wrapper in
+                let session = try start(script, hasTerminal, with: wrapper)
+                _ = try session.shell.wait(within: 20)
+                return session.shell.output + session.shell.errors
+            }
+            #expect(outputs[0].hasPrefix(" ff 0a\n") && outputs[0].hasSuffix("input\n 41 3d fe 0a\n42\n"))
+            #expect(outputs.dropFirst().allSatisfy { $0 == outputs[0] }, "\(outputs)")
+        }
+
+        @Test(.enabled(if: NetworkNamespaces.isWanted, "needs root"))
+        func aWaiterThatIsPID1EndsOnSIGTERM() throws {
+            _ = try node.process.client().request("PUT", "/raw/job", body: "someone")
+            let session = try start("exec unshare --pid --fork --kill-child --mount-proc $LOCK touch ran", false)
+            try poll(within: 10, for: "the wait") { session.shell.errors.contains("stays locked") ? () : nil }
+            let children = TextFile.read("/proc/\(session.shell.id)/task/\(session.shell.id)/children")
+            kill(try #require(pid_t(children.dropLast())), SIGTERM)
+            #expect(try session.shell.wait(within: 3) == .code(128 + SIGTERM))
+            #expect(!session.exists("ran"))
+        }
+
+        /// Without CAP_KILL, root may not signal another user's process, just as a user may not signal one under sudo.
+        @Test(.enabled(if: NetworkNamespaces.isWanted, "needs root"))
+        func aProcessThatCannotBeKilledIsReported() throws {
+            let session = try start(
+                "exec setpriv --bounding-set -kill $LOCK sh -c 'setpriv --reuid 65534 sleep 60 & note other $!; wait'",
+                false)
+            let other = try session.process("other")
+            try poll(within: 5, for: "sleep") { TextFile.read("/proc/\(other)/comm") == "sleep\n" ? () : nil }
+            _ = try node.process.client().request("DELETE", "/raw/job")
+            #expect(try session.shell.wait(within: 5) == .code(4))
+            #expect(session.shell.errors.contains("cannot kill process \(other) (sleep)"))
+            #expect(!session.shell.errors.contains("was stopped"))
+        }
+    }
+}

@@ -1,0 +1,94 @@
+import NIOCore
+import NIOPosix
+import NIOSSL
+import Testing
+import VikClient
+import VikTestSupport
+
+/// Tests a connection against a server that sends arbitrary bytes in pieces.
+@Suite struct NodeConnectionTests {
+    /// Responds to the first bytes it receives by sending its pieces, with a delay between them.
+    private final class PieceSender: ChannelInboundHandler {
+        typealias InboundIn = ByteBuffer
+        typealias OutboundOut = ByteBuffer
+        private var pieces: ArraySlice<String>
+
+        init(_ pieces: [String]) { self.pieces = pieces[...] }
+
+        func channelRead(context: ChannelHandlerContext, data: NIOAny) { send(context) }
+
+        private func send(_ context: ChannelHandlerContext) {
+            guard let piece = pieces.popFirst() else { return context.close(promise: nil) }
+            context.writeAndFlush(wrapOutboundOut(ByteBuffer(string: piece)), promise: nil)
+            context.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(15)) { self.send(context) }
+        }
+    }
+
+    private func answer(_ pieces: [String]) async throws -> (status: Int, text: String) {
+        let server = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+            .childChannelInitializer { channel in
+                channel.eventLoop.makeCompletedFuture {
+                    try channel.pipeline.syncOperations.addHandler(PieceSender(pieces))
+                }
+            }
+            .bind(host: "127.0.0.1", port: 0).get()
+        defer { server.close(promise: nil) }
+        let target = try APITarget(url: "127.0.0.1:\(server.localAddress!.port!)")
+        let limit = WaitLimit(silence: .seconds(30))
+        let connection = try await VikClient([target.description]).connect(to: target, limit)
+        let answer = try await connection.send(APIRequest(.get, "/"), limit)
+        return (answer.status, String(buffer: try await connection.body(limit)))
+    }
+
+    /// The client keeps reading even when a read yields no complete part of the response.
+    @Test(.timeLimit(.minutes(1))) func aResponseMayArriveInPiecesOfAnySize() async throws {
+        let head = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
+        let chunks = "5\r\nhello\r\n6\r\n there\r\n0\r\n\r\n"
+        let whole = try await answer([head + chunks])
+        #expect(whole.status == 200 && whole.text == "hello there")
+        let single = try await answer((head + chunks).map { String($0) })
+        #expect(single.status == 200 && single.text == "hello there")
+        #expect(try await answer([head, "5\r\nhello", "\r\n", "0\r\n", "\r\n"]).text == "hello")
+    }
+
+    /// The server completes the handshake, and then never reads again, so it sends no close_notify.
+    @Test func aTLSConnectionToAHungNodeClosesAtOnce() async throws {
+        let context = try NIOSSLContext(
+            configuration: .makeServerConfiguration(
+                certificateChain: NIOSSLCertificate.fromPEMFile(Certificates.path("node.pem")).map { .certificate($0) },
+                privateKey: .privateKey(NIOSSLPrivateKey(file: Certificates.path("node.key"), format: .pem))))
+        let serverLoops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        let server = try await ServerBootstrap(group: serverLoops)
+            .childChannelInitializer { channel in
+                channel.eventLoop.makeCompletedFuture {
+                    try channel.pipeline.syncOperations.addHandlers(NIOSSLServerHandler(context: context), Freezer())
+                }
+            }
+            .bind(host: "127.0.0.1", port: 0).get()
+        var configuration = VikClient.Configuration(tls: try .init(caFile: Certificates.path("authority.pem")))
+        let loops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        configuration.eventLoopGroup = loops
+        let url = "https://127.0.0.1:\(server.localAddress!.port!)"
+        let error = await #expect(throws: VikError.self) {
+            try await VikClient([url], timeout: .milliseconds(400), configuration: configuration).get("a")
+        }
+        #expect(error?.message.contains("does not answer") == true)
+        let time = try await ContinuousClock().measure { try await loops.shutdownGracefully() }
+        #expect(time < .seconds(2))
+        Task { try await serverLoops.shutdownGracefully() }
+    }
+
+    private final class Freezer: ChannelInboundHandler {
+        typealias InboundIn = ByteBuffer
+
+        func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+            try? context.channel.syncOptions?.setOption(.autoRead, value: false)
+        }
+    }
+
+    @Test func aTruncatedResponseIsAnError() async throws {
+        let head = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
+        await #expect(throws: ConnectionError.self) { try await answer([head, "5\r\nhello\r\n"]) }
+        await #expect(throws: ConnectionError.self) { try await answer([]) }
+    }
+}

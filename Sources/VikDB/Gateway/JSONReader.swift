@@ -2,8 +2,7 @@ import NIOCore
 import VikWire
 
 /// A strict pull parser for VikDB's request bodies: known fields whose values are strings, whole numbers, booleans, and
-/// arrays. It holds only its position; the bytes are passed to each call. It can skip unknown fields, which responses
-/// from newer builds may contain.
+/// arrays. It holds only its position; the bytes are passed to each call.
 ///
 /// The caller determines the nesting, so no depth limit is needed. Most strings are known names or Base64, where
 /// invalid UTF-8 and control characters fail as unexpected characters; callers must validate any other strings. All
@@ -21,12 +20,7 @@ struct JSONReader {
     /// Far above every limit.
     private static let largestNumber = 1_000_000_000
 
-    private let skipsOtherFields: Bool
     private var offset = 0
-
-    init(skippingOtherFields: Bool = false) {
-        skipsOtherFields = skippingOtherFields
-    }
 
     mutating func beginObject(_ bytes: Span<UInt8>) throws(HTTPFailure) {
         try expect(UInt8(ascii: "{"), in: bytes)
@@ -34,33 +28,25 @@ struct JSONReader {
 
     /// Reads up to the value of the next field.
     ///
-    /// - Parameter seen: the fields that were read so far, as a bit set of their positions in `names`. If others are
-    ///   skipped, the last bit stands for all of them.
+    /// - Parameter seen: the fields that were read so far, as a bit set of their positions in `names`.
     /// - Returns: the field's position in `names`; nil after the closing brace.
     mutating func nextField<Fields: FixedWidthInteger>(
         of names: [StaticString], seen: inout Fields, in bytes: Span<UInt8>
     ) throws(HTTPFailure) -> Int? {
-        assert(names.count < Fields.bitWidth + (skipsOtherFields ? 0 : 1), "each field has a bit")
-        while true {
-            if seen == 0, peek(bytes) == UInt8(ascii: "}") {
-                offset += 1
-                return nil
-            }
-            if seen != 0 {
-                guard try !endsList(UInt8(ascii: "}"), in: bytes) else { return nil }
-            }
-            let token = try readString(bytes)
-            try expect(UInt8(ascii: ":"), in: bytes)
-            if let position = try position(of: token, in: names, bytes) {
-                guard seen & 1 << position == 0 else {
-                    throw .malformed("field \"\(names[position])\" is given twice")
-                }
-                seen |= 1 << position
-                return position
-            }
-            seen |= 1 << (Fields.bitWidth - 1)
-            try skipValue(bytes)
+        assert(names.count <= Fields.bitWidth, "each field has a bit")
+        if seen == 0, peek(bytes) == UInt8(ascii: "}") {
+            offset += 1
+            return nil
         }
+        if seen != 0 {
+            guard try !endsList(UInt8(ascii: "}"), in: bytes) else { return nil }
+        }
+        let token = try readString(bytes)
+        try expect(UInt8(ascii: ":"), in: bytes)
+        let position = try position(of: token, in: names, bytes)
+        guard seen & 1 << position == 0 else { throw .malformed("field \"\(names[position])\" is given twice") }
+        seen |= 1 << position
+        return position
     }
 
     mutating func beginArray(_ bytes: Span<UInt8>) throws(HTTPFailure) {
@@ -176,30 +162,12 @@ struct JSONReader {
         throw unexpected("true or false", in: bytes)
     }
 
-    /// Skips a value of any type without validating its contents.
-    private mutating func skipValue(_ bytes: Span<UInt8>) throws(HTTPFailure) {
-        var depth = 0
-        repeat {
-            switch peek(bytes) {
-            case nil: throw unexpected("a value", in: bytes)
-            case UInt8(ascii: "\""): _ = try readString(bytes)
-            case UInt8(ascii: "{"), UInt8(ascii: "["):
-                depth += 1
-                offset += 1
-            case UInt8(ascii: "}"), UInt8(ascii: "]"), UInt8(ascii: ","), UInt8(ascii: ":"):
-                guard depth > 0 else { throw unexpected("a value", in: bytes) }
-                if bytes[offset] == UInt8(ascii: "}") || bytes[offset] == UInt8(ascii: "]") { depth -= 1 }
-                offset += 1
-            default: while let byte = peek(bytes), !Self.endsScalar(byte) { offset += 1 }
-            }
-        } while depth > 0
-    }
-
-    private static func endsScalar(_ byte: UInt8) -> Bool {
-        switch byte {
-        case UInt8(ascii: ","), UInt8(ascii: "}"), UInt8(ascii: "]"): true
-        default: false
-        }
+    /// Consumes `null` if it comes next.
+    mutating func skipNull(_ bytes: Span<UInt8>) -> Bool {
+        _ = peek(bytes)
+        guard bytes.extracting(offset..<bytes.count).hasPrefix("null") else { return false }
+        offset += 4
+        return true
     }
 
     /// Only whitespace may follow the object.
@@ -315,11 +283,10 @@ struct JSONReader {
         return .malformed("the JSON body is invalid: expected \(expected) \(place)")
     }
 
-    /// The index in `names` of the field that `token` names, or nil if the field should be skipped.
-    private func position(of token: Token, in names: [StaticString], _ bytes: Span<UInt8>) throws(HTTPFailure) -> Int? {
+    /// The index in `names` of the field that `token` names.
+    private func position(of token: Token, in names: [StaticString], _ bytes: Span<UInt8>) throws(HTTPFailure) -> Int {
         try withText(of: token, in: bytes) { text throws(HTTPFailure) in
             for position in names.indices where text.isEqual(to: names[position]) { return position }
-            if skipsOtherFields { return nil }
             let name = String(copying: text.extracting(first: 64))
             let expected = names.map { "\"\($0)\"" }.joined(separator: ", ")
             throw .malformed("unknown field \"\(name)\", expected \(expected)")

@@ -71,8 +71,12 @@ package struct PairBatch {
                 switch field {
                 case 0: key = try reader.readString(line)
                 case 1: value = try reader.readString(line)
-                case 3: lifetime = UInt64(max(1, try reader.readNumber(line)))
-                case 4: (isLeased, _) = (true, try reader.readNumber(line))
+                // Data frames write null for the gaps in a column.
+                case _ where reader.skipNull(line): break
+                case 3: lifetime = try Self.readLifetime(&reader, line)
+                case 4:
+                    guard case .number = try reader.readScalar(line) else { throw LifetimeFields.noLease }
+                    isLeased = true
                 // The version is ignored, because writing a key gives it a new one.
                 default: _ = try reader.readScalar(line)
                 }
@@ -95,6 +99,15 @@ package struct PairBatch {
             return error.message.replacing("the JSON body is invalid: ", with: "")
                 .replacing("where the body ends", with: "where the line ends")
         }
+    }
+
+    /// In whole seconds, rounded up.
+    private static func readLifetime(_ reader: inout JSONReader, _ line: Span<UInt8>) throws(HTTPFailure) -> UInt64 {
+        let limit = WireLimits.lifetimes.upperBound
+        guard let time = Seconds.milliseconds(line.extracting(reader.readDigits(line))), time <= limit else {
+            throw .malformed("\"expires_in\" is not null or a number of seconds up to \(limit / 1_000)")
+        }
+        return max(1, Seconds.roundedUp(milliseconds: time))
     }
 
     /// The last line for a key must win, even though expiring pairs are written after the others.

@@ -35,6 +35,26 @@ import VikDB
                 + #"/kv/txn {"then":[{"op":"put","key":"Yg==","value":"MQ==","ttl":60}]}"#)
     }
 
+    /// pandas writes these when a column has gaps.
+    @Test func nullMeansAbsentAndNumbersMayHaveAFraction() {
+        let lines = [
+            #"{"key":"YQ==","value":"MQ==","version":null,"expires_in":null,"lease":null}"#,
+            #"{"key":"Yg==","value":"Mg==","version":8.0,"expires_in":1107.0,"lease":null}"#,
+            #"{"key":"Yw==","value":"","expires_in":1.5}"#, #"{"key":"ZA==","value":"","lease":812.0}"#,
+        ]
+        let (batch, problems) = read(lines.map { Array($0.utf8) })
+        #expect(problems.isEmpty)
+        #expect(
+            batch == #"/kv/batch {"keys":["YQ=="],"values":["MQ=="]}"# + "\n"
+                + #"/kv/txn {"then":[{"op":"put","key":"Yg==","value":"Mg==","ttl":1107},"#
+                + #"{"op":"put","key":"Yw==","value":"","ttl":2}]}"#)
+    }
+
+    @Test(arguments: ["-1", "\"60\"", "nul", "1e30", "true"]) func anInvalidLifetimeIsRejected(text: String) {
+        let problems = read([Array(#"{"key":"YQ==","value":"","expires_in":\#(text)}"#.utf8)]).problems
+        #expect(problems.first?.contains("expires_in") == true)
+    }
+
     /// As always, the last line for a key wins.
     @Test func aKeyTwice() {
         let ending = #"{"key":"YQ==","value":"Mg==","expires_in":60}"#

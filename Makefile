@@ -5,7 +5,7 @@ export SWIFT ?= swift
 export VIKDB_PINNED = 1
 
 .PHONY: build run test lint python-check api-check monitoring-check ui-check dist deb deb-check install-check \
-	upgrade-check soak coverage sanitize bench docs format clean
+	compat-check upgrade-check soak coverage sanitize bench docs format clean
 
 build:
 	@scripts/prerequisites.sh build
@@ -67,6 +67,14 @@ deb-check:
 install-check: build
 	@scripts/prerequisites.sh install-check
 	@scripts/install-check.sh
+
+# Whether programs written for the last release of VikClient still compile. Needs the git history. The
+# tool also reports declarations with package access, which no other package can use; those are listed in the file.
+RELEASE ?= 0b30795
+compat-check:
+	@scripts/prerequisites.sh build
+	$(SWIFT) package diagnose-api-breaking-changes $(RELEASE) --products VikClient \
+		--breakage-allowlist-path scripts/compat-allowlist.txt
 
 # A cluster of an earlier commit, upgraded to this build: make upgrade-check COMMIT=v0.1.0
 upgrade-check:

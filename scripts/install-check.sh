@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Starts clusters from `swift package experimental-install`, the Debian package and a git URL. Also runs the examples on
-# the first page of VikClient's documentation, in a package that depends on this one by that URL.
+# the first page of VikClient's documentation, in a package that depends on this one.
 # Everything is installed into a temporary directory. Needs `make build`.
 #
 #     scripts/install-check.sh
@@ -63,9 +63,11 @@ VIKDB_BINARIES=$PWD/.build/release make --no-print-directory -C "$repository" de
 dpkg-deb --extract "$repository"/dist/vikdb_*.deb "$work/root"
 start_cluster "$work/root/usr/bin/vikdb"
 
-step "VikClient by a git URL"
+step "VikClient by a path"
+# Other packages get version ranges.
+unset VIKDB_PINNED
 mkdir -p "$app/Sources/hello"
-blocks swift 1 1 | sed "s|https://example.com/VikDB.git|file://$repository|" >"$app/Package.swift"
+blocks swift 1 1 >"$app/Package.swift"
 blocks swift 2 | sed "s|:8080\"|:$VIKDB_PORT\"|; s|:8082\"|:$((VIKDB_PORT + 2))\"|; s|:8084\"|:$((VIKDB_PORT + 4))\"|" \
     >"$app/Sources/hello/main.swift"
 # The shared cache would keep a copy of the temporary repository.
@@ -75,6 +77,8 @@ timeout 60 "$app/.build/debug/hello" | tee "$work/output"
 diff <(blocks text 1) "$work/output"
 
 step "vikdb by a git URL"
+sed -i "s|name: \"VikDB\", path: \"../VikDB\"|url: \"file://$repository\", branch: \"main\"|" "$app/Package.swift"
+grep -q file:// "$app/Package.swift"
 build vikdb
 start_cluster "$app/.build/debug/vikdb"
 

@@ -84,8 +84,9 @@ extension VikClient {
                 guard hasLostLease || error.isTemporary else { throw error }
                 if error.origin == .node { local.reachedCluster() }
                 guard local.hasReachedCluster, !attempt.isLate else {
-                    throw hasLostLease ? VikError(.unavailable, "the lock's lease could not be renewed") : error
+                    throw hasLostLease ? VikError(.unavailable, "lost contact with the cluster while waiting") : error
                 }
+                if !hasLostLease { attempt.report(error) }
                 await backoff.pause()
                 try Task.checkCancellation()
             }

@@ -83,9 +83,9 @@ extension VikClient {
                     }
                 }
 
-                fileprivate mutating func nextPage() async throws -> RangePage? {
+                fileprivate mutating func nextPage() async throws -> RangeResponse? {
                     guard let path else { return nil }
-                    let page = try RangePage.parse(await client.send(APIRequest(.get, path)))
+                    let page = try RangeResponse.parse(await client.send(APIRequest(.get, path)))
                     self.path = page.nextPath
                     return page
                 }

@@ -22,19 +22,24 @@ extension ProcessTests {
 
         private func isLocked() throws -> Bool { try node.process.client().request("GET", "/raw/job").status == 200 }
 
+        private func hasLease() throws -> Bool {
+            try node.process.client().request("GET", "/lease").text.contains("ttl")
+        }
+
         private func waitForExit(of ids: [pid_t], within seconds: Double = 2) throws {
             try poll(within: seconds, for: "the end of \(ids)") {
                 ids.contains(where: ShellSession.isRunning) ? nil : ()
             }
         }
 
-        /// Descendants in the command's group, in another group, and in another session without a parent.
+        /// Descendants in the command's group, in another group, and in another session without a parent. That one
+        /// takes a moment to exit.
         private static let family = """
             (trap '' HUP; exec sleep 60) & note bystander $!
             exec $LOCK sh -c '
                 note command; note supervisor $PPID
                 sleep 60 & note child $!
-                (setsid sleep 60 & note daemon $!)
+                (setsid sh -c "trap \\"sleep 0.3; exit\\" TERM; note daemon; sleep 60 & wait" &)
                 timeout 60 sh -c "note grouped; exec sleep 60"; true'
             """
 
@@ -65,10 +70,10 @@ extension ProcessTests {
                 kill(try session.process("supervisor"), SIGKILL)
                 expected = .code(128 + SIGKILL)
             }
-            #expect(try session.shell.wait(within: 3) == expected, "\(session.shell.errors)")
+            try poll(within: 3, everyMilliseconds: 1, for: "the lease's end") { try hasLease() ? nil : () }
             #expect(descendants.filter(ShellSession.isRunning) == [])
+            #expect(try session.shell.wait(within: 3) == expected, "\(session.shell.errors)")
             #expect(ShellSession.isRunning(bystander))
-            #expect(try !isLocked())
         }
 
         @Test(arguments: [false, true], [false, true])
@@ -78,6 +83,28 @@ extension ProcessTests {
             _ = try session.process("bystander")
             kill(killsGroup ? -session.shell.id : session.shell.id, SIGKILL)
             try waitForExit(of: descendants)
+        }
+
+        @Test func theCommandsGroupDiesIfVikdbAndItsSupervisorAreBothKilled() throws {
+            let session = try start(Self.family, false)
+            let (group, supervisor) = (try descendants(in: session).prefix(2), try session.process("supervisor"))
+            _ = try session.process("bystander")
+            session.shell.signal(SIGSTOP)
+            kill(supervisor, SIGKILL)
+            session.shell.signal(SIGKILL)
+            try waitForExit(of: Array(group))
+        }
+
+        /// A service manager signals each process itself, so the wrapper may exit before vikdb knows why.
+        @Test func aWrapperThatExitsOnItsOwnSignalDoesNotReleaseTheLockEarly() throws {
+            let session = try start(
+                "exec $LOCK sh -c 'trap \"exit 1\" TERM; sleep 60 & note worker $!; note wrapper; wait'", false)
+            let (worker, wrapper) = (try session.process("worker"), try session.process("wrapper"))
+            kill(wrapper, SIGTERM)
+            try waitForExit(of: [wrapper])
+            session.shell.signal(SIGTERM)
+            #expect(try session.shell.wait(within: 3) == .code(1))
+            #expect(!ShellSession.isRunning(worker))
         }
 
         /// The command ignores SIGTERM, and keeps starting processes.
@@ -120,10 +147,10 @@ extension ProcessTests {
         }
 
         @Test(arguments: [false, true]) func onlyANormalExitLeavesBackgroundProcesses(hasTerminal: Bool) throws {
-            for (ending, isLeft) in [("exit 3", true), ("kill -USR1 $$", false)] {
+            for (ending, isLeft) in [("exit 141", true), ("kill -USR1 $$", false)] {
                 let session = try start(
                     "trap '' HUP; exec $LOCK sh -c 'sleep 60 & note daemon $!; \(ending)'", hasTerminal)
-                #expect(try session.shell.wait(within: 10) == .code(isLeft ? 3 : 128 + SIGUSR1))
+                #expect(try session.shell.wait(within: 10) == .code(isLeft ? 141 : 128 + SIGUSR1))
                 #expect(ShellSession.isRunning(try session.process("daemon")) == isLeft)
             }
         }
@@ -132,7 +159,8 @@ extension ProcessTests {
         private var wrappers: [[String]] { [lock, ["flock", "file"], ["timeout", "--foreground", "60"], ["env"]] }
 
         @Test func controlCStopsTheCallingScript() throws {
-            for wrapper in [lock, ["flock", "file"], ["env"]] {
+            // `timeout` moves to a process group that the terminal does not signal.
+            for wrapper in [lock, lock + ["timeout", "60"], ["flock", "file"], ["env"]] {
                 let session = try start("$LOCK sh -c 'note command; exec sleep 60'; touch next", true, with: wrapper)
                 _ = try session.process("command")
                 session.type("\u{3}")

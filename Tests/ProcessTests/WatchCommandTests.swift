@@ -132,8 +132,12 @@ extension ProcessTests {
             #expect(watcher.errors.contains("skipped b"))
             #expect(watcher.errors.contains("\(directory.path)/vikdb-"))
 
-            let misspelled = ["watch", "-initial", "-endpoints", "127.0.0.1:\(node.apiPort)", "--", hidden]
-            #expect(try Finished(Program.vikdb, misspelled).exit == .code(64))
+            // One was never there, and the other can never start.
+            TextFile.write("#!/bin/sh\r\n", to: script)
+            for command in [hidden, script] {
+                let arguments = ["watch", "-initial", "-endpoints", "127.0.0.1:\(node.apiPort)", "--", command]
+                #expect(try Finished(Program.vikdb, arguments).exit == .code(64))
+            }
         }
 
         /// A node dies partway through sending the initial state. The next stream resends all of it.

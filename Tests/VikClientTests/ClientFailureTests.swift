@@ -137,13 +137,24 @@ import VikTestSupport
     func aLockWaiterOutlastsTemporaryErrors(error: PlayedNode.Reply) async throws {
         let node = try PlayedNode(level: 4) { path, number in
             if [0, 2, 5].contains(number) { return error }
-            if number == 3 { return .text(.notFound, "<html>") }
-            if path.hasPrefix("/lease") { return .text(.ok, #"{"id":5,"deleted":0,"gone":[]}"#) }
-            if path.hasPrefix("/kv/range") { return .text(.ok, #"{"items":[]}"#) }
-            return path.hasPrefix("/kv/txn") ? .text(.ok, #"{"succeeded":true,"version":9,"results":[{}]}"#) : .silence
+            if number == 4 { return .text(.notFound, "<html>") }
+            return Self.freeLock(path)
         }
-        #expect(try await VikClient([node.url]).withLock("a") { $0 } == 9)
+        #expect(try await VikClient([node.url]).withLock("a") { $0 } == 7)
         #expect(node.targets.count { $0 == "/lease" } == 2)
+    }
+
+    private static func freeLock(_ path: String) -> PlayedNode.Reply {
+        if path.hasPrefix("/lease") { return .text(.ok, #"{"id":5,"deleted":0,"gone":[]}"#) }
+        if path.hasPrefix("/kv/range") { return .text(.ok, #"{"items":[]}"#) }
+        return path.contains("wait=") ? .silence : .ok
+    }
+
+    @Test func aLockWorksBehindAProxyThatForbidsItsQueue() async throws {
+        let proxy = try PlayedNode(level: 4) { path, _ in
+            path.hasPrefix("/kv/range") ? .text(.forbidden, "<html>") : Self.freeLock(path)
+        }
+        #expect(try await VikClient([proxy.url]).withLock("a") { $0 } == 7)
     }
 
     @Test func aChosenIdempotencyKeyIsSentAsItIs() async throws {

@@ -25,6 +25,7 @@ from cluster import ROOT, Cluster, wait_for
 TTL = 5
 # Its descendants leave the process group and the session, and one ignores SIGTERM.
 JOB = """
+trap 'exit 1' INT TERM
 exec 9>>witness
 flock -n 9 || echo "$VIKDB_FENCE" >>overlaps
 echo "$VIKDB_FENCE" >>turns
@@ -61,10 +62,19 @@ class Contender(threading.Thread):
         return process
 
 
+def family(process: int) -> list[int]:
+    """A process and its descendants."""
+    children = []
+    with contextlib.suppress(OSError):
+        for listing in pathlib.Path(f"/proc/{process}/task").glob("*/children"):
+            children += read_numbers(str(listing))
+    return [process, *(member for child in children for member in family(child))]
+
+
 def inject(cluster: Cluster, contenders: list[Contender], chance: random.Random) -> str:
     """Causes one fault, undoes it, and returns its name."""
     fault = chance.choice(["kill a node", "freeze a node", "freeze a majority", "SIGKILL", "SIGKILL to the group",
-                           "SIGSTOP", "SIGTERM", "SIGINT", "SIGHUP"])
+                           "SIGSTOP", "SIGTERM", "SIGTERM to each process", "SIGINT", "SIGHUP"])
     contender, pause = chance.choice(contenders), chance.uniform(0.5, TTL + 2)
     if fault == "kill a node":
         node = chance.choice(cluster.nodes)
@@ -76,6 +86,11 @@ def inject(cluster: Cluster, contenders: list[Contender], chance: random.Random)
             for node in nodes:
                 node.process.send_signal(number)
             time.sleep(pause if number == signal.SIGSTOP else 0)
+    elif "each" in fault:
+        # As a service manager does.
+        for member in family(contender.process.pid) if contender.process and contender.process.returncode is None else []:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(member, signal.SIGTERM)
     else:
         process = contender.signal(signal.Signals[fault.split()[0]], group="group" in fault)
         if process and fault == "SIGSTOP":

@@ -48,7 +48,9 @@ final class LeaseKeeper: Sendable {
         orThrow code: VikError.Code, _ body: @escaping @Sendable () async throws -> Value
     ) async throws -> Value {
         let result = await supervise(body, orThrow: code) { await self.renewUntilLost() }
-        let end = max(.now + Self.minRevocationTime, Task.isCancelled ? .now : min(.now + timeout, expiry))
+        // After a failure the cluster may be down, and the caller has waited long enough.
+        let isPatient = (try? result.get()) != nil && !Task.isCancelled
+        let end = max(.now + Self.minRevocationTime, isPatient ? min(.now + timeout, expiry) : .now)
         // In a task of its own, which the caller's cancellation does not reach.
         if !isAbandoned.load(ordering: .relaxed) { await Task { await revoke(until: end) }.value }
         return try result.get()

@@ -1,3 +1,4 @@
+import Logging
 import Synchronization
 
 /// One call of `withLock`: takes the lock's key when it is this caller's turn. Thread-safe.
@@ -16,6 +17,7 @@ final class LockAttempt: Sendable {
     let deadline: Instant?
     private let isStarted = Atomic(false)
     private let hasReportedHolder = Atomic(false)
+    private let hasReportedError = Atomic(false)
 
     init(_ client: VikClient, _ key: VikBytes, _ options: VikClient.LockOptions) throws(VikError) {
         _ = try VikClient.path(of: key)
@@ -53,32 +55,24 @@ final class LockAttempt: Sendable {
             do {
                 let keepsOrder = !skipsQueue && !isLate
                 if keepsOrder, let ahead = try await queue.waitersAhead() {
-                    if needsHolder, let holder = try await client.get(key) { report(holder) }
+                    await reportHolder()
                     try await queue.wait(behind: ahead, until: deadline)
                     expectsHolder = true
                     continue
                 }
                 var holder = exchange(&expectsHolder, with: false) ? try await client.get(key) : nil
-                if holder == nil {
-                    let result = try await client.transaction(if: [.absent(key)]) {
-                        $0.put(key, Self.holder, expires: .with(lease))
-                        queue.leave(isFirst: keepsOrder, in: &$0)
-                    } else: {
-                        $0.get(key)
-                    }
-                    if result.succeeded { return result.version }
-                    if case .found(let entry) = result.results.first { holder = entry }
-                }
-                // A replay has no values.
+                if holder == nil { holder = try await queue.takeLock(isFirst: keepsOrder) }
                 guard let holder else { continue }
                 if holder.lease == lease { return holder.version }
-                if needsHolder { report(holder) }
+                await reportHolder()
                 guard !isLate else { throw endOfWait }
                 // Others may have arrived at the same time.
                 expectsHolder = try await queue.join()
                 if expectsHolder { continue }
-                guard await KeyMonitor(client).change(of: holder, until: deadline) != nil else { throw endOfWait }
+                // At the deadline, a last try tells a held lock from an outage.
+                _ = await KeyMonitor(client).change(of: holder, until: deadline)
             } catch let error as VikError where error.isTemporary && !isLate {
+                report(error)
                 skipsQueue = skipsQueue || error.outcome == .unknown
                 await backoff.pause(notBeyond: deadline)
             }
@@ -86,11 +80,18 @@ final class LockAttempt: Sendable {
         }
     }
 
-    private var needsHolder: Bool { options.whenHeld != nil && !hasReportedHolder.load(ordering: .relaxed) }
-
-    private func report(_ holder: VikClient.Entry) {
+    private func reportHolder() async {
+        guard let whenHeld = options.whenHeld, !hasReportedHolder.load(ordering: .relaxed),
+            let holder = try? await client.get(key)
+        else { return }
         hasReportedHolder.store(true, ordering: .relaxed)
-        options.whenHeld?(holder)
+        whenHeld(holder)
+    }
+
+    /// Logs the first error that prolongs the wait, unless it is an outage: that needs no action from this client.
+    func report(_ error: VikError) {
+        guard error.code != .unavailable, !hasReportedError.exchange(true, ordering: .relaxed) else { return }
+        (try? client.pool.get())?.dialer.logger?.warning("still waiting for the lock after an error: \(error.message)")
     }
 
     /// - Returns: true once the key no longer stands for this holder; false on cancellation.

@@ -29,7 +29,7 @@ struct LockQueue: Sendable {
     private let lock: VikBytes
     private let lease: VikClient.Lease
     private let prefix: VikBytes
-    /// False if the cluster rejects the tickets, for example because they are too long. The lock works without them.
+    /// The lock also works without a queue.
     private var isUsable = true
 
     init(_ client: VikClient, lock: VikBytes, lease: VikClient.Lease) {
@@ -49,24 +49,45 @@ struct LockQueue: Sendable {
         do {
             try await client.put(ticket, LockAttempt.holder, expires: .with(lease))
             hasJoined = true
-        } catch var error as VikError where error.isTemporary {
-            // A ticket that was stored after all is stored again.
+        } catch let error as VikError where error.rulesOutQueue {
+            isUsable = false
+        } catch var error as VikError {
+            // To the caller, an unknown outcome means that it may hold the lock.
             error.outcome = .notApplied
             throw error
-        } catch let error as VikError where error.code != .leaseNotFound {
-            isUsable = false
         }
         return hasJoined
     }
 
-    /// Removes the ticket, as part of the transaction that takes the lock.
+    /// Stores the lock's key unless it exists, and then leaves the queue.
     ///
     /// - Parameter isFirst: whether no waiter was ahead a moment ago.
-    func leave(isFirst: Bool, in operations: inout VikClient.Operations) {
-        guard hasJoined else { return }
-        // Nodes remember a deleted range as empty, so later scans need not step over every ticket there ever was.
-        if isFirst { operations.delete(from: prefix, to: ticket) }
-        operations.delete(ticket)
+    /// - Returns: the version and lease that the key has afterwards; nil if they are not known.
+    mutating func takeLock(isFirst: Bool) async throws -> VikClient.Entry? {
+        func entry(_ version: UInt64?, _ lease: VikClient.Lease?) -> VikClient.Entry? {
+            version.map { VikClient.Entry(key: lock, value: "", version: $0, lease: lease) }
+        }
+        do {
+            guard hasJoined, isUsable else {
+                return entry(try await client.put(lock, LockAttempt.holder, expires: .with(lease), if: .absent), lease)
+            }
+            let result = try await client.transaction(if: [.absent(lock)]) {
+                $0.put(lock, LockAttempt.holder, expires: .with(lease))
+                // Nodes remember a deleted range as empty, so later scans need not step over all past tickets.
+                if isFirst { $0.delete(from: prefix, to: ticket) }
+                $0.delete(ticket)
+            } else: {
+                $0.get(lock)
+            }
+            if case .found(let holder) = result.results.first { return holder }
+            return result.succeeded ? entry(result.version, lease) : nil
+        } catch let error as VikError where error.code == .preconditionFailed {
+            guard error.currentVersion != nil else { throw VikError.unexpectedResponse() }
+            return entry(error.currentVersion, error.currentLease.map(VikClient.Lease.init))
+        } catch let error as VikError where hasJoined && isUsable && error.rulesOutQueue {
+            isUsable = false
+            return nil
+        }
     }
 
     /// Nil if this waiter is first.
@@ -79,7 +100,7 @@ struct LockQueue: Sendable {
                 tickets.count < Self.maxLookAhead
                 ? tickets.last : try await first(1, of: ticketsAhead.descending()).first
             return nearest.map { Ahead(nearest: $0, count: tickets.count) }
-        } catch let error as VikError where !error.isTemporary {
+        } catch let error as VikError where error.rulesOutQueue {
             isUsable = false
             return nil
         }
@@ -125,5 +146,12 @@ struct LockQueue: Sendable {
             // A machine may have died with many waiters.
             count = min(2 * count, Self.maxEvictions)
         }
+    }
+}
+
+extension VikError {
+    /// Whether a request for the queue was rejected for good: the ticket is too long, or a proxy allows only the lock.
+    fileprivate var rulesOutQueue: Bool {
+        code == .unexpectedResponse || !isTemporary && code != .leaseNotFound
     }
 }

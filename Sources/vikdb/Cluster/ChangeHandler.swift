@@ -11,17 +11,18 @@ struct ChangeHandler {
 
     private let command: [[UInt8]]
     private let keyEncoding: KeyEncoding
-    /// A command that has never existed is misspelled. One that has will come back.
-    private var hasExisted: Bool
+    /// A command that was missing from the start is misspelled, and one that has never started is broken.
+    private let hasExisted: Bool
+    private var hasStarted = false
 
     /// From now on, a signal that terminates this process terminates the command too.
     init(_ command: [[UInt8]], _ keyEncoding: KeyEncoding) throws(CommandFailure) {
         self.command = command
         self.keyEncoding = keyEncoding
         hasExisted = (try? Launch.locate(command[0])) != nil
-        try Signals.handle([SIGTERM, SIGHUP]) { signal in
+        try Signals.handle([SIGTERM, SIGHUP, SIGINT]) { signal in
             Self.child.withLock { child in
-                if child != 0 { kill(child, signal.number) }
+                if child != 0, signal.number != SIGINT || !signal.isFromTerminal { kill(child, signal.number) }
                 Signals.die(by: signal.number)
             }
         }
@@ -64,11 +65,12 @@ struct ChangeHandler {
                     child = try launch.start()
                     return child
                 }
-                hasExisted = true
+                hasStarted = true
                 return child
             } catch {
                 let sentence = error.sentence(for: command)
-                guard hasExisted else { throw CommandFailure(sentence, status: EX_USAGE) }
+                let isTemporary = hasExisted && error.isMissing || [ETXTBSY, EAGAIN, ENOMEM].contains(error.code)
+                guard hasStarted || isTemporary else { throw CommandFailure(sentence, status: EX_USAGE) }
                 if !isReported { StandardError.write(line: "vikdb watch: \(LogText.escaped(sentence)); retrying") }
                 isReported = true
             }

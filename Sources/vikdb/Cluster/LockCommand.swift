@@ -19,7 +19,7 @@ struct LockCommand: RemoteCommand {
             fails. Waiters are served in order. If the lease cannot be renewed in time or the key is deleted, the \
             command and all its descendants receive SIGTERM, then SIGKILL about a fifth of -ttl later, before the \
             lease expires. They are also killed if vikdb lock is. Processes that it may not signal, as under sudo, are \
-            reported and run on.
+            reported and run on; docs/locks.md lists all limits.
 
             SIGTERM, SIGINT and SIGQUIT are passed to all descendants, and the lock is held until the last has exited. \
             SIGHUP, SIGUSR1, SIGUSR2 and SIGALRM go to the command alone. If the command exits normally, its \
@@ -29,7 +29,7 @@ struct LockCommand: RemoteCommand {
             each holder of the lock. A resource that rejects older tokens is safe even if the whole machine pauses.
 
             The exit status is the command's own, 2 if another client holds the lock, or 4 if the lock was lost or no \
-            node responds.
+            node responds. Once one has responded, waiting outlasts outages.
             """)
 
     @Argument(help: "The key to use as the lock.")
@@ -103,7 +103,6 @@ struct LockCommand: RemoteCommand {
             CommandFailure(
                 "\(error.message); the command \(job.hasSurvivors ? "could not be stopped entirely" : "was stopped")",
                 status: ClusterStatus.unavailable)
-        case .unavailable: CommandFailure(CommandFailure(error).sentence, status: ClusterStatus.unavailable)
         default: CommandFailure(error)
         }
     }

@@ -15,7 +15,7 @@ final class LockedJob: Sendable {
         /// A signal ended the wait.
         case abandoned(signal: Int32)
         case running(SupervisedCommand)
-        case ended(SupervisorLink.Report?)
+        case ended(SupervisorLink.Report)
     }
 
     private struct State {
@@ -36,7 +36,7 @@ final class LockedJob: Sendable {
 
     /// Whether processes of the command are known to run on without the lock.
     var hasSurvivors: Bool {
-        state.withLock { if case .ended(let report) = $0.phase { report?.hasSurvivors == true } else { false } }
+        state.withLock { if case .ended(let report) = $0.phase { report.hasSurvivors } else { false } }
     }
 
     /// - Returns: whether to stop waiting for the lock.
@@ -83,9 +83,6 @@ final class LockedJob: Sendable {
             supervised.send(.setDeadlines(deadlines(before: min(lock.expiry, .now + gracePeriod))))
         }
         state.withLock { $0.phase = .ended(report) }
-        guard let report else {
-            throw CommandFailure("\(Supervisor.processName) was killed, and so was the command", status: 128 + SIGKILL)
-        }
         guard report.startError == 0 else {
             throw CommandFailure(Launch.Failure(code: report.startError).sentence(for: command), status: EX_USAGE)
         }

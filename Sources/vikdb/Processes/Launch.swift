@@ -18,6 +18,8 @@ struct Launch {
 
     struct Failure: Error {
         let code: Int32
+        /// Whether no executable file has the name, as opposed to a file that does not start.
+        var isMissing = false
 
         func sentence(for arguments: [[UInt8]]) -> String {
             "cannot run \(String(decoding: arguments[0], as: UTF8.self)): \(errorText(code))"
@@ -43,7 +45,7 @@ struct Launch {
             if status.st_mode & S_IFMT == S_IFREG, access(file, X_OK) == 0 { return candidate }
             code = EACCES
         }
-        throw Failure(code: code)
+        throw Failure(code: code, isMissing: true)
     }
 
     /// Starts the program that the first argument names.

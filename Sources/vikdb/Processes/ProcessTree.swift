@@ -9,6 +9,7 @@ struct ProcessTree {
         let id: pid_t
         let parent: pid_t
         let group: pid_t
+        let session: pid_t
         let name: String
         let state: Character
 
@@ -20,11 +21,11 @@ struct ProcessTree {
                 let start = line.firstIndex(of: UInt8(ascii: "(")), let end = line.lastIndex(of: UInt8(ascii: ")")),
                 start < end
             else { return nil }
-            let fields = String(decoding: line[(end + 1)...], as: UTF8.self).split(separator: " ", maxSplits: 3)
-            guard fields.count > 3, let state = fields[0].first, let parent = pid_t(fields[1]),
-                let group = pid_t(fields[2])
+            let fields = String(decoding: line[(end + 1)...], as: UTF8.self).split(separator: " ", maxSplits: 4)
+            guard fields.count > 4, let state = fields[0].first, let parent = pid_t(fields[1]),
+                let group = pid_t(fields[2]), let session = pid_t(fields[3])
             else { return nil }
-            (self.id, self.parent, self.group, self.state) = (id, parent, group, state)
+            (self.id, self.parent, self.group, self.session, self.state) = (id, parent, group, session, state)
             name = String(decoding: line[(start + 1)..<end], as: UTF8.self)
         }
     }
@@ -33,6 +34,8 @@ struct ProcessTree {
     static var isVisible: Bool {
         (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self")) == "\(getpid())"
     }
+
+    private static let maxKillTime = Duration.seconds(10)
 
     /// Parents come before their children.
     let members: [Member]
@@ -52,21 +55,25 @@ struct ProcessTree {
 
     /// Kills descendants until none is left, including those that are born meanwhile.
     ///
-    /// - Returns: the running processes that this one may not signal, such as those under sudo.
+    /// - Returns: those that this process may not signal, as under sudo, and those stuck in the kernel, as on a hung
+    ///   file system.
     static func killAll(children isIncluded: (pid_t) -> Bool = { _ in true }) -> [Member] {
+        let start = ContinuousClock.now
         // A process that forks and exits during a scan can be missed by it, so one clean scan proves nothing.
         var cleanScans = 0
         while true {
-            var (survivors, hasKilled): ([Member], Bool) = ([], false)
+            var (running, hasKilled): ([Member], Bool) = ([], false)
             for member in ProcessTree(children: isIncluded).members {
                 // A zombie may still have running threads.
                 let isDenied = kill(member.id, SIGKILL) != 0 && errno == EPERM
                 if member.isZombie { continue }
-                if isDenied { survivors.append(member) } else { hasKilled = true }
+                running.append(member)
+                hasKilled = hasKilled || !isDenied
             }
             cleanScans = hasKilled ? 0 : cleanScans + 1
-            if cleanScans == 2 { return survivors }
-            usleep(1_000)
+            let time = ContinuousClock.now - start
+            if cleanScans == 2 || time > maxKillTime { return running }
+            usleep(time < .seconds(1) ? 1_000 : 100_000)
         }
     }
 }

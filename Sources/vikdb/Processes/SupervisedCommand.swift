@@ -1,4 +1,5 @@
 import CVikLinux
+import FoundationEssentials
 @preconcurrency import Glibc
 import VikDB
 
@@ -8,8 +9,10 @@ final class SupervisedCommand: Sendable {
 
     private let link: SupervisorLink
     private let supervisor: pid_t
-    /// A shell that runs `exec vikdb lock` hands down its background jobs, which are not the command's.
-    private let otherChildren: Set<pid_t>
+    /// Whether this process can have children that are not the command's: PID 1 adopts all orphans, and a shell that
+    /// runs `exec vikdb lock` hands down its background jobs.
+    private let hasOtherChildren: Bool
+    private let settings: [Data]
 
     init(
         _ command: [[UInt8]], variables: [String: [UInt8]], _ deadlines: SupervisorLink.Deadlines
@@ -23,12 +26,15 @@ final class SupervisedCommand: Sendable {
         link.send(SupervisorLink.Request.setDeadlines(deadlines))
         // In case the supervisor is killed.
         vik_become_subreaper()
-        otherChildren = Set(ProcessTree().members.map(\.id))
+        var child = siginfo_t()
+        hasOtherChildren = getpid() == 1 || waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) == 0
+        settings = variables.map { Data("\($0)=".utf8) + $1 }
 
         let terminal = open("/dev/tty", O_RDWR | O_NOCTTY | O_CLOEXEC)
         if terminal >= 0 { close(terminal) }
         let descriptor = Launch.ownDescriptors[0]
-        let arguments = [Supervisor.processName, "\(descriptor)"] + (terminal >= 0 ? ["terminal"] : [])
+        let arguments =
+            [Supervisor.processName, "\(descriptor)", "\(command.count)"] + (terminal >= 0 ? ["terminal"] : [])
         var launch = Launch(
             arguments: arguments.map { Array($0.utf8) }, variables: variables, descriptor: (ends[1], descriptor),
             hasOwnGroup: terminal < 0, blocksSignals: true)
@@ -49,15 +55,20 @@ final class SupervisedCommand: Sendable {
     /// Waits until the command has ended, with its descendants unless it exited normally.
     ///
     /// - Parameter tick: called many times a second meanwhile.
-    /// - Returns: nil if the supervisor was killed, in which case the command has been too.
-    func wait(tick: @escaping @Sendable () -> Void) async -> SupervisorLink.Report? {
+    func wait(tick: @escaping @Sendable () -> Void) async -> SupervisorLink.Report {
         await withCheckedContinuation { continuation in
             let work: @Sendable () -> Void = { continuation.resume(returning: self.block(tick)) }
             if !DetachedThread.run(work) { work() }
         }
     }
 
-    private func block(_ tick: () -> Void) -> SupervisorLink.Report? {
+    private func belongsToCommand(_ child: pid_t) -> Bool {
+        guard hasOtherChildren else { return true }
+        let environment = FileManager.default.contents(atPath: "/proc/\(child)/environ")?.split(separator: 0) ?? []
+        return settings.allSatisfy(environment.contains)
+    }
+
+    private func block(_ tick: () -> Void) -> SupervisorLink.Report {
         var isReaped = false
         while true {
             tick()
@@ -75,10 +86,11 @@ final class SupervisedCommand: Sendable {
             case .closed:
                 // Its children become this process's only once it has exited.
                 if !isReaped { waitpid(supervisor, nil, 0) }
-                let survivors = ProcessTree.killAll { !otherChildren.contains($0) }
+                let survivors = ProcessTree.killAll(children: belongsToCommand)
                 while waitpid(-1, nil, WNOHANG) > 0 {}
-                if !survivors.isEmpty { StandardError.write(line: "vikdb lock: cannot kill \(survivors.text)") }
-                return nil
+                let ending = survivors.isEmpty ? "and so was the command" : "and \(survivors.text) cannot be"
+                StandardError.write(line: "vikdb lock: \(Supervisor.processName) was killed, \(ending)")
+                return SupervisorLink.Report(status: 128 + SIGKILL, hasSurvivors: !survivors.isEmpty)
             case .nothing:
                 var source = pollfd(fd: link.descriptor, events: Int16(POLLIN), revents: 0)
                 poll(&source, 1, Self.tickMilliseconds)

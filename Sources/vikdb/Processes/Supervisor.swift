@@ -13,7 +13,14 @@ struct Supervisor {
     static let argumentVariable = "VIKDB_ARGUMENT_"
 
     /// In milliseconds. Timers stand still while the machine is suspended, and orphans arrive unannounced.
-    private static let tick: Int64 = 200
+    private static let tick: Int64 = 100
+    /// In nanoseconds. A command can exit on a signal that it got directly, before `vikdb lock` has passed it on. So
+    /// its remaining processes are watched this much longer.
+    private static let signalLatency: Int64 = 250_000_000
+    /// In nanoseconds. A command that succeeds this long after Ctrl-C has taken it as input, like a database shell.
+    private static let interruptMemory: Int64 = 3_000_000_000
+    /// How a wrapper script reports that its child died of a signal that ends jobs.
+    private static let signalStatuses = [SIGHUP, SIGINT, SIGQUIT, SIGKILL, SIGTERM].map { 128 + $0 }
     /// In nanoseconds. After Ctrl-C, processes get this long to finish before they get SIGTERM too.
     private static let interruptTime: Int64 = 1_000_000_000
     /// In nanoseconds. A longer wait for remaining processes is reported.
@@ -22,37 +29,39 @@ struct Supervisor {
     private let link: SupervisorLink
     /// In a terminal the command stays in the group of `vikdb lock`, because only one group can be in the foreground.
     private let hasTerminal: Bool
+    private let foreground = (group: getpgrp(), session: getsid(0))
     private var deadlines = SupervisorLink.Deadlines(terminate: 0, kill: 0)
     private var report = SupervisorLink.Report()
     /// 0 until the command is started.
     private var command: pid_t = 0
     /// When the command itself ended.
     private var endTime: Int64?
-    /// The last signal that asked the command to stop.
+    private var hasDiedOfSignal = false
+    /// The last signal that asked the command to stop, unless a terminal sent it.
     private var stopSignal: Int32?
+    /// When the terminal last sent one.
+    private var interruptedAt: Int64?
     private var terminated: Set<pid_t> = []
     private var hasReportedWait = false
 
-    /// - Parameter arguments: the link's descriptor, and "terminal" if there is one.
+    /// - Parameter arguments: the link's descriptor, the number of the command's arguments, and "terminal" if there is
+    ///   one.
     static func main(_ arguments: [String]) -> Never {
-        guard let descriptor = arguments.first.flatMap({ Int32($0) }), fcntl(descriptor, F_SETFD, FD_CLOEXEC) == 0
-        else { Program.refuse("\(processName) is started by vikdb lock", status: EX_USAGE) }
+        let numbers = arguments.compactMap { Int32($0) }
+        guard numbers.count == 2, numbers[1] > 0, fcntl(numbers[0], F_SETFD, FD_CLOEXEC) == 0 else {
+            Program.refuse("\(processName) is started by vikdb lock", status: EX_USAGE)
+        }
         vik_set_process_name(processName)
         vik_become_subreaper()
-        var supervisor = Supervisor(link: SupervisorLink(descriptor: descriptor), hasTerminal: arguments.count > 1)
-        supervisor.run(takeCommand())
+        let command: [[UInt8]] = (0..<numbers[1]).map { position in
+            defer { unsetenv(argumentVariable + "\(position)") }
+            return getenv(argumentVariable + "\(position)").map(Array.init(bytesOf:)) ?? []
+        }
+        var supervisor = Supervisor(link: SupervisorLink(descriptor: numbers[0]), hasTerminal: arguments.count > 2)
+        supervisor.run(command)
         StandardError.drain()
         supervisor.link.send(supervisor.report)
         exit(EXIT_SUCCESS)
-    }
-
-    private static func takeCommand() -> [[UInt8]] {
-        var command: [[UInt8]] = []
-        while let argument = getenv(argumentVariable + "\(command.count)") {
-            command.append(Array(bytesOf: argument))
-            unsetenv(argumentVariable + "\(command.count - 1)")
-        }
-        return command
     }
 
     private mutating func run(_ arguments: [[UInt8]]) {
@@ -60,7 +69,7 @@ struct Supervisor {
         receiveRequests()
         if let stopSignal { report.status = 128 + stopSignal }
         report.hasExpired = SupervisorLink.Deadlines.now >= deadlines.terminate
-        guard stopSignal == nil, !report.hasExpired, !arguments.isEmpty else { return }
+        guard stopSignal == nil, !report.hasExpired else { return }
         var wakingSignals = Signals.set([SIGCHLD])
         let signals = signalfd(-1, &wakingSignals, Int32(SFD_NONBLOCK | SFD_CLOEXEC))
         do throws(Launch.Failure) {
@@ -70,9 +79,11 @@ struct Supervisor {
             return
         }
         if hasTerminal { setsid() }
+        let tripwire = Tripwire(killing: hasTerminal ? command : -command)
+        defer { tripwire?.disarm() }
         while step() {
             let next = report.hasExpired ? deadlines.kill : deadlines.terminate
-            let time = min(max((next - SupervisorLink.Deadlines.now) / 1_000_000 + 1, 0), Self.tick)
+            let time = min(max((next - SupervisorLink.Deadlines.now) / 1_000_000 + 1, 1), Self.tick)
             var sources = [link.descriptor, signals].map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
             poll(&sources, nfds_t(sources.count), Int32(time))
             var info = signalfd_siginfo()
@@ -85,9 +96,7 @@ struct Supervisor {
         receiveRequests()
         guard reap() else { return false }
         let now = SupervisorLink.Deadlines.now
-        // A status above 128 means a signal, even if a wrapper script passed it on.
-        let hasExitedNormally = endTime != nil && stopSignal == nil && !(129..<160 ~= report.status)
-        if hasExitedNormally { return false }
+        if let endTime, isNormalExit(at: endTime) { return now - endTime < Self.signalLatency }
         if now >= deadlines.kill {
             report.hasExpired = true
             killAll()
@@ -99,6 +108,14 @@ struct Supervisor {
         }
         if let endTime { stopRemainingProcesses(after: now - endTime) }
         return true
+    }
+
+    private func isNormalExit(at time: Int64) -> Bool {
+        guard stopSignal == nil, !hasDiedOfSignal, !Self.signalStatuses.contains(report.status) else { return false }
+        // A service manager signals this process too.
+        var pending = sigset_t()
+        guard sigpending(&pending) != 0 || sigismember(&pending, SIGTERM) != 1 else { return false }
+        return interruptedAt.map { report.status == 0 && time - $0 > Self.interruptMemory } ?? true
     }
 
     private mutating func receiveRequests() {
@@ -118,8 +135,15 @@ struct Supervisor {
     }
 
     private mutating func forward(_ signal: Signals.Received) {
-        if command == 0 || hasTerminal && signal.isFromTerminal && [SIGINT, SIGQUIT].contains(signal.number) {
+        if command == 0 {
             stopSignal = signal.number
+        } else if hasTerminal, signal.isFromTerminal, [SIGINT, SIGQUIT].contains(signal.number) {
+            interruptedAt = SupervisorLink.Deadlines.now
+            // Programs such as `timeout` leave the foreground group. Daemons have left the session to be spared.
+            let missed = ProcessTree().members.filter {
+                $0.session == foreground.session && $0.group != foreground.group
+            }
+            send(signal.number, to: missed)
         } else if [SIGINT, SIGQUIT, SIGTERM].contains(signal.number) {
             signalAll(signal.number)
         } else if endTime == nil {
@@ -135,6 +159,7 @@ struct Supervisor {
             guard process > 0 else { return false }
             if process == command, endTime == nil {
                 (report.status, endTime) = (Launch.exitStatus(status), SupervisorLink.Deadlines.now)
+                hasDiedOfSignal = status & 0x7F != 0
             }
         }
         return true
@@ -167,7 +192,7 @@ struct Supervisor {
     /// Terminates orphans that have not been told yet. Processes that a terminated one starts to clean up are spared
     /// while it runs.
     private mutating func stopRemainingProcesses(after time: Int64) {
-        let isInterrupted = [SIGINT, SIGQUIT].contains(stopSignal ?? report.status - 128)
+        let isInterrupted = interruptedAt != nil || [SIGINT, SIGQUIT].contains(stopSignal ?? report.status - 128)
         guard !isInterrupted || time >= Self.interruptTime else { return }
         if !ProcessTree.isVisible, stopSignal != SIGTERM { signalAll(SIGTERM) }
         let orphans = ProcessTree { [terminated] in !terminated.contains($0) }
@@ -182,13 +207,36 @@ struct Supervisor {
 
     private mutating func killAll() {
         if let commandTarget { kill(commandTarget, SIGKILL) }
-        var survivors = ProcessTree.killAll()
-        // Some may be hidden, or just exiting.
+        let survivors = ProcessTree.killAll()
+        // Others may be hidden, or just exiting.
         let end = SupervisorLink.Deadlines.now + Self.interruptTime
-        while reap(), SupervisorLink.Deadlines.now < end { survivors = ProcessTree.killAll() }
+        while survivors.isEmpty, reap(), SupervisorLink.Deadlines.now < end { _ = ProcessTree.killAll() }
         guard reap() else { return }
         report.hasSurvivors = true
         let names = survivors.isEmpty ? "processes that /proc does not show" : survivors.text
         StandardError.write(line: "vikdb lock: cannot kill \(names), which will run without the lock")
+    }
+}
+
+/// Makes the kernel kill a process, or a process group, if this process dies: as when `killall` hits both it and
+/// `vikdb lock`. Unlike `PR_SET_PDEATHSIG`, it needs no code between fork and exec.
+///
+/// It is a pipe in asynchronous mode. When one end closes, the other signals its owner, and the signal is SIGKILL.
+private struct Tripwire {
+    /// Linux's F_SETSIG.
+    private static let setSignal: Int32 = 10
+    private var ends: [Int32] = [-1, -1]
+
+    init?(killing target: pid_t) {
+        guard pipe(&ends) == 0 else { return nil }
+        for end in ends {
+            _ = fcntl(end, F_SETOWN, target)
+            _ = fcntl(end, Self.setSignal, SIGKILL)
+            _ = fcntl(end, F_SETFL, O_ASYNC)
+        }
+    }
+
+    func disarm() {
+        for end in ends { _ = fcntl(end, F_SETFL, 0) }
     }
 }

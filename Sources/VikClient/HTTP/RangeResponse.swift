@@ -7,19 +7,19 @@ import NIOCore
 #endif
 
 /// A response to `GET /kv/range`.
-struct RangePage: Decodable {
+struct RangeResponse: Decodable {
     var items: [EntryBody]?
     let count: Int?
     let nextPath: String?
 
     /// JSONDecoder would take most of the time of a scan, so items in the compact form that nodes write bypass it.
-    static func parse(_ body: ByteBuffer) throws(VikError) -> RangePage {
+    static func parse(_ body: ByteBuffer) throws(VikError) -> RangeResponse {
         let compact = body.withUnsafeReadableBytes { bytes -> (items: [EntryBody], rest: ByteBuffer)? in
             var scanner = ItemScanner(bytes: bytes)
             guard let items = scanner.items() else { return nil }
             return (items, ByteBuffer(bytes: Array(#"{"items":[]"#.utf8) + bytes[scanner.offset...]))
         }
-        guard var page: RangePage = (compact?.rest ?? body).decoded() else { throw .unexpectedResponse() }
+        guard var page: RangeResponse = (compact?.rest ?? body).decoded() else { throw .unexpectedResponse() }
         if let compact { page.items = compact.items }
         return page
     }

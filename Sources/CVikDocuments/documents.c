@@ -38,6 +38,9 @@ static const unsigned char dom_js[] = {
 static const unsigned char editor_js[] = {
 #embed "ui/editor.js"
 };
+static const unsigned char expiry_js[] = {
+#embed "ui/expiry.js"
+};
 static const unsigned char formats_js[] = {
 #embed "ui/formats.js"
 };
@@ -50,6 +53,12 @@ static const unsigned char index_html[] = {
 static const unsigned char keys_js[] = {
 #embed "ui/keys.js"
 };
+static const unsigned char lease_row_js[] = {
+#embed "ui/lease-row.js"
+};
+static const unsigned char leases_js[] = {
+#embed "ui/leases.js"
+};
 static const unsigned char metrics_js[] = {
 #embed "ui/metrics.js"
 };
@@ -58,6 +67,9 @@ static const unsigned char operations_js[] = {
 };
 static const unsigned char picture_js[] = {
 #embed "ui/picture.js"
+};
+static const unsigned char poller_js[] = {
+#embed "ui/poller.js"
 };
 static const unsigned char reads_js[] = {
 #embed "ui/reads.js"
@@ -91,13 +103,17 @@ static const vik_document documents[] = {
     DOCUMENT("diagnosis.js", SCRIPT, diagnosis_js),
     DOCUMENT("dom.js", SCRIPT, dom_js),
     DOCUMENT("editor.js", SCRIPT, editor_js),
+    DOCUMENT("expiry.js", SCRIPT, expiry_js),
     DOCUMENT("formats.js", SCRIPT, formats_js),
     DOCUMENT("icon.svg", "image/svg+xml", icon_svg),
     DOCUMENT("index.html", "text/html; charset=utf-8", index_html),
     DOCUMENT("keys.js", SCRIPT, keys_js),
+    DOCUMENT("lease-row.js", SCRIPT, lease_row_js),
+    DOCUMENT("leases.js", SCRIPT, leases_js),
     DOCUMENT("metrics.js", SCRIPT, metrics_js),
     DOCUMENT("operations.js", SCRIPT, operations_js),
     DOCUMENT("picture.js", SCRIPT, picture_js),
+    DOCUMENT("poller.js", SCRIPT, poller_js),
     DOCUMENT("reads.js", SCRIPT, reads_js),
     DOCUMENT("rows.js", SCRIPT, rows_js),
     DOCUMENT("style.css", "text/css; charset=utf-8", style_css),

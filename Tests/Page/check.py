@@ -19,7 +19,9 @@ import signal
 import sys
 import time
 
+import leases
 from browser import CONTROL, END, ENTER, NO_MODIFIER, TAB, Browser, WebDriverError
+from helpers import expect, get, path, put
 from load import Load, entries
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
@@ -94,29 +96,6 @@ class Page:
         self.browser.type("#value", value)
         self.browser.click("#save")
         self.wait("#notice", result)
-
-
-def path(key):
-    return "/kv/" + base64.urlsafe_b64encode(key).decode()
-
-
-def put(node, key, value):
-    node.request("PUT", path(key) + "?forward=true", json.dumps({"value": base64.b64encode(value).decode()}))
-
-
-def get(node, key):
-    """The value; None if there is no such key."""
-    try:
-        return base64.b64decode(json.loads(node.request("GET", path(key)))["value"])
-    except ValueError as error:
-        if "key_not_found" in str(error):
-            return None
-        raise
-
-
-def expect(found, expected):
-    if found != expected:
-        raise AssertionError(f"{found!r}, expected {expected!r}")
 
 
 def shows_cluster(page, cluster):
@@ -356,10 +335,12 @@ def check(options, page, cluster):
     page.load()
     with Load(cluster.nodes):
         steps = [shows_cluster, writes_keys, loses_no_change, keeps_bytes, turns_pages, follows_changes,
-                 transfers_leadership, changes_members, needs_no_mouse]
+                 transfers_leadership, changes_members, needs_no_mouse, leases.shows_expiry,
+                 leases.saving_keeps_expiry]
         for step in steps:
             report(page, step, cluster)
-        for prefix in ("check", "follow", "page", "~gone"):
+        report(page, leases.shows_lock_holders, cluster, options.images)
+        for prefix in ("check", "expiry", "follow", "page", "~gone"):
             cluster.wait_for_leader().request("DELETE", f"/kv/range?prefix={prefix}/")
         page.load()
         time.sleep(options.seconds)
@@ -371,6 +352,9 @@ def check(options, page, cluster):
         report(page, tells_of_no_leader, cluster)
         report(page, survives_its_node, cluster)
         report(page, fits_a_phone, cluster, options.images)
+    page.browser.resize(*DESKTOP)
+    report(page, leases.reports_unreadable_leases, cluster)
+    report(page, leases.handles_many_leases, cluster)
 
 
 def report(page, step, *arguments):

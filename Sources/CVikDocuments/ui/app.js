@@ -5,6 +5,7 @@ import { diagnose } from './diagnosis.js';
 import { byId, element, fill, isVisible } from './dom.js';
 import { Editor } from './editor.js';
 import { KeyList } from './keys.js';
+import { LeaseList } from './leases.js';
 import { addMember, changeMember } from './operations.js';
 import { Picture } from './picture.js';
 import { readUpToDate } from './reads.js';
@@ -18,7 +19,16 @@ const keys = new KeyList({
     chosen: (key) => editor.open(key),
     listed: (prefix, index) => changes.follow(prefix, index),
 });
-const editor = new Editor({ opened: (key) => keys.mark(key), written: () => keys.refresh() });
+const editor = new Editor({
+    opened: (key) => keys.mark(key),
+    written: () => keys.refresh(),
+    leaseChosen: (id) => leases.reveal(id),
+});
+const leases = new LeaseList(async (key) => {
+    await editor.open(key);
+    byId('editor').scrollIntoView({ block: 'nearest' });
+    byId('key').focus({ preventScroll: true });
+});
 const changes = new Changes(keys);
 
 byId('add-member').addEventListener('click', addMember);

@@ -1,6 +1,7 @@
 import { areEqual, escaped, fromBase64, toBase64, toPath, unescaped } from './bytes.js';
 import { json } from './api.js';
 import { byId, notify, warn } from './dom.js';
+import { Expiry, keepCurrent } from './expiry.js';
 import { bestFormat, formats, isJSON } from './formats.js';
 import { caveat, read, remedies } from './reads.js';
 import { size } from './words.js';
@@ -11,8 +12,8 @@ const missing = { value: empty, version: null };
 
 async function stateOf(key) {
     try {
-        const { value, version } = await read(`kv/${toPath(key)}`);
-        return { value: fromBase64(value), version };
+        const { value, version, expires_in, lease } = await read(`kv/${toPath(key)}`);
+        return { value: fromBase64(value), version, expires_in, lease };
     } catch (failure) {
         if (failure.code === 'key_not_found') return missing;
         throw failure;
@@ -36,8 +37,12 @@ export class Editor {
     #isSending = false;
     /** The most recently requested key. */
     #wanted = empty;
+    #expiry = new Expiry(byId('expiry'), 'No TTL');
 
-    /** @param on `opened` is called with the key that is shown, `written` after each change */
+    /**
+     * @param on `opened` is called with the key that is shown, `written` after each change, `leaseChosen` with the
+     * id of the lease that the user wants to see
+     */
     constructor(on) {
         this.on = on;
         byId('editor').addEventListener('submit', (event) => {
@@ -47,6 +52,8 @@ export class Editor {
         byId('delete').addEventListener('click', () => this.#delete());
         byId('close').addEventListener('click', () => this.#close());
         byId('formats').addEventListener('change', (event) => this.#switchTo(event.target.value));
+        byId('show-lease').addEventListener('click', () => on.leaseChosen(this.#expiry.state.lease));
+        keepCurrent(byId('editor'), () => [this.#expiry]);
         addEventListener('beforeunload', (event) => {
             if (this.#isChanged()) event.preventDefault();
         });
@@ -89,10 +96,11 @@ export class Editor {
         return !this.#isChanged() || confirm('Discard unsaved changes?');
     }
 
-    #show(key, { value, version }) {
+    #show(key, stored) {
+        const { value } = stored;
         byId('key').value = escaped(key);
         this.#before = value;
-        this.#follow(version);
+        this.#follow(key, stored);
         this.#write(value, bestFormat(value));
         notify(byId('notice'), '');
         byId('stored').hidden = true;
@@ -100,8 +108,11 @@ export class Editor {
     }
 
     /** Bases the user's text on this version of the key. */
-    #follow(version) {
+    #follow(key, state) {
+        const { version, lease } = state;
         this.#version = version;
+        this.#expiry.show(key, state);
+        byId('show-lease').hidden = lease === undefined;
         byId('key').readOnly = version !== null;
         byId('delete').hidden = version === null;
         byId('version').textContent = version === null ? 'new' : `version ${version}`;
@@ -157,9 +168,12 @@ export class Editor {
         }
         // The user may keep typing while the request is in flight.
         const text = byId('value').value;
-        await this.#send('PUT', key, { value: toBase64(value) }, ({ version }) => {
+        const { state, canExpire } = this.#expiry;
+        // A plain put would make the key permanent, and a lock would then never be released.
+        const body = { value: toBase64(value), keep_ttl: canExpire || undefined };
+        await this.#send('PUT', key, body, ({ version }) => {
             [this.#before, this.#bytes, this.#shown] = [value, value, text];
-            this.#follow(version);
+            this.#follow(key, { ...state, version });
             this.on.opened(key);
             notify(byId('notice'), 'Saved.');
         });
@@ -169,7 +183,7 @@ export class Editor {
         const name = byId('key').value;
         if (!confirm(`Delete ${name}?`)) return;
         await this.#send('DELETE', unescaped(name), undefined, () => {
-            this.#follow(null);
+            this.#follow(empty, missing);
             notify(byId('notice'), 'Deleted. The value is still shown here; save to recreate the key.');
         });
     }
@@ -221,7 +235,7 @@ export class Editor {
         byId('stored-value').value = formats[bestFormat(value)].show(value);
         warn(byId('notice'), 'Your text is above; the stored value is below.', [
             ['Keep mine', () => {
-                this.#follow(version);
+                this.#follow(key, stored);
                 this.#save();
             }],
             ['Use stored value', () => this.#show(key, stored)],

@@ -109,7 +109,8 @@ export class KeyList {
     }
 
     #show(page, isFirst) {
-        const items = page.items.map(({ key, value }) => ({ key: fromBase64(key), text: preview(value) }));
+        const items = page.items.map(({ key, value, ...state }) => (
+            { key: fromBase64(key), text: preview(value), state }));
         this.#next = page.more ? relative(page.next_path) : null;
         this.#end = page.more ? fromBase64(page.next) : null;
         byId('more').hidden = !page.more;

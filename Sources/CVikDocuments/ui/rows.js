@@ -1,5 +1,6 @@
 import { areEqual, comesBefore, escaped, toPath } from './bytes.js';
 import { byId, element } from './dom.js';
+import { Expiry, keepCurrent } from './expiry.js';
 
 const list = byId('list');
 
@@ -7,12 +8,15 @@ const list = byId('list');
 export class Rows {
     #keys = [];
     #marked;
+    /** @type {WeakMap<Element, Expiry>} by row */
+    #expiries = new WeakMap();
 
     /** @param chosen is called with the key that the user chooses */
     constructor(chosen) {
         this.chosen = chosen;
         list.addEventListener('keydown', moveFocus);
         list.addEventListener('focusin', ({ target }) => this.#letTabReach(target));
+        keepCurrent(list, () => Array.from(list.children, (row) => this.#expiries.get(row)));
     }
 
     get count() {
@@ -42,6 +46,7 @@ export class Rows {
         const row = list.children[place];
         if (this.#isAt(place, item.key)) {
             row.querySelector('span + span').textContent = item.text;
+            this.#expiries.get(row).show(item.key, {});
             return;
         }
         this.#keys.splice(place, 0, item.key);
@@ -91,13 +96,16 @@ export class Rows {
         return place < this.count && areEqual(this.#keys[place], key);
     }
 
-    #row({ key, text }) {
+    #row({ key, text, state = {} }) {
+        const expiry = new Expiry(element('small'));
+        expiry.show(key, state);
         const button = element('button', '', { 'type': 'button', 'data-key': toPath(key), 'tabindex': -1 });
-        button.append(element('span', escaped(key)), element('span', text));
+        button.append(element('span', escaped(key)), element('span', text), expiry.element);
         button.addEventListener('click', () => this.chosen(key));
         this.#showMark(button);
         const row = element('li');
         row.append(button);
+        this.#expiries.set(row, expiry);
         return row;
     }
 }

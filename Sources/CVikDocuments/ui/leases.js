@@ -1,0 +1,118 @@
+// @ts-check
+import { Failure } from './api.js';
+import { arrange, byId, notify, warn } from './dom.js';
+import { patience } from './expiry.js';
+import { LeaseRow } from './lease-row.js';
+import { Poller } from './poller.js';
+import { caveat, read, remedies } from './reads.js';
+import { count } from './words.js';
+
+/** Reading a lease's keys takes several requests, so pages are short. */
+const pageSize = 10;
+
+const section = /** @type {HTMLElement} */ (byId('leases'));
+const list = /** @type {HTMLElement} */ (byId('lease-list'));
+const state = /** @type {HTMLElement} */ (byId('lease-state'));
+const field = /** @type {HTMLInputElement} */ (byId('lease-id'));
+const previous = /** @type {HTMLButtonElement} */ (byId('previous-leases'));
+const next = /** @type {HTMLButtonElement} */ (byId('next-leases'));
+
+/**
+ * A page starts at the id `from`. `isSought` is set if the user asked for the lease with that id.
+ *
+ * @typedef {{ from: number, isSought?: boolean, previous?: Position }} Position
+ */
+
+/** One page of leases, oldest first, which stays current while it is on screen. */
+export class LeaseList {
+    /** @type {Position} */
+    #position = { from: 0 };
+    /** @type {Position | undefined} */
+    #next;
+    /** @type {Map<number, LeaseRow>} */
+    #rows = new Map();
+    #poller = new Poller(section, () => this.#refresh());
+    #chosen;
+
+    /** @param {(key: Uint8Array) => void} chosen is called with the key that the user chooses */
+    constructor(chosen) {
+        this.#chosen = chosen;
+        byId('lease-search')?.addEventListener('submit', (event) => {
+            event.preventDefault();
+            const id = field.value.trim();
+            this.#moveTo(id === '' ? { from: 0 } : { from: Number(id), isSought: true, previous: { from: 0 } });
+        });
+        previous.addEventListener('click', () => this.#moveTo(this.#position.previous));
+        next.addEventListener('click', () => this.#moveTo(this.#next));
+    }
+
+    /**
+     * Scrolls to the list and starts it at this lease.
+     *
+     * @param {number} id
+     */
+    reveal(id) {
+        field.value = String(id);
+        field.form?.requestSubmit();
+        field.focus({ preventScroll: true });
+        section.scrollIntoView();
+    }
+
+    /** @param {Position | undefined} position */
+    #moveTo(position) {
+        if (!position) return;
+        this.#position = position;
+        notify(state, 'Loading…');
+        this.#poller.runNow();
+    }
+
+    async #refresh() {
+        const position = this.#position;
+        try {
+            /** @type {{ leases: import('./expiry.js').Lease[], next_path?: string }} */
+            const { leases, next_path } = await read(`lease?from=${position.from}&limit=${pageSize}`, { patience });
+            if (position !== this.#position) return;
+            const from = next_path?.match(/from=(\d+)/)?.[1];
+            this.#next = from === undefined ? undefined : { from: Number(from), previous: position };
+            this.#show(leases);
+            for (const row of this.#rows.values()) {
+                await row.readKeys();
+                if (position !== this.#position) return;
+            }
+            const text = this.#summary() + caveat();
+            // Unchanged text is left alone, so that screen readers announce only changes.
+            if (state.textContent !== text) notify(state, text);
+        } catch (failure) {
+            if (!(failure instanceof Failure)) throw failure;
+            if (position !== this.#position) return;
+            for (const row of this.#rows.values()) row.showUnknown();
+            const text = `Could not read the leases: ${failure.message}. Retrying automatically.`;
+            if (state.firstElementChild?.textContent === text) return;
+            warn(state, text, remedies(failure, () => this.#moveTo(this.#position)));
+        }
+    }
+
+    /** @param {import('./expiry.js').Lease[]} leases */
+    #show(leases) {
+        const { from, isSought = false } = this.#position;
+        this.#rows = new Map(leases.map((lease) => {
+            const row = this.#rows.get(lease.id) ?? new LeaseRow(lease.id, this.#chosen);
+            row.show(lease);
+            row.element.classList.toggle('sought', isSought && lease.id === from);
+            return [lease.id, row];
+        }));
+        arrange(list, [...this.#rows.values()].map((row) => row.element));
+        previous.disabled = !this.#position.previous;
+        next.disabled = !this.#next;
+        previous.hidden = next.hidden = previous.disabled && next.disabled;
+    }
+
+    /** A sentence stating which leases are listed. */
+    #summary() {
+        const { from, isSought } = this.#position;
+        const number = count(this.#rows.size, 'lease');
+        if (from === 0) return this.#next ? `The first ${number}.` : `${number}.`;
+        const missing = isSought && !this.#rows.has(from) ? `Lease ${from} has ended or never existed. ` : '';
+        return `${missing}${number} from ID ${from}.`;
+    }
+}

@@ -1,0 +1,26 @@
+"""Requests and assertions that the checks share."""
+import base64
+import json
+
+
+def path(key):
+    return "/kv/" + base64.urlsafe_b64encode(key).decode()
+
+
+def put(node, key, value):
+    node.request("PUT", path(key) + "?forward=true", json.dumps({"value": base64.b64encode(value).decode()}))
+
+
+def get(node, key):
+    """The value; None if there is no such key."""
+    try:
+        return base64.b64decode(json.loads(node.request("GET", path(key)))["value"])
+    except ValueError as error:
+        if "key_not_found" in str(error):
+            return None
+        raise
+
+
+def expect(found, expected):
+    if found != expected:
+        raise AssertionError(f"{found!r}, expected {expected!r}")

@@ -1,0 +1,226 @@
+"""Checks of how the page shows times to live, leases and locks."""
+import base64
+import http.client
+import json
+import signal
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+from browser import ENTER
+from helpers import expect, path, put
+
+MARKUP = "<img src=x onerror=alert(1)>"
+
+# Records the page's requests, and the longest time for which it did not respond.
+OBSERVE = """
+    window.requests = [];
+    window.longestTask = 0;
+    new PerformanceObserver((list) => requests.push(...list.getEntries().map(({ name }) => name)))
+        .observe({ type: 'resource' });
+    new PerformanceObserver((list) => {
+        longestTask = Math.max(longestTask, ...list.getEntries().map(({ duration }) => duration));
+    }).observe({ type: 'longtask' });
+"""
+
+
+def encoded(data):
+    return base64.b64encode(data).decode()
+
+
+def grant(node, ttl=3600):
+    return json.loads(node.request("POST", "/lease", json.dumps({"ttl": ttl})))["id"]
+
+
+def put_expiring(node, key, value, **lifetime):
+    node.request("PUT", path(key) + "?forward=true", json.dumps({"value": encoded(value), **lifetime}))
+
+
+def waiter_key(lock, lease):
+    return b".vikdb/waiters/%d:%s/%020d" % (len(lock), lock, lease)
+
+
+def scroll_to(page, selector):
+    page.browser.run("document.querySelector(arguments[0]).scrollIntoView()", selector)
+
+
+def count_lease_requests(page, seconds):
+    page.browser.run("requests.length = 0")
+    time.sleep(seconds)
+    return sum("/lease" in url or "/kv/" in url for url in page.browser.run("return requests"))
+
+
+def shows_expiry(page, cluster):
+    node = cluster.nodes[0]
+    lease = grant(node, 9000)
+    put_expiring(node, b"expiry/leased", b"", lease=lease)
+    put(node, b"expiry/permanent", b"")
+    put_expiring(node, b"expiry/timed", b"", ttl=300_000)
+    page.browser.type("#prefix", "expiry/" + ENTER)
+    page.wait("#list-state", "3 keys.")
+    scroll_to(page, "#keys")
+    page.wait("#list small", f"2 h left, lease {lease}")
+    expect(page.texts("#list small")[1:], ["", "3 days left"])
+
+    # The list is not reloaded, so the new lease must not appear next to the old value.
+    put_expiring(node, b"expiry/leased", b"other", lease=lease)
+    node.request("DELETE", path(b"expiry/timed") + "?forward=true")
+    page.wait("#list li:last-child small", "expired or deleted")
+    expect(page.text("#list small"), "overwritten")
+
+    # A watch does not report expiry.
+    page.browser.click("#follow")
+    page.wait("#connection", "Connected")
+    put_expiring(node, b"expiry/permanent", b"", ttl=9000)
+    put_expiring(node, b"expiry/watched", b"", lease=lease)
+    page.wait("#list li:nth-child(2) small", "2 h left")
+    page.wait("#list li:last-child small", f"2 h left, lease {lease}")
+    page.browser.click("#follow")
+    node.request("DELETE", f"/lease/{lease}")
+
+
+def saving_keeps_expiry(page, cluster):
+    node = cluster.nodes[0]
+    lease = grant(node)
+    put_expiring(node, b"expiry/leased", b"", lease=lease)
+    put_expiring(node, b"expiry/timed", b"", ttl=9000)
+    for name, text in [("leased", f"min left, lease {lease}"), ("timed", "2 h left"), ("permanent-too", "No TTL")]:
+        page.open_key(f"expiry/{name}")
+        page.save("edited")
+        page.wait("#expiry", text)
+        stored = json.loads(node.request("GET", path(f"expiry/{name}".encode())))
+        expect(stored.get("lease"), lease if name == "leased" else None)
+        expect("expires_in" in stored, name == "timed")
+        expect(page.is_seen("#show-lease"), name == "leased")
+
+    page.open_key("expiry/leased")
+    put_expiring(node, b"expiry/leased", b"theirs", ttl=9000)
+    page.wait("#expiry", "overwritten")
+    page.browser.click("#close")
+    node.request("DELETE", f"/lease/{lease}")
+
+
+def shows_lock_holders(page, cluster, images):
+    node = cluster.nodes[0]
+    holder, waiter, service, other = grant(node, 600), grant(node, 600), grant(node), grant(node)
+    put_expiring(node, b"nightly-backup", b"db1.example.com 4127", lease=holder)
+    put_expiring(node, waiter_key(b"nightly-backup", waiter), b"db2.example.com 988", lease=waiter)
+    for number in range(1, 6):
+        put_expiring(node, b"services/shard-%d" % number, b"10.0.0.7:900%d" % number, lease=service)
+    scroll_to(page, "#leases")
+    page.wait("#lease-state", "4 leases.")
+    page.wait(".lease:nth-child(3)", "Show more (2 left)")
+    page.wait(".lease:nth-child(4)", "No keys.")
+    expect(page.texts(".lease li span")[:4],
+           ["nightly-backup", "db1.example.com 4127", "waiting for nightly-backup", "db2.example.com 988"])
+    scroll_to(page, "#leases")
+    box = page.browser.run("""
+        const { x, y, width, height } = document.querySelector('#leases').getBoundingClientRect();
+        return { x: x + scrollX - 16, y: y + scrollY - 16, width: width + 32, height: height + 32, scale: 1 };""")
+    with open(f"{images}/leases.png", "wb") as file:
+        file.write(base64.b64decode(page.browser.devtools("Page.captureScreenshot", clip=box)["data"]))
+
+    # A lease leads to its key, and a key to its lease.
+    page.browser.click(".lease li button")
+    page.wait("#expiry", f"lease {holder}")
+    expect(page.value("#value"), "db1.example.com 4127")
+    page.browser.click("#show-lease")
+    page.wait(".lease.sought h3", f"Lease {holder}")
+
+    # The lock passes to the waiter.
+    node.request("DELETE", f"/lease/{holder}")
+    node.request("DELETE", path(waiter_key(b"nightly-backup", waiter)) + "?forward=true")
+    put_expiring(node, b"nightly-backup", b"db2.example.com 988", lease=waiter)
+    page.wait("#lease-state", f"Lease {holder} has ended")
+    page.wait(".lease", "\nnightly-backup\ndb2.example.com 988")
+
+    put_expiring(node, MARKUP.encode() + b"\xff", MARKUP.encode(), lease=other)
+    put_expiring(node, waiter_key(MARKUP.encode(), other), b"", lease=other)
+    page.wait(".lease:last-child", f"waiting for {MARKUP}\n{MARKUP}\\xFF\n{MARKUP}")
+    expect(page.count("#leases img"), 0)
+    page.browser.click("#close")
+    page.browser.type("#lease-id", ENTER)
+    for lease in (waiter, service, other):
+        node.request("DELETE", f"/lease/{lease}")
+
+
+def reports_unreadable_leases(page, cluster):
+    served = cluster.nodes[0]
+    lease = grant(served)
+    put_expiring(served, b"expiry/outage", b"", lease=lease)
+    page.open_key("expiry/outage")
+    scroll_to(page, "#leases")
+    page.wait("#lease-list", "expiry/outage")
+
+    served.process.send_signal(signal.SIGSTOP)
+    page.wait("#lease-state", "Could not read the leases: the node is not responding")
+    page.wait("#expiry", "TTL unknown")
+    expect(page.text(".lease [data-field=time]"), "time left unknown")
+    served.process.send_signal(signal.SIGCONT)
+    page.wait("#lease-state", "1 lease.")
+    page.wait("#expiry", "min left")
+
+    for node in cluster.nodes[1:]:
+        node.stop(kill=True)
+    page.press("#lease-state", "Allow stale reads")
+    page.wait("#lease-state", "1 lease. May be out of date.")
+    page.browser.type("#lease-id", f"{lease + 1}{ENTER}")
+    page.wait("#lease-state", "0 leases")
+    page.browser.click("#previous-leases")
+    page.wait("#lease-list", "expiry/outage")
+
+    served.stop(kill=True)
+    page.wait("#lease-state", "the node is not responding")
+    for node in cluster.nodes:
+        cluster.start(node)
+    page.wait("#verdict", "Healthy")
+    page.wait("#lease-state", "1 lease.")
+    served.request("DELETE", f"/lease/{lease}")
+
+
+def handles_many_leases(page, cluster):
+    leader = cluster.wait_for_leader()
+    crowded = grant(leader)
+    for start in range(0, 1000, 100):
+        keys = [b"crowd/%04d/" % number + b"\xff" * 4000 for number in range(start, start + 100)]
+        puts = [{"op": "put", "key": encoded(key), "value": "", "lease": crowded} for key in keys]
+        leader.request("POST", "/kv/txn?forward=true", json.dumps({"then": puts}))
+
+    def grant_many(_):
+        connection = http.client.HTTPConnection("127.0.0.1", leader.api, timeout=30)
+        for _ in range(500):
+            connection.request("POST", "/lease", b'{"ttl":3600}')
+            connection.getresponse().read()
+        connection.close()
+
+    with ThreadPoolExecutor(100) as pool:
+        list(pool.map(grant_many, range(100)))
+    last = grant(leader)
+    expect(last - crowded > 50_000, True)
+
+    page.load()
+    page.browser.run(OBSERVE)
+    page.browser.type("#prefix", "config/" + ENTER)
+    scroll_to(page, "#leases")
+    page.wait("#lease-state", "The first 10 leases.")
+    page.wait(".lease", "Show more (997 left)")
+    page.press(".lease", "Show more (997 left)")
+    expect(page.count(".lease li"), 103)
+    # Four lists, and the keys of the nine small leases twice. The large lease is not read again so soon.
+    expect(count_lease_requests(page, 7) <= 4 + 2 * 9, True)
+    expect(page.browser.run("return requests.filter((url) => url.endsWith(arguments[0]))", f"/lease/{crowded}"), [])
+
+    first_page = page.texts(".lease h3")
+    page.browser.click("#next-leases")
+    page.wait("#lease-state", "10 leases from ID")
+    expect(set(first_page) & set(page.texts(".lease h3")), set())
+    page.browser.click("#previous-leases")
+    page.wait("#lease-state", "The first 10 leases.")
+    expect(page.texts(".lease h3"), first_page)
+    page.browser.type("#lease-id", f"{last}{ENTER}")
+    page.wait("#lease-state", f"1 lease from ID {last}.")
+    expect(page.browser.run("return longestTask") < 1000, True)
+
+    page.browser.resize(1280, 600)
+    page.browser.run("scrollTo(0, 0)")
+    time.sleep(1)
+    expect(count_lease_requests(page, 5), 0)

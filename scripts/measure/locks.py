@@ -88,7 +88,8 @@ def inject(cluster: Cluster, contenders: list[Contender], chance: random.Random)
             time.sleep(pause if number == signal.SIGSTOP else 0)
     elif "each" in fault:
         # As a service manager does.
-        for member in family(contender.process.pid) if contender.process and contender.process.returncode is None else []:
+        process = contender.process
+        for member in family(process.pid) if process and process.returncode is None else []:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(member, signal.SIGTERM)
     else:
@@ -101,7 +102,8 @@ def inject(cluster: Cluster, contenders: list[Contender], chance: random.Random)
 
 def soak(cluster: Cluster, options: argparse.Namespace) -> None:
     chance, done = random.Random(options.seed), threading.Event()
-    command = [options.program, "lock", "job", "-ttl", str(TTL), "-endpoints", cluster.urls, "--", "sh", "-c", JOB, "sh"]
+    command = [options.program, "lock", "job", "-ttl", str(TTL), "-endpoints", cluster.urls,
+               "--", "sh", "-c", JOB, "sh"]
     contenders = [Contender(command, cluster.directory, chance.getrandbits(32), done) for _ in range(3)]
     faults: collections.Counter[str] = collections.Counter()
     end = time.monotonic() + options.seconds

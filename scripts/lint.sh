@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the static checks: source formatting, and the rules in Tests/VikLint for layers, names, documents and long lines.
-# Prints each finding with its file and line.
+# scripts/lint-scripts.sh checks the shell, Python and JavaScript. Prints each finding with its file and line.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -8,4 +8,5 @@ swift=${SWIFT:-swift}
 status=0
 "$swift" format lint --strict --recursive --parallel Package.swift Sources Tests || status=1
 "$swift" run -c release --quiet VikLint || status=1
+scripts/lint-scripts.sh || status=1
 exit "$status"

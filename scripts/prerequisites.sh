@@ -17,12 +17,17 @@ packages=()
 [ -e /usr/include/openssl/hmac.h ] || packages+=(libssl-dev)
 [ "$task" = build ] || command -v curl >/dev/null || packages+=(curl)
 case $task in
+    lint | python-check)
+        command -v shellcheck >/dev/null || packages+=(shellcheck)
+        command -v tsc >/dev/null || packages+=(node-typescript)
+        python3 -c 'import ensurepip, venv' 2>/dev/null || packages+=(python3-venv)
+        ;;
     test)
         command -v ip >/dev/null || packages+=(iproute2)
         PATH=$PATH:/usr/sbin command -v nginx >/dev/null || packages+=(nginx-light)
         command -v openssl >/dev/null || packages+=(openssl)
         ;;
-    api-check | monitoring-check | python-check)
+    api-check | monitoring-check)
         python3 -c 'import ensurepip, venv' 2>/dev/null || packages+=(python3-venv)
         ;;&
     ui-check)
@@ -38,7 +43,7 @@ case $task in
         command -v dh >/dev/null || packages+=(debhelper)
         command -v lintian >/dev/null || packages+=(lintian)
         ;;
-    install-check | python-check) command -v git >/dev/null || packages+=(git) ;;
+    install-check) command -v git >/dev/null || packages+=(git) ;;
     deb-check)
         PATH=$PATH:/usr/sbin command -v debootstrap >/dev/null || packages+=(debootstrap)
         command -v python3 >/dev/null || packages+=(python3)

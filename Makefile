@@ -1,10 +1,10 @@
-# VikDB: `make run` starts a cluster of three, `make test` proves the build. All builds are release builds.
+# VikDB: `make run` starts a cluster of three, `make test` proves the build. Only `make suite` is a debug build.
 
 export SWIFT ?= swift
 # Package.swift then asks for exactly the tested versions of its dependencies.
 export VIKDB_PINNED = 1
 
-.PHONY: build run test lint python-check api-check monitoring-check ui-check dist deb deb-check install-check \
+.PHONY: build run test suite lint api-check monitoring-check ui-check dist deb deb-check install-check \
 	compat-check upgrade-check soak coverage sanitize bench docs format clean
 
 build:
@@ -22,17 +22,21 @@ run:
 
 test:
 	@scripts/prerequisites.sh test
+	@scripts/prerequisites.sh lint
 	@scripts/lint.sh
 	@scripts/test.sh
 
-# Format, layers, references and long lines; part of `make test`.
+# The edit loop: rebuilds in debug mode, and runs the tests that match. make suite NAME=GatewayRangeTests
+suite:
+	@test -n "$(NAME)" || { echo "Name a suite or a test, as in make suite NAME=GatewayRangeTests" >&2; exit 2; }
+	@scripts/prerequisites.sh test
+	$(SWIFT) test --disable-xctest --no-parallel --filter '$(NAME)'
+
+# Format, layers, references, long lines, scripts and the page's code; part of `make test`.
 lint:
 	@scripts/prerequisites.sh build
+	@scripts/prerequisites.sh lint
 	@scripts/lint.sh
-
-python-check:
-	@scripts/prerequisites.sh python-check
-	@scripts/python-check.sh
 
 # Whether docs/openapi.yaml and the node agree.
 api-check: build
@@ -76,7 +80,7 @@ compat-check:
 	$(SWIFT) package diagnose-api-breaking-changes $(RELEASE) --products VikClient \
 		--breakage-allowlist-path scripts/compat-allowlist.txt
 
-# A cluster of an earlier commit, upgraded to this build: make upgrade-check COMMIT=v0.1.0
+# A cluster of an earlier commit, upgraded to this build: make upgrade-check COMMIT=0b30795
 upgrade-check:
 	@scripts/prerequisites.sh test
 	@scripts/upgrade-check.sh $(COMMIT)

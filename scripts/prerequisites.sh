@@ -17,7 +17,7 @@ packages=()
 [ -e /usr/include/openssl/hmac.h ] || packages+=(libssl-dev)
 [ "$task" = build ] || command -v curl >/dev/null || packages+=(curl)
 case $task in
-    lint | python-check)
+    lint)
         command -v shellcheck >/dev/null || packages+=(shellcheck)
         command -v tsc >/dev/null || packages+=(node-typescript)
         python3 -c 'import ensurepip, venv' 2>/dev/null || packages+=(python3-venv)

@@ -62,8 +62,8 @@ extension MessageType {
         case .storeVerdict: 25...25
         case .forwardedWrite: ForwardedWrite.bodyBytes
         case .forwardedReply: ForwardedReply.bodyBytes
-        case .memberQuestion: MemberQuestion.bodyBytes
-        case .memberAnswer: MemberAnswer.bodyBytes
+        case .memberQuestion: PeerRequest.bodyBytes
+        case .memberAnswer: PeerReply.bodyBytes
         case .authenticationChallenge: AuthenticationChallenge.bodyBytes...AuthenticationChallenge.bodyBytes
         case .authenticationReply: AuthenticationReply.bodyBytes...AuthenticationReply.bodyBytes
         case .authenticationProof: AuthenticationProof.bodyBytes...AuthenticationProof.bodyBytes

@@ -37,7 +37,7 @@ package struct HelloFeatures: OptionSet, Sendable {
     /// The sender serves clients over HTTPS. This is not negotiated, so a reply may set it even if the Hello does not.
     package static let https = HelloFeatures(rawValue: 1 << 5)
 
-    /// The sender answers a ``MemberQuestion``.
+    /// The sender answers a ``PeerRequest``.
     package static let questions = HelloFeatures(rawValue: 1 << 6)
 
     /// The features that every node of this build has.

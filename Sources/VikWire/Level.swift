@@ -1,4 +1,4 @@
-/// Determines what a cluster's log and state may contain. A release that extends them adds one level for all of its
+/// Determines what a cluster's log and state may contain. A release that extends them adds at least one level for its
 /// additions, and a cluster moves to that level once all members support it (invariant 38).
 ///
 /// Limits that affect an entry's outcome also belong here, because members on different builds must reach the same

@@ -172,8 +172,8 @@ package enum Message: Equatable, Sendable {
     case storeVerdict(StoreVerdict)
     case forwardedWrite(ForwardedWrite)
     case forwardedReply(ForwardedReply)
-    case memberQuestion(MemberQuestion)
-    case memberAnswer(MemberAnswer)
+    case memberQuestion(PeerRequest)
+    case memberAnswer(PeerReply)
 
     /// The sender's term; 0 for messages that are not for the Raft core.
     package var term: Term {

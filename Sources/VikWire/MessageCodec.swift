@@ -93,8 +93,8 @@ extension Message {
         case .storeVerdict: self = .storeVerdict(try StoreVerdict(from: &body))
         case .forwardedWrite: self = .forwardedWrite(try ForwardedWrite(from: &body))
         case .forwardedReply: self = .forwardedReply(try ForwardedReply(from: &body))
-        case .memberQuestion: self = .memberQuestion(try MemberQuestion(from: &body))
-        case .memberAnswer: self = .memberAnswer(try MemberAnswer(from: &body))
+        case .memberQuestion: self = .memberQuestion(try PeerRequest(from: &body))
+        case .memberAnswer: self = .memberAnswer(try PeerReply(from: &body))
         case .hello, .helloReply, .authenticationChallenge, .authenticationReply, .authenticationProof, .joinRequest,
             .joinReply:
             throw .unknown(field: "message type", value: UInt64(frame.type.rawValue))

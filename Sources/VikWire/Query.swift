@@ -1,5 +1,3 @@
-import NIOCore
-
 /// A read of the state machine, the counterpart of ``Command``. It never enters the log.
 package enum Query: Equatable, Sendable {
     case get(key: [UInt8])
@@ -8,8 +6,6 @@ package enum Query: Equatable, Sendable {
     case pinned(Pin, RangeQuery)
     /// A hash of the whole state, members included. Reads every key.
     case stateHash
-    /// One part of a response that is too long for a single reply.
-    case stream(StreamStep)
     /// Evaluates a read-only transaction.
     indirect case decide(Transaction, TransactionReads)
     /// The changes made by the entries after this index, up to about `maxBytes` of ``ChangeBatch/bytes``. With a limit
@@ -21,39 +17,6 @@ package enum Query: Equatable, Sendable {
     case lease(LogIndex)
     /// A page of leases, starting at this id.
     case leases(from: LogIndex, limit: Int)
-
-    package var isForChanges: Bool { if case .changes = self { true } else { false } }
-}
-
-/// A step in reading a long response. The client requests the parts in order, and may abandon the rest.
-package enum StreamStep: Equatable, Sendable {
-    /// The first part.
-    case begin(StreamContent)
-    /// The next part of the response with this ``StreamPart/id``.
-    case next(UInt64)
-    case abandon(UInt64)
-
-    package var begins: Bool { if case .begin = self { true } else { false } }
-}
-
-/// The content of a streamed response.
-package enum StreamContent: Equatable, Sendable {
-    /// The whole state, as a backup file. `isStale`: the client does not wait until a majority has confirmed that this
-    /// is the newest state.
-    case backup(isStale: Bool)
-}
-
-/// One part of a streamed response.
-package struct StreamPart: Equatable, Sendable {
-    package var id: UInt64
-    package var bytes: ByteBuffer
-    package var isLast: Bool
-
-    package init(id: UInt64, bytes: ByteBuffer, isLast: Bool) {
-        self.id = id
-        self.bytes = bytes
-        self.isLast = isLast
-    }
 }
 
 /// The state from which the pages of a range are read.
@@ -109,7 +72,6 @@ package enum QueryResult: Equatable, Sendable {
     case page(RangePage)
     /// The same on all nodes at the same index.
     case stateHash(UInt64)
-    case part(StreamPart)
     /// Nil if the log no longer has those entries, or the node has not reached them yet.
     case changes(ChangeBatch?)
     case listing(ListingPage)

@@ -18,7 +18,7 @@ extension ProcessTests {
             }
         }
 
-        @Test func aClusterOfOneRecordsWhoDidWhat() throws {
+        @Test func auditLogRecordsWritesRejectionsAndMembershipChanges() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let path = directory.path + "/audit.log"
@@ -53,7 +53,7 @@ extension ProcessTests {
         @Test(arguments: [
             (["-audit-writes"], "needs -audit-log"), (["-audit-log", "/"], "-audit-log /: Is a directory"),
         ])
-        func wrongFlags(flags: [String], named: String) throws {
+        func invalidAuditFlagsAreUsageErrors(flags: [String], named: String) throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let run = try Finished(

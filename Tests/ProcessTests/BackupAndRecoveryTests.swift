@@ -55,7 +55,7 @@ extension ProcessTests {
         }
 
         /// No other output follows a piped backup, however the pipe is named.
-        @Test(arguments: ["-", "/dev/stdout"]) func backUpIntoAPipe(name: String) throws {
+        @Test(arguments: ["-", "/dev/stdout"]) func backupWrittenToAPipeVerifies(name: String) throws {
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }
             try cluster.start()
@@ -71,7 +71,7 @@ extension ProcessTests {
             #expect(run.exit == .code(0), "\(run.errors)")
         }
 
-        @Test func backUpAndRestore() throws {
+        @Test func documentedBackupAndRestoreCommandsWork() throws {
             let world = try World()
             let run = try world.run("Back up", "Restore")
             #expect(run.exit == .code(0), "\(run.errors)")
@@ -79,7 +79,7 @@ extension ProcessTests {
             #expect(run.output.contains("restored 10 keys"), "\(run.output)")
         }
 
-        @Test func otherStores() throws {
+        @Test func documentedExportAndImportCommandsWork() throws {
             let world = try World()
             let run = try world.run("Back up", "Other stores")
             #expect(run.exit == .code(0), "\(run.errors)")
@@ -88,7 +88,7 @@ extension ProcessTests {
         }
 
         /// Keys are not reported as imported until a majority has them.
-        @Test func importWithoutAMajority() throws {
+        @Test func importWithoutAMajorityFailsAndReportsNoKeys() throws {
             let cluster = ClusterProcess(flags: ["-request-wait", "300"])
             try cluster.start()
             let survivor = try cluster.waitForLeader()
@@ -104,7 +104,7 @@ extension ProcessTests {
             #expect(run.errors.contains("0 keys were imported before"), "\(run.errors)")
         }
 
-        @Test func aNodeAloneBecomesACluster() throws {
+        @Test func documentedConversionFromStandaloneToClusterWorks() throws {
             let world = try World()
             let run = try world.run("Back up", "Restore", "From one node to a cluster, and back")
             #expect(run.exit == .code(0), "\(run.output)\(run.errors)")
@@ -112,7 +112,7 @@ extension ProcessTests {
 
         /// A formerly standalone node is not the founder that empty nodes listing it in `-cluster` expect. They must
         /// still not bootstrap a cluster, and it accepts members as soon as it is ready.
-        @Test func aNodeThatWasAloneTellsOthersToJoin() throws {
+        @Test func emptyNodeJoinsAFormerlyStandaloneNodeInsteadOfBootstrapping() throws {
             let directory = TemporaryDirectory()
             let (addresses, api) = (Ports.take(2).map { "127.0.0.1:\($0)" }, Ports.take(2))
             func node(_ number: Int, _ flags: [String]) -> NodeProcess {
@@ -158,7 +158,7 @@ extension ProcessTests {
         }
 
         /// The only survivor of three continues alone, and rejects the others when they return.
-        @Test func aLostMajority() throws {
+        @Test func survivorRecoversFromALostMajorityAndRejectsOldMembers() throws {
             let world = try World()
             let nodes = world.cluster.nodes
             let members = try nodes[0].members()
@@ -217,7 +217,7 @@ extension ProcessTests {
         }
 
         /// Restores one backup several times in quick succession, then once with `-above-version`.
-        @Test func eachRestoreHasVersionsOfItsOwn() throws {
+        @Test func eachRestoreStartsAtADistinctVersion() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let indexes = try (1...3).map { try Self.restore(into: "\(directory.path)/\($0)") }
@@ -241,7 +241,7 @@ extension ProcessTests {
         }
 
         /// If a node sends nothing or fails partway, the next is tried. The whole file comes from one node.
-        @Test func aBackupFromTheNextNode() throws {
+        @Test func backupRestartsAtTheNextNodeAfterAFailure() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
             try single.fill()
@@ -270,7 +270,7 @@ extension ProcessTests {
         }
 
         /// All machines have moved: the same stores are at new addresses.
-        @Test func newAddresses() throws {
+        @Test func clusterMovesToNewAddressesAndRemembersThem() throws {
             let directory = TemporaryDirectory()
             let (old, new) = (Ports.take(3), Ports.take(3))
             let api = Ports.take(3)
@@ -311,7 +311,7 @@ extension ProcessTests {
                 return new.allSatisfy { members?.contains("127.0.0.1:\($0)") ?? false } ? () : nil
             }
             try poll(within: 20, for: "each node to need the flag no more") {
-                moved.nodes.allSatisfy { $0.log.contains("-new-addresses can go") } ? () : nil
+                moved.nodes.allSatisfy { $0.log.contains("-new-addresses can be removed") } ? () : nil
             }
             for node in moved.nodes { node.signal(SIGTERM) }
             for node in moved.nodes { #expect(try node.waitForExit(within: 10) == .code(0)) }

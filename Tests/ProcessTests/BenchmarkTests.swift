@@ -53,7 +53,7 @@ extension ProcessTests {
         }
 
         /// Each client count appears in the table, the JSON, the HTML report and a later comparison.
-        @Test func clientCountsAreMeasuredInOneCall() throws {
+        @Test func severalClientCountsAreMeasuredAndComparedInOneRun() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let (json, page, scratch) = ("/report.json", "/report.html", "/<b>&")
@@ -106,7 +106,7 @@ extension ProcessTests {
 
         /// No node outlives the benchmark, even if the node is still starting or the benchmark cannot clean up.
         @Test(arguments: [SIGINT, SIGKILL], 1...3)
-        func nodesEndWithTheBenchmark(_ signal: Int32, started: Int) throws {
+        func noNodeOutlivesTheBenchmark(_ signal: Int32, started: Int) throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let logs = TemporaryDirectory()
@@ -139,7 +139,7 @@ extension ProcessTests {
         }
 
         /// An open loop never exceeds its rate, however fast the cluster is.
-        @Test func openLoopKeepsItsRate() throws {
+        @Test func openLoopNeverExceedsItsRate() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let json = directory.path + "/report.json"
@@ -179,7 +179,7 @@ extension ProcessTests {
             (["--processes", "--nodes", "2", "--kill-leader", "1"], "3 nodes"),
             (["--target", "http://localhost:1", "--processes"], "--target"),
         ])
-        func wrongFlagIsOneSentence(_ flags: [String], _ named: String) throws {
+        func invalidFlagIsAOneLineUsageError(_ flags: [String], _ named: String) throws {
             let run = try Finished(Program.vikbench, flags, within: 10)
             #expect(run.exit == .code(64))
             #expect(run.errors.contains(named), "\(run.errors)")

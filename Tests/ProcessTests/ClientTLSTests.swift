@@ -43,7 +43,7 @@ extension ProcessTests {
         private static let noHandshake = ChildProcess.Exit.code(35)
         private static let badCertificate = ChildProcess.Exit.code(60)
 
-        @Test func clientsCanCheckTheNode() throws {
+        @Test func clientsCanVerifyTheNodesCertificate() throws {
             try Self.serving { port in
                 let answer = try Self.curl(port, "/livez")
                 #expect(answer.exit == .code(0) && answer.output == "ok running\n", "\(answer.errors)")
@@ -63,7 +63,7 @@ extension ProcessTests {
             }
         }
 
-        @Test func theNodeCanCheckItsClients() throws {
+        @Test func nodeCanRequireClientCertificates() throws {
             let client = ["--cert", Certificates.path("client.pem"), "--key", Certificates.path("client.key")]
             try Self.serving(["-tls-client-ca-file", Certificates.path("authority.pem")], with: client) { port in
                 #expect(try Self.curl(port, "/livez", Self.authority + client).output == "ok running\n")
@@ -106,7 +106,7 @@ extension ProcessTests {
             #expect(run.output.contains("verified: all"))
         }
 
-        @Test func wrongFilesAreOneSentence() throws {
+        @Test func invalidTLSFilesAreAOneLineUsageError() throws {
             try withTemporaryDirectory { directory in
                 let good = Self.flags(directory)
                 let readable = directory + "/readable.key"

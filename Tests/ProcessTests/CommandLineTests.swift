@@ -15,7 +15,7 @@ extension ProcessTests {
             return try Finished(Program.vikdb, arguments + ["-endpoints", endpoints])
         }
 
-        @Test func keysByText() throws {
+        @Test func getPutAndDeleteHonourEncodingsAndConditions() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
             let node = single.process
@@ -45,7 +45,7 @@ extension ProcessTests {
         }
 
         /// Scans several pages of keys, forwards and backwards, in a store that also has non-text bytes.
-        @Test func scans() throws {
+        @Test func scanPagesReversesAndCountsKeys() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
             let node = single.process
@@ -70,7 +70,7 @@ extension ProcessTests {
         }
 
         /// One command's output is valid input for another.
-        @Test func pipes() throws {
+        @Test func commandsReadStandardInputAndEachOthersOutput() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
             let node = single.process
@@ -94,7 +94,7 @@ extension ProcessTests {
         }
 
         /// If no node is running, the command says so immediately and then suggests a fix.
-        @Test func withoutANode() throws {
+        @Test func commandWithoutANodeReportsWaitingAndThenSuggestsAFix() throws {
             let endpoints = Ports.take(2).map { "http://127.0.0.1:\($0)" }
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
@@ -114,7 +114,7 @@ extension ProcessTests {
         }
 
         /// With standard output closed, messages must not end up in the backup and corrupt it.
-        @Test func withoutStandardOutput() throws {
+        @Test func closedStandardOutputDoesNotCorruptABackup() throws {
             let single = try SingleNode()
             let directory = TemporaryDirectory()
             defer { extendLifetime((single, directory)) }
@@ -126,7 +126,7 @@ extension ProcessTests {
         }
 
         /// Commands wait for a node that is restarting.
-        @Test func whileTheNodeRestarts() throws {
+        @Test func commandWaitsForARestartingNode() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
             let directory = TemporaryDirectory()
@@ -140,7 +140,7 @@ extension ProcessTests {
             #expect(try run.wait(within: 20) == .code(0), "\(run.errors)")
         }
 
-        @Test func transactions() throws {
+        @Test func txnRunsAScriptAndExitsWithItsOutcome() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
             let node = single.process
@@ -169,7 +169,7 @@ extension ProcessTests {
         }
 
         /// Every command works through any node, even while others are down.
-        @Test func aCluster() throws {
+        @Test func commandsWorkThroughAnyNodeWhileOthersAreDown() throws {
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }
             try cluster.start()
@@ -221,13 +221,13 @@ extension ProcessTests {
             (["scan", "-count", "-limit", "3"], "-count"), (["get", "a", "-output", "xml"], "vikdb get -help"),
             (["get", "a", "-endpoints", "ftp://x"], "expected http://host:port"),
         ])
-        func misuse(arguments: [String], mention: String) throws {
+        func invalidArgumentsAreUsageErrors(arguments: [String], mention: String) throws {
             let run = try Finished(Program.vikdb, arguments)
             #expect(run.exit == .code(64) && run.errors.contains(mention), "\(run.errors)")
         }
 
         /// bash and zsh complete every command.
-        @Test(arguments: ["bash", "zsh"]) func completion(shell: String) throws {
+        @Test(arguments: ["bash", "zsh"]) func completionScriptsListTheCommands(shell: String) throws {
             let script = try Finished(Program.vikdb, ["--generate-completion-script", shell])
             #expect(script.exit == .code(0))
             for command in ["get", "txn", "transfer", "backup"] { #expect(script.output.contains(command)) }

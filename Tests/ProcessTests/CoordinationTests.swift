@@ -68,7 +68,7 @@ extension ProcessTests {
 
         /// All clients increment one counter with compare-and-set: no increment is lost or counted twice. Set
         /// `VIK_INCREMENTS=n` for a longer run.
-        @Test func aCounter() throws {
+        @Test func compareAndSetCounterLosesNoIncrementAcrossFailovers() throws {
             let share = Repetitions.count("VIK_INCREMENTS", default: 4_000) / 16
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }
@@ -118,7 +118,7 @@ extension ProcessTests {
         }
 
         /// Transactions transfer money between accounts. Every consistent read of all accounts sees the same sum.
-        @Test func accounts() throws {
+        @Test func transfersPreserveTheTotalBalanceAcrossFailovers() throws {
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }
             try cluster.start()
@@ -212,7 +212,7 @@ extension ProcessTests {
         }
 
         /// Each item of a queue is handed out once.
-        @Test func aQueue() throws {
+        @Test func eachQueueItemIsClaimedOnceAcrossAFailover() throws {
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }
             try cluster.start()

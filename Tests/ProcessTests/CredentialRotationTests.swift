@@ -12,7 +12,7 @@ extension ProcessTests {
         }
 
         /// Follows the procedure in docs/operations.md, reloading with SIGHUP.
-        @Test func secretIsReplacedUnderLoad() throws {
+        @Test func secretIsRotatedUnderLoadWithoutFailedRequests() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let path = directory.path + "/secret"
@@ -52,7 +52,7 @@ extension ProcessTests {
             }
         }
 
-        @Test func certificateOfTheAPIIsTakenUpAnew() throws {
+        @Test func apiCertificateIsReloadedOnlyWhenItsFilesAreValid() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let root = directory.path
@@ -97,7 +97,7 @@ extension ProcessTests {
         }
 
         /// These files are readable, but would isolate the node.
-        @Test func certificatesThatShutTheNodeOutAreNotTakenUp() throws {
+        @Test func certificatesThatWouldIsolateTheNodeAreNotReloaded() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let root = directory.path
@@ -136,7 +136,7 @@ extension ProcessTests {
             }
         }
 
-        @Test func certificatesAreRenewed() throws {
+        @Test func certsReplacesACertificateOnlyWithRenew() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let certs = ["certs", "-dir", directory.path]
@@ -178,7 +178,7 @@ extension ProcessTests {
         }
 
         /// Nodes and commands can trust only an intermediate CA, or a renewed CA alongside its old certificate.
-        @Test func authoritiesAsOperatorsNameThem() throws {
+        @Test func intermediateAndRenewedAuthoritiesCanBeTrusted() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let path = { (name: String) in directory.path + "/" + name }
@@ -209,7 +209,7 @@ extension ProcessTests {
         }
 
         /// Uses `vikdb certs` as its help describes, for peers and clients.
-        @Test func clusterOfCertificates() throws {
+        @Test func generatedCertificatesSecureAClusterAndReportTheirExpiry() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let certs = directory.path + "/certs"
@@ -248,7 +248,7 @@ extension ProcessTests {
             (["-peer-cert-file", "x", "-peer-key-file", "y"], "alone does not authenticate peers"),
             (["-accept-plain-peers", "any"], "without them no peer encrypts"),
         ])
-        func flagsThatProtectNothing(flags: [String], sentence: String) throws {
+        func incompletePeerSecurityFlagsAreUsageErrors(flags: [String], sentence: String) throws {
             let run = try Finished(
                 Program.vikdb, ["-node-id", "a", "-cluster", "localhost:\(Ports.take())"] + flags, within: 10)
             #expect(run.exit == .code(64) && run.errors.contains(sentence), "\(run.errors)")

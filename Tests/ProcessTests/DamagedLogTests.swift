@@ -6,7 +6,7 @@ extension ProcessTests {
     /// A node whose log was damaged while it was down must not start as if the entries had never existed.
     @Suite struct DamagedLogTests {
         @Test(arguments: [Damage.flippedByte, .truncated])
-        func nodeRefusesToStart(damage: Damage) throws {
+        func nodeWithACorruptLogExitsNamingTheFileAndOffset(damage: Damage) throws {
             let node = try SingleNode(flags: ["-log-segment-size", "65536"])
             defer { extendLifetime(node) }
             try node.fill()

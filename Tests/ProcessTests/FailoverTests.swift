@@ -6,7 +6,7 @@ extension ProcessTests {
     @Suite struct FailoverTests {
         /// The leader is killed repeatedly under load. No acknowledged write may be lost, and the history must be
         /// linearizable.
-        @Test func killedLeadersLoseNothing() throws {
+        @Test func killingLeadersLosesNoAcknowledgedWrite() throws {
             let rounds = Repetitions.count("VIK_KILLS", default: 10)
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }
@@ -33,7 +33,7 @@ extension ProcessTests {
         }
 
         /// All nodes are killed at once and restarted. Nothing is lost, and no read sees an empty store.
-        @Test func killedClusterComesBackWhole() throws {
+        @Test func killingAllNodesLosesNoAcknowledgedWrite() throws {
             let cluster = ClusterProcess(flags: ["-memtable-max-size", "65536", "-log-segment-size", "65536"])
             defer { extendLifetime(cluster) }
             try cluster.start()
@@ -62,7 +62,7 @@ extension ProcessTests {
 
         /// A leader is paused for longer than an election timeout, then resumes as if nothing had happened. The first
         /// thing it sees is a read sent during the pause.
-        @Test func stoppedLeader() throws {
+        @Test func pausedLeaderServesNoStaleReadWhenItResumes() throws {
             let rounds = Repetitions.count("VIK_PAUSES", default: 3)
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }

@@ -8,7 +8,7 @@ extension ProcessTests {
         /// Debian's installer and cloud-init map each machine's own name to 127.0.1.1, while other machines resolve it
         /// to its real address.
         @Test(.enabled(if: NetworkNamespaces.isWanted, "network namespaces need root"))
-        func machinesWhoseOwnNameIsALoopbackAddress() throws {
+        func clusterFormsWhenEachHostResolvesItsOwnNameToLoopback() throws {
             let network = try NetworkNamespaces(3)
             defer { extendLifetime(network) }
             let directory = TemporaryDirectory()
@@ -38,7 +38,7 @@ extension ProcessTests {
         }
 
         /// The first of two founders is told not to wait for the other, but no leader can be elected without it.
-        @Test func founderThatWasLeftOutComesLater() throws {
+        @Test func clusterFormsOnceAnOptionalFounderCompletesTheMajority() throws {
             let directory = TemporaryDirectory()
             let (api, replication) = (Ports.take(2), Ports.take(2))
             let addresses = replication.map { "127.0.0.1:\($0)" }

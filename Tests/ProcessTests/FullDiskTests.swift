@@ -22,7 +22,7 @@ extension ProcessTests {
         }
 
         /// Inodes run out, are freed and run out again. The node reports it, names the file and recovers.
-        @Test func withoutInodesADiskIsFull() throws {
+        @Test func nodeReportsAndRecoversFromRunningOutOfInodes() throws {
             let directory = TemporaryDirectory()
             let node = try Self.node("size=200m,nr_inodes=80", in: directory)
             defer { node.kill() }

@@ -10,7 +10,7 @@ extension ProcessTests {
         }
 
         /// The level is held as long as any node has the flag. Once the level has risen, the flag has no effect.
-        @Test func untilNoNodeHoldsIt() throws {
+        @Test func levelRisesOnlyOnceNoNodeHoldsIt() throws {
             let directory = TemporaryDirectory()
             let ports = (0..<3).map { _ in (api: Ports.take(), replication: Ports.take()) }
             let list = ports.map { "127.0.0.1:\($0.replication)" }.joined(separator: ",")

@@ -5,7 +5,7 @@ import VikTestSupport
 extension ProcessTests {
     /// `vikdb check` and `vikdb dump` on the files of a running, a stopped and a damaged node.
     @Suite struct InspectionTests {
-        @Test func checkAndDump() throws {
+        @Test func checkAndDumpReadAStoppedStoreAndLocateDamage() throws {
             let node = try SingleNode(flags: ["-log-segment-size", "65536", "-sstable-compression", "zlib"])
             defer { extendLifetime(node) }
             try node.fill()
@@ -46,7 +46,7 @@ extension ProcessTests {
             #expect(node.process.log.contains(place.drop { $0 == " " }))
         }
 
-        @Test func whatCannotBeDone() throws {
+        @Test func invalidPathsAndFlagsGetAOneLineError() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             TextFile.write("text", to: directory.path + "/file")

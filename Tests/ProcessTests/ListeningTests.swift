@@ -11,7 +11,7 @@ extension ProcessTests {
         @Test(
             .enabled(if: NetworkNamespaces.isWanted, "a network of its own needs root"),
             arguments: ["VIK_WITHOUT_IPV6=1", "VIK_WITH_IPV6=1"])
-        func allInterfaces(variable: String) throws {
+        func defaultAddressAcceptsIPv4WhateverTheIPv6Support(variable: String) throws {
             let system = try OddSystem()
             defer { extendLifetime(system) }
             let script = """
@@ -39,7 +39,7 @@ extension ProcessTests {
 
         /// On every listener, an accept(2) error for one connection affects only that connection.
         @Test(arguments: [EPROTO, EPERM])
-        func refusedConnections(code: Int32) throws {
+        func acceptErrorAffectsOnlyOneConnection(code: Int32) throws {
             let system = try OddSystem()
             defer { extendLifetime(system) }
             let replication = Ports.take()

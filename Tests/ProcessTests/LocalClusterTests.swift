@@ -81,7 +81,7 @@ extension ProcessTests {
         }
 
         /// Key presses kill and restart a node, and closing the terminal leaves no process behind.
-        @Test func atATerminal() throws {
+        @Test func keysKillAndRestartNodesAndClosingTheTerminalStopsThem() throws {
             let checkout = try Checkout()
             let terminal = try checkout.start(
                 "mkfifo keys; exec script --quiet --flush --command 'bash scripts/run-cluster.sh' typescript <keys",

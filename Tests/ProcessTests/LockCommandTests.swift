@@ -58,7 +58,7 @@ extension ProcessTests {
             #expect(turns >= 6, "\(TextFile.read(shells[0].errorPath))")
         }
 
-        @Test func whoeverComesSecondWaitsOrGoes() throws {
+        @Test func secondContenderWaitsForTheLockOrTimesOut() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
             let endpoint = "127.0.0.1:\(single.process.apiPort)"
@@ -80,7 +80,7 @@ extension ProcessTests {
         }
 
         /// A key of the same name that never expires is not a lock. Deleting a lock's key revokes the lock.
-        @Test func locksAreKeys() throws {
+        @Test func existingKeyBlocksALockAndDeletingItsKeyRevokesIt() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
             let endpoint = "127.0.0.1:\(single.process.apiPort)"

@@ -52,7 +52,7 @@ extension ProcessTests {
         }
 
         @Test(arguments: Ending.allCases, [false, true])
-        func allDescendantsAndNoOthersEndBeforeTheLockIsReleased(ending: Ending, hasTerminal: Bool) throws {
+        func allDescendantsAndNoOthersExitBeforeTheLockIsReleased(ending: Ending, hasTerminal: Bool) throws {
             let session = try start(Self.family, hasTerminal)
             let (descendants, bystander) = (try descendants(in: session), try session.process("bystander"))
             let expected: ChildProcess.Exit
@@ -202,7 +202,7 @@ extension ProcessTests {
         }
 
         @Test(.enabled(if: NetworkNamespaces.isWanted, "needs root"))
-        func aWaiterThatIsPID1EndsOnSIGTERM() throws {
+        func waiterThatIsPID1ExitsOnSIGTERM() throws {
             _ = try node.process.client().request("PUT", "/raw/job", body: "someone")
             let session = try start("exec unshare --pid --fork --kill-child --mount-proc $LOCK touch ran", false)
             try poll(within: 10, for: "the wait") { session.shell.errors.contains("stays locked") ? () : nil }

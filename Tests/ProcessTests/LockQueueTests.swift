@@ -17,11 +17,7 @@ extension ProcessTests {
         private func newClient() -> VikClient { VikClient(["127.0.0.1:\(node.process.apiPort)"]) }
 
         private func waitForTickets(_ count: Int) async throws {
-            let deadline = ContinuousClock.now + .seconds(20)
-            while try await db.scan(prefix: ".vikdb/waiters/").count() != count {
-                try #require(.now < deadline)
-                try await Task.sleep(for: .milliseconds(2))
-            }
+            try await eventually("\(count) tickets") { try await db.scan(prefix: ".vikdb/waiters/").count() == count }
         }
 
         /// The first holder stands for a client that knows nothing of the queue.

@@ -20,7 +20,7 @@ extension ProcessTests {
         }
 
         @Test(arguments: Trap.allCases)
-        func wipedWhileAnotherIsCutOff(_ trap: Trap) throws {
+        func wipedNodeCannotFormAMajorityWhileAnotherIsDown(_ trap: Trap) throws {
             let wait = ["-request-wait", "200"]
             let cluster = ClusterProcess(flags: wait)
             defer { extendLifetime(cluster) }
@@ -88,7 +88,7 @@ extension ProcessTests {
 
         /// A single-node cluster grew to three, and the founder then starts without its volume mounted. An empty store
         /// must not count as a first start while another member knows that the cluster exists.
-        @Test func volumeOfTheOnlyFounderIsNotMounted() throws {
+        @Test func soleFounderWithAnEmptyDiskRejoinsInsteadOfBootstrapping() throws {
             let directory = TemporaryDirectory()
             let ports = (0..<3).map { _ in (api: Ports.take(), replication: Ports.take()) }
             let nodes = ports.enumerated().map { index, port in

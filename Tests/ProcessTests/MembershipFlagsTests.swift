@@ -47,7 +47,7 @@ extension ProcessTests {
         }
 
         /// A joining node is removed and re-added before it receives the log. It detects this automatically.
-        @Test func memberThatWasAddedAgainStartsAnew() throws {
+        @Test func joiningNodeThatIsAddedAgainAdoptsItsNewID() throws {
             let directory = TemporaryDirectory()
             let member = try PlayedMember(knowing: "node4", at: "127.0.0.1:\(Ports.take())", as: 4)
             defer { extendLifetime((directory, member)) }
@@ -66,7 +66,7 @@ extension ProcessTests {
         }
 
         /// All nodes restart with a `-cluster` that lists none of them, and the wrong port.
-        @Test func storedPeersCountAfterTheFirstStart() throws {
+        @Test func storedPeersOverrideTheFlagsAfterTheFirstStart() throws {
             let machine = Machine()
             let first = machine.cluster()
             defer { extendLifetime(first) }
@@ -92,7 +92,7 @@ extension ProcessTests {
             try Self.write(again, "eQ==")
         }
 
-        @Test func nameThatIsNotTheStoredOne() throws {
+        @Test func nodeIDThatDiffersFromTheStoredOnePreventsStartup() throws {
             let machine = Machine()
             let cluster = machine.cluster()
             defer { extendLifetime(cluster) }
@@ -114,7 +114,7 @@ extension ProcessTests {
             }
         }
 
-        @Test func twoFoundersWithOneName() throws {
+        @Test func foundersWithTheSameNameDoNotBootstrap() throws {
             let machine = Machine()
             defer { extendLifetime(machine.directory) }
             let nodes = [
@@ -140,7 +140,7 @@ extension ProcessTests {
 
         // MARK: -join
 
-        @Test func nodeThatNobodyKnowsWaitsAndSaysHowToAddIt() throws {
+        @Test func unknownJoiningNodeWaitsAndLogsTheAddCommand() throws {
             let machine = Machine()
             let cluster = machine.cluster()
             defer { extendLifetime(cluster) }
@@ -176,7 +176,7 @@ extension ProcessTests {
         }
 
         /// A member that lost its disk learns its identity from the others.
-        @Test func memberIsToldWhoItIs() throws {
+        @Test func wipedMemberLearnsItsIdentityFromTheCluster() throws {
             let machine = Machine()
             let cluster = machine.cluster()
             defer { extendLifetime(cluster) }
@@ -212,7 +212,7 @@ extension ProcessTests {
 
         /// All members announce the same API address. Each logs a warning, and followers explain the problem to
         /// clients.
-        @Test func sharedAPIAddress() throws {
+        @Test func sharedAPIAddressIsReportedInLogsErrorsAndTheMemberList() throws {
             let cluster = ClusterProcess(flags: ["-advertise-addr", "127.0.0.1:9"])
             defer { extendLifetime(cluster) }
             try cluster.start()

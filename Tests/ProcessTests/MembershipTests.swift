@@ -6,7 +6,7 @@ extension ProcessTests {
     /// Membership changes and leadership transfers, requested over HTTP.
     @Suite struct MembershipTests {
         /// Under load, the cluster grows from three nodes to five and back to three, replacing all the originals.
-        @Test func replaceAllOriginals() throws {
+        @Test func replacingEveryFounderUnderLoadStaysLinearizable() throws {
             let directory = TemporaryDirectory()
             let ports = (0..<6).map { _ in (api: Ports.take(), replication: Ports.take()) }
             let founders = ports[..<3].map { "127.0.0.1:\($0.replication)" }.joined(separator: ",")
@@ -92,7 +92,7 @@ extension ProcessTests {
         }
 
         /// Leadership moves from node to node without an election timeout, which would take at least two seconds.
-        @Test func officeMovesToTheNamedNode() throws {
+        @Test func leadershipTransfersToTheNamedNodeWithoutFailedWrites() throws {
             let cluster = ClusterProcess(flags: ["-election-timeout", "2000-3000"])
             defer { extendLifetime(cluster) }
             try cluster.start()
@@ -123,7 +123,7 @@ extension ProcessTests {
 
         /// Restarts each node in turn, for several rounds. A stopping leader transfers leadership first; an election
         /// timeout would take at least two seconds.
-        @Test func rollingRestart() throws {
+        @Test func rollingRestartNeverWaitsForAnElectionTimeout() throws {
             let rounds = Repetitions.count("VIK_ROUNDS", default: 2)
             let cluster = ClusterProcess(flags: ["-election-timeout", "2000-3000"])
             defer { extendLifetime(cluster) }
@@ -158,7 +158,7 @@ extension ProcessTests {
 
         /// A member changes address, keeping its directories, while a voter is down. Then only those two are left, and
         /// the voter's log has the old address.
-        @Test func voterThatMissedAMove() throws {
+        @Test func voterThatMissedAnAddressChangeDialsTheAnnouncedAddress() throws {
             // A voter that has just been killed must not count as silent before the move.
             let cluster = ClusterProcess(flags: ["-election-timeout", "2000-3000"])
             defer { extendLifetime(cluster) }
@@ -186,7 +186,7 @@ extension ProcessTests {
 
         /// A founder is removed and re-added, so its member id no longer matches its `-cluster` entry. It detects this
         /// automatically: while running, after losing its disk, and after downtime.
-        @Test func founderThatWasAddedAgain() throws {
+        @Test func founderThatIsRemovedAndAddedAgainRejoins() throws {
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }
             try cluster.start()
@@ -214,7 +214,7 @@ extension ProcessTests {
 
         // MARK: Refusals
 
-        @Test func changesThatCannotBeAreRefused() throws {
+        @Test func invalidOrUnsafeMembershipChangesAreRejected() throws {
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }
             try cluster.start()
@@ -282,7 +282,7 @@ extension ProcessTests {
         }
 
         /// With `-admin-addr`, cluster changes are rejected at `-addr`, even from the same machine.
-        @Test func clusterIsChangedAtTheAdminAddressAlone() throws {
+        @Test func clusterChangesAreAcceptedOnlyAtTheAdminAddress() throws {
             let directory = TemporaryDirectory()
             let ports = (0..<3).map { _ in (api: Ports.take(), replication: Ports.take(), admin: Ports.take()) }
             let list = ports.map { "127.0.0.1:\($0.replication)" }.joined(separator: ",")
@@ -332,7 +332,7 @@ extension ProcessTests {
 
         /// Without `-admin-addr`, only callers on the node's own machine can change the cluster.
         @Test(.enabled(if: NetworkNamespaces.isWanted, "network namespaces need root"))
-        func otherMachinesDoNotChangeTheCluster() throws {
+        func remoteClientsCannotChangeTheClusterByDefault() throws {
             let network = try NetworkNamespaces(1)
             defer { extendLifetime(network) }
             let directory = TemporaryDirectory()

@@ -6,7 +6,7 @@ extension ProcessTests {
     /// Three nodes with separate addresses, as on three machines, and a network that can fail.
     @Suite(.enabled(if: NetworkNamespaces.isWanted, "network namespaces need root"))
     struct MultiMachineTests {
-        @Test func nodeCutOffAndHealed() throws {
+        @Test func partitionedLeaderIsReplacedAndCatchesUpAfterHealing() throws {
             let network = try NetworkNamespaces(3)
             defer { extendLifetime(network) }
             let directory = TemporaryDirectory()

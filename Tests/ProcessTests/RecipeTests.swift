@@ -45,7 +45,7 @@ extension ProcessTests {
             #expect(run.output == blocks.map(\.output).joined(separator: mark + "\n"), "\(run.errors)")
         }
 
-        @Test(arguments: [0, 1, 2]) func everyRecipePrintsWhatItSays(at node: Int) throws {
+        @Test(arguments: [0, 1, 2]) func everyRecipePrintsItsDocumentedOutput(at node: Int) throws {
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }
             try cluster.start()
@@ -54,7 +54,7 @@ extension ProcessTests {
         }
 
         /// Clients reach the cluster only through a proxy, configured as in docs/operations.md.
-        @Test func behindAProxy() throws {
+        @Test func everyRecipeWorksBehindAProxy() throws {
             let cluster = ClusterProcess(flags: ["-forward-writes"])
             try cluster.start()
             for node in cluster.nodes { try node.waitUntilReady() }

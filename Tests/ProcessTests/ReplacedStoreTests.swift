@@ -72,7 +72,7 @@ extension ProcessTests {
 
         /// The old machine and its replacement take turns under the same name and address. Neither the recorded store
         /// nor the leader changes.
-        @Test func replacedMachineInTurns() throws {
+        @Test func replacedStoreIsRejectedEachTimeItReturns() throws {
             let (cluster, filling) = try Self.filledCluster()
             defer { extendLifetime(cluster) }
             let leader = try cluster.waitForLeader()
@@ -113,7 +113,7 @@ extension ProcessTests {
         }
 
         /// The replacement has a new address, and the old machine returns while the cluster has no vote to spare.
-        @Test func replacedMachineBesideItsReplacement() throws {
+        @Test func replacedMachineDoesNotDisruptItsRunningReplacement() throws {
             let directory = TemporaryDirectory()
             let (api, replication) = (Ports.take(4), Ports.take(4))
             let founders = replication[..<3].map { "127.0.0.1:\($0)" }.joined(separator: ",")
@@ -148,7 +148,7 @@ extension ProcessTests {
         }
 
         /// A follower's directories are restored from an older copy. The node stops, and both sides log why.
-        @Test func olderCopyStopsTheNode() throws {
+        @Test func nodeRestoredFromAnOlderCopyStops() throws {
             let (cluster, filling) = try Self.filledCluster()
             defer { extendLifetime(cluster) }
             let leader = try cluster.waitForLeader()
@@ -191,7 +191,7 @@ extension ProcessTests {
 
         /// Acknowledged writes are lost because one of the two nodes that had them is restored from an older copy while
         /// the other is down. The other node now holds the only copy, and must neither serve nor overwrite it.
-        @Test func holderOfLostWritesStops() throws {
+        @Test func nodeHoldingWritesThatTheMajorityLostStops() throws {
             let (cluster, _) = try Self.filledCluster()
             defer { extendLifetime(cluster) }
             let (holder, restored, third) = (cluster.nodes[0], cluster.nodes[1], cluster.nodes[2])

@@ -7,7 +7,7 @@ extension ProcessTests {
     @Suite struct ScriptTests {
         /// A filter that matches no tests must not count as a success.
         @Test(arguments: [(0, Int32(1)), (1, 0), (120, 0)])
-        func testScriptWantsTestsThatRan(count: Int, status: Int32) throws {
+        func testScriptFailsIfNoTestsRan(count: Int, status: Int32) throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let swift = directory.path + "/swift"

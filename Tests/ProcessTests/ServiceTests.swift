@@ -15,7 +15,7 @@ extension ProcessTests {
         }
 
         /// The command line overrides the environment, which overrides the file.
-        @Test func flagsFromThreePlaces() throws {
+        @Test func flagsOverrideTheEnvironmentWhichOverridesTheFile() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let file = directory.path + "/vikdb.conf"
@@ -47,7 +47,7 @@ extension ProcessTests {
             ("\nmax-key-bytes = many", "vikdb.conf:2: "), ("forward-writes = yes", "true or false"),
             ("config = other", "vikdb.conf:1: "),
         ])
-        func mistakesInTheFile(text: String, mention: String) throws {
+        func configFileMistakesAreUsageErrors(text: String, mention: String) throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let file = directory.path + "/vikdb.conf"
@@ -57,7 +57,7 @@ extension ProcessTests {
         }
 
         /// A `Type=notify` unit is ready once the node serves, and the node feeds the watchdog while its loop runs.
-        @Test func itTellsSystemd() throws {
+        @Test func nodeNotifiesSystemdOfReadinessLivenessAndShutdown() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let manager = try NotifySocket(directory.path + "/notify")
@@ -75,7 +75,7 @@ extension ProcessTests {
         }
 
         /// The service manager's queue may be full during boot.
-        @Test func itTellsSystemdAgain() throws {
+        @Test func readinessNotificationIsRetriedIfSystemdsQueueIsFull() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let manager = try NotifySocket(directory.path + "/notify")
@@ -92,7 +92,7 @@ extension ProcessTests {
 
         /// The first process of a container inherits orphans, and signals have no default action for it.
         @Test(.enabled(if: NetworkNamespaces.isWanted, "a namespace for processes needs root"))
-        func theFirstProcess() throws {
+        func nodeAsPID1ReapsOrphansAndExitsOnASecondSignal() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let node = NodeProcess(
@@ -129,7 +129,7 @@ extension ProcessTests {
         }
 
         /// Setting the clock back would extend a wall-clock wait by the same amount.
-        @Test func changedFilesAreTakenUpAlthoughTheClockWasSetBack() throws {
+        @Test func changedFilesAreReloadedEvenIfTheClockIsSetBack() throws {
             let system = try OddSystem()
             defer { extendLifetime(system) }
             let secret = system.directory.path + "/secret"
@@ -155,7 +155,7 @@ extension ProcessTests {
         }
 
         /// A request delayed by the disk is logged with the client's trace.
-        @Test func slowRequestsInAJSONLog() throws {
+        @Test func slowRequestIsLoggedAsJSONWithItsTrace() throws {
             let node = try SingleNode(flags: ["-slow-request", "1", "-log-format", "json"], after: nil)
             defer { extendLifetime(node) }
             let trace = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"

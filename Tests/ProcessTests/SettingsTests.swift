@@ -33,7 +33,9 @@ extension ProcessTests {
             ("wal-path = /none/a b#c", .utf8, "/none/a b#c"),
             ("wal-path=/none/a=b", .utf8, "/none/a=b"),
         ])
-        func understood(text: String, encoding: String.Encoding, value: String) throws {
+        func configFileToleratesCommonEncodingsQuotesAndComments(text: String, encoding: String.Encoding, value: String)
+            throws
+        {
             let run = try Self.refusal(try #require(text.data(using: encoding)), tables: value)
             #expect(run.errors.contains("-wal-path and -sstable-dir are both \(value): "), "\(run.errors)")
         }
@@ -51,7 +53,9 @@ extension ProcessTests {
             ("# Größe\nwal-path = /none/ü", .isoLatin1, ":2: ", "UTF-8"),
             ("wal-path = /none/x", .utf16LittleEndian, ":1: ", "UTF-8"),
         ])
-        func refused(text: String, encoding: String.Encoding, line: String, cause: String) throws {
+        func invalidConfigFileIsRejectedWithItsLineAndCause(
+            text: String, encoding: String.Encoding, line: String, cause: String
+        ) throws {
             let run = try Self.refusal(try #require(text.data(using: encoding)))
             #expect(run.exit == .code(64), "\(run.errors)")
             #expect(run.errors.contains("vikdb.conf" + line) && run.errors.contains(cause), "\(run.errors)")
@@ -59,7 +63,7 @@ extension ProcessTests {
 
         /// Some programs keep quotes and line endings when they read environment files, and others strip them.
         @Test(arguments: ["\"/none/x\"", "'/none/x'", "/none/x\r", " /none/x # a fast disk"])
-        func environment(value: String) throws {
+        func environmentValuesAreUnquotedAndTrimmed(value: String) throws {
             let run = try Self.refusal(Data(), environment: ["VIKDB_FLAG_WAL_PATH=\(value)"])
             #expect(run.errors.contains("are both /none/x: "), "\(run.errors)")
             let unclosed = try Self.refusal(Data(), environment: ["VIKDB_FLAG_WAL_PATH=\"/none/x"])
@@ -68,7 +72,7 @@ extension ProcessTests {
 
         /// A node that once read a comment as part of a path still finds its data. A file that sets nothing, perhaps
         /// because it was emptied by accident, is reported in the log.
-        @Test func earlierNamesStayInUse() throws {
+        @Test func existingPathThatIncludesACommentStaysInUse() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let (named, meant) = (directory.path + "/audit # of all", directory.path + "/audit")
@@ -87,7 +91,7 @@ extension ProcessTests {
         }
 
         /// The same applies to the node's name in its cluster.
-        @Test func earlierNodeIDStaysInUse() throws {
+        @Test func storedNodeIDThatIncludesACommentStaysInUse() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let file = directory.path + "/vikdb.conf"

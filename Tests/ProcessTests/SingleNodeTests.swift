@@ -5,7 +5,7 @@ import VikTestSupport
 
 extension ProcessTests {
     @Suite struct SingleNodeTests {
-        @Test func saysThatItIsAlone() throws {
+        @Test func standaloneNodeReportsSingleNodeMode() throws {
             let node = try SingleNode()
             defer { extendLifetime(node) }
             let client = node.process.client()
@@ -59,7 +59,7 @@ extension ProcessTests {
 
         /// On SIGTERM, each request in flight gets a response or a closed connection, the node exits with status 0, and
         /// acknowledged writes survive.
-        @Test func stopsWithinSeconds() throws {
+        @Test func sigtermUnderLoadExitsCleanlyAndKeepsAcknowledgedWrites() throws {
             let node = try SingleNode()
             defer { extendLifetime(node) }
             let stop = StopFlag()
@@ -98,7 +98,7 @@ extension ProcessTests {
         /// Idle clients on all listeners share a budget derived from the file descriptor limit. The remaining
         /// descriptors are reserved for the node, probes and operators.
         @Test(arguments: [(640, 128, false), (960, 448, true)])
-        func idleClientsLeaveDescriptorsToTheNode(limit: Int, room: Int, hasAdmin: Bool) throws {
+        func idleClientsCannotExhaustFileDescriptors(limit: Int, room: Int, hasAdmin: Bool) throws {
             let adminPort = Ports.take()
             let node = try SingleNode(
                 flags: ["-memtable-max-size", "65536"] + (hasAdmin ? ["-admin-addr", "127.0.0.1:\(adminPort)"] : []),
@@ -140,7 +140,7 @@ extension ProcessTests {
 
         /// When file descriptors run out, the node neither stops nor spins. Work that needs one waits until one is
         /// free.
-        @Test func waitsForDescriptors() throws {
+        @Test func nodeWaitsWithoutSpinningWhenFileDescriptorsRunOut() throws {
             let node = try SingleNode(flags: ["-memtable-max-size", "65536"])
             defer { extendLifetime(node) }
             let id = try #require(node.process.processID)
@@ -198,7 +198,7 @@ extension ProcessTests {
         }
 
         /// Hundreds of clients request large responses and never read them. The event loop still serves other clients.
-        @Test func largeAnswersHoldUpNobody() throws {
+        @Test func unreadLargeResponsesDoNotBlockOtherClients() throws {
             let node = try SingleNode()
             defer { extendLifetime(node) }
             let port = node.process.apiPort
@@ -222,7 +222,7 @@ extension ProcessTests {
         }
 
         /// A stopping node responds to requests that are waiting for a majority before it closes its connections.
-        @Test func stoppingAnswersWhatWaits() throws {
+        @Test func shutdownRespondsToRequestsWaitingForAMajority() throws {
             // With this timeout, an isolated leader does not step down before the shutdown completes.
             let cluster = ClusterProcess(flags: ["-election-timeout", "4000-4500"])
             defer { extendLifetime(cluster) }
@@ -258,7 +258,7 @@ extension ProcessTests {
             #expect(try write.json().outcome == "unknown", "\(write.text)")
         }
 
-        @Test func secondSignalEndsAtOnce() throws {
+        @Test func secondSignalExitsImmediately() throws {
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }
             try cluster.start()

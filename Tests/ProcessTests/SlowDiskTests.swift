@@ -6,7 +6,7 @@ extension ProcessTests {
     @Suite struct SlowDiskTests {
         /// Each fdatasync on the leader suddenly takes two seconds. It steps down, although it could still send
         /// heartbeats, and catches up as a follower once its disk recovers.
-        @Test func slowDiskLeader() throws {
+        @Test func leaderWithASlowDiskStepsDownAndLaterCatchesUp() throws {
             let rounds = Repetitions.count("VIK_PAUSES", default: 2)
             let disk = try SlowDisk()
             let cluster = ClusterProcess(prefix: disk.prefix)
@@ -50,7 +50,7 @@ extension ProcessTests {
 
         /// The disk hangs on a follower, then on a leader. The cluster does not wait for it. The node reports the
         /// problem, logs it once, and recovers when the disk does.
-        @Test func hangingDisk() throws {
+        @Test func hungDiskMakesItsNodeUnreadyButDoesNotBlockTheCluster() throws {
             let disk = try SlowDisk()
             let cluster = ClusterProcess(prefix: disk.prefix)
             defer { extendLifetime((cluster, disk)) }
@@ -82,7 +82,7 @@ extension ProcessTests {
         }
 
         /// A standalone node cannot fail over. It reports the hung disk, and can still be stopped.
-        @Test func hangingDiskOfANodeAlone() throws {
+        @Test func standaloneNodeReportsAHungDiskAndCanBeStopped() throws {
             let disk = try SlowDisk()
             let directory = TemporaryDirectory()
             let path = directory.path + "/node"
@@ -113,7 +113,7 @@ extension ProcessTests {
 
         /// Startup may wait for the disk forever, but a signal still stops the node.
         @Test(arguments: [SIGTERM, SIGINT])
-        func hangingDiskAtTheStart(signal: Int32) throws {
+        func signalStopsANodeWhoseDiskHangsAtStartup(signal: Int32) throws {
             let disk = try SlowDisk()
             let directory = TemporaryDirectory()
             let path = directory.path + "/node"
@@ -148,7 +148,7 @@ extension ProcessTests {
         }
 
         private static func warnings(_ node: NodeProcess) -> Int {
-            node.log.split(separator: "\n").count { $0.contains("a write to the log has not come back") }
+            node.log.split(separator: "\n").count { $0.contains("a log write is stalled") }
         }
     }
 }

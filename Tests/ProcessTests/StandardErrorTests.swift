@@ -6,7 +6,7 @@ extension ProcessTests {
     /// Nodes whose log reader, such as docker, journald or `| less`, has stalled.
     @Suite struct StandardErrorTests {
         /// The event loop logs heavily to a full pipe. Reads, writes, probes and SIGTERM still work.
-        @Test func aStalledReaderStopsNothing() throws {
+        @Test func stalledLogReaderBlocksNeitherRequestsNorShutdown() throws {
             let pipe = UnreadPipe()
             defer { extendLifetime(pipe) }
             let cluster = ClusterProcess(flags: ["-log-level", "trace"]) { directory in
@@ -46,7 +46,7 @@ extension ProcessTests {
         }
 
         /// The pipe is full before the first line is logged.
-        @Test func aNodeStartsServesAndStops() throws {
+        @Test func nodeStartsServesAndStopsWithAFullLogPipe() throws {
             let pipe = UnreadPipe()
             defer { extendLifetime(pipe) }
             pipe.fill()
@@ -73,7 +73,7 @@ extension ProcessTests {
                 (["-no-such-flag"], 64), (["-wal-path", "/proc/none/wal"], 1), (["check", "/none"], 2),
                 (["dump", "/none"], 2),
             ] as [([String], Int32)])
-        func refusesWithoutAReader(arguments: [String], status: Int32) throws {
+        func failingCommandsStillExitWithAFullLogPipe(arguments: [String], status: Int32) throws {
             let pipe = UnreadPipe()
             defer { extendLifetime(pipe) }
             pipe.fill()
@@ -83,7 +83,7 @@ extension ProcessTests {
         }
 
         /// A reader that resumes gets all buffered lines in order, and the shutdown messages.
-        @Test func aReaderThatGoesOnFindsTheLines() throws {
+        @Test func logReaderThatResumesGetsTheBufferedLines() throws {
             let pipe = UnreadPipe()
             defer { extendLifetime(pipe) }
             let directory = TemporaryDirectory()

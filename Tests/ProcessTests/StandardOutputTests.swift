@@ -6,7 +6,7 @@ import VikTestSupport
 extension ProcessTests {
     /// Commands whose standard output is a full device.
     @Suite struct StandardOutputTests {
-        @Test func whatCouldNotBePrintedIsNoSuccess() throws {
+        @Test func commandsFailIfStandardOutputCannotBeWritten() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let backup = Fixtures.folder("backup-1").path + "/small.vik"

@@ -40,7 +40,7 @@ extension ProcessTests {
                 "/tmp: it is not a regular file"
             ),
         ])
-        func wrongFlags(flags: [String], named: String) throws {
+        func invalidFlagsAreAOneLineUsageError(flags: [String], named: String) throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let run = try Finished(
@@ -50,14 +50,14 @@ extension ProcessTests {
         }
 
         @Test(arguments: ["-version", "--version", "-help", "--help", "-h"])
-        func informationIsNoError(flag: String) throws {
+        func helpAndVersionExitSuccessfully(flag: String) throws {
             let run = try Finished(Program.vikdb, [flag], within: 10)
             #expect(run.exit == .code(0))
             #expect(run.output.contains("vikdb"))
             #expect(run.errors.isEmpty)
         }
 
-        @Test func lockedDirectory() throws {
+        @Test func lockedDirectoryPreventsStartup() throws {
             let node = try SingleNode()
             defer { extendLifetime(node) }
             let run = try Finished(
@@ -69,7 +69,7 @@ extension ProcessTests {
             expectRefused(run, with: 1, naming: "locked")
         }
 
-        @Test func portInUse() throws {
+        @Test func apiPortInUsePreventsStartup() throws {
             let node = try SingleNode()
             defer { extendLifetime(node) }
             let directory = TemporaryDirectory()
@@ -82,7 +82,7 @@ extension ProcessTests {
             expectRefused(run, with: 1, naming: address)
         }
 
-        @Test func replicationPortInUse() throws {
+        @Test func replicationPortInUsePreventsStartup() throws {
             let node = try SingleNode()
             defer { extendLifetime(node) }
             let directory = TemporaryDirectory()
@@ -99,7 +99,7 @@ extension ProcessTests {
         }
 
         /// A directory that cannot be created, and a log and tables from different stores.
-        @Test func wrongDirectories() throws {
+        @Test func uncreatableOrMismatchedDirectoriesPreventStartup() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             TextFile.write("a file", to: directory.path + "/file")
@@ -128,7 +128,7 @@ extension ProcessTests {
         }
 
         /// Directories may be symlinks or be under one: at the first start, on restart, and for a check.
-        @Test func linkedDirectories() throws {
+        @Test func dataDirectoriesMayBeSymlinks() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             for name in ["disk1", "disk2"] { #expect(mkdir("\(directory.path)/\(name)", 0o700) == 0) }
@@ -158,7 +158,7 @@ extension ProcessTests {
         }
 
         /// The error must not blame another process's lock.
-        @Test func oneDirectoryByTwoNames() throws {
+        @Test func sameDirectoryForLogAndTablesIsRejectedUnderAnyPath() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             #expect(symlink(directory.path, directory.path + "/link") == 0)
@@ -175,7 +175,7 @@ extension ProcessTests {
         }
 
         @Test(.enabled(if: NetworkNamespaces.isWanted, "mounting a file system needs root"))
-        func fullDisk() throws {
+        func fullDiskPreventsStartup() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let run = try Finished(
@@ -190,7 +190,7 @@ extension ProcessTests {
             #expect(run.errors.contains("bytes are free: free ") && run.errors.contains("remove nothing in -wal-path"))
         }
 
-        @Test func tooFewDescriptors() throws {
+        @Test func tooFewFileDescriptorsPreventStartup() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let run = try Finished(
@@ -204,7 +204,7 @@ extension ProcessTests {
         }
 
         /// Systems start programs with a low soft limit on file descriptors, which they may raise to the hard limit.
-        @Test func raisesTheLimitOfDescriptors() throws {
+        @Test func nodeRaisesItsFileDescriptorLimitToTheHardLimit() throws {
             let node = try SingleNode(after: "ulimit -S -n 300")
             defer { extendLifetime(node) }
             let id = try #require(node.process.processID)
@@ -215,7 +215,7 @@ extension ProcessTests {
         }
 
         /// Starts one member with another member's directories.
-        @Test func foreignStore() throws {
+        @Test func anotherMembersDirectoriesPreventStartup() throws {
             let cluster = ClusterProcess(nodes: 2)
             defer { extendLifetime(cluster) }
             try cluster.start()
@@ -232,7 +232,7 @@ extension ProcessTests {
         }
 
         /// Neither directory has the kind of files that the node expects there, so they resemble a new store.
-        @Test func swappedDirectories() throws {
+        @Test func swappedDirectoriesPreventStartupAndStayIntact() throws {
             let node = try SingleNode()
             defer { extendLifetime(node) }
             try node.fill()

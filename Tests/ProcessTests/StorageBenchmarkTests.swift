@@ -72,7 +72,7 @@ extension ProcessTests {
             return figures
         }
 
-        @Test func readsFindWhatWasFilledInOrder() throws {
+        @Test func readWorkloadsFindEveryKeyOfASequentialFill() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let figures = try figures(
@@ -86,7 +86,7 @@ extension ProcessTests {
         }
 
         /// n random puts miss 1/e of n keys, and n random deletes miss 1/e of the keys written.
-        @Test func randomWorkloadsAreRandom() throws {
+        @Test func randomWorkloadsHitTheExpectedShareOfKeys() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let figures = try figures(
@@ -99,7 +99,7 @@ extension ProcessTests {
             #expect(figures.allSatisfy { $0.latencyUs == nil })
         }
 
-        @Test func storeInADirectoryIsThereForTheNextRun() throws {
+        @Test func storeGivenByTheDBFlagPersistsBetweenRuns() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let flags = ["--db", directory.path + "/store"]
@@ -127,7 +127,7 @@ extension ProcessTests {
         }
 
         /// The values compress to about half.
-        @Test func tablesAreCompressedIfAskedFor() throws {
+        @Test func compressionFlagShrinksTheTables() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let flags = ["--num", "5000", "--memtable-size", "200000", "--dir", directory.path]
@@ -138,7 +138,7 @@ extension ProcessTests {
             #expect(zlib[1].operations == 5_000)
         }
 
-        @Test func threadsWriteTogether() throws {
+        @Test func eachThreadRunsTheWholeWorkloadOnOneStore() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let figures = try figures(
@@ -153,7 +153,7 @@ extension ProcessTests {
         }
 
         /// Memtables are flushed in the background, tables are merged, and the log drops flushed entries.
-        @Test func flushesAndMergesRunAndTheLogIsCut() throws {
+        @Test func flushesAndMergesRunAndTheLogIsCompacted() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let figures = try figures(
@@ -175,7 +175,7 @@ extension ProcessTests {
         }
 
         /// Memtables fill faster than they are flushed, and flushes take priority over merges.
-        @Test func writersAreHeldBackWhileMergesAreBehind() throws {
+        @Test func writersAreThrottledWhileMergesAreBehind() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let flags = ["--num", "100000", "--memtable-size", "65536", "--dir", directory.path]
@@ -193,7 +193,7 @@ extension ProcessTests {
             (["fillseq", "--seek-nexts", "-1"], "--seek-nexts"), (["fillseq", "--dir", "a", "--db", "b"], "--db"),
             (["fillseq", "--compression", "lz4"], "--compression"), (["fillseq", "--nodes", "3"], "--nodes"),
         ])
-        func wrongFlagIsOneSentence(_ flags: [String], _ named: String) throws {
+        func invalidFlagIsAOneLineUsageError(_ flags: [String], _ named: String) throws {
             let run = try Finished(Program.vikbench, ["storage"] + flags, within: 10)
             #expect(run.exit == .code(64))
             #expect(run.errors.contains(named), "\(run.errors)")

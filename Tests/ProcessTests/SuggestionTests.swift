@@ -11,14 +11,14 @@ extension ProcessTests {
             (["run", "--port=9080"], "there is no flag -port; did you mean -addr?"),
             (["add", "node4", "-learnr"], "there is no flag -learnr; did you mean -learner?"),
         ])
-        func closeNames(_ arguments: [String], _ advice: String) throws {
+        func misspelledCommandsAndFlagsGetASuggestion(_ arguments: [String], _ advice: String) throws {
             let run = try Finished(Program.vikdb, arguments)
             #expect(run.exit == .code(64) && run.errors.contains(advice), "\(run.errors)")
         }
 
         /// It is better to suggest nothing than to guess wildly.
         @Test(arguments: [["frobnicate"], ["get", "a", "-xyzzy"], ["put", "a", "-5"], ["scan", "-limit", "-5"]])
-        func nothingIsClose(_ arguments: [String]) throws {
+        func nothingIsSuggestedWithoutACloseMatch(_ arguments: [String]) throws {
             let run = try Finished(Program.vikdb, arguments)
             #expect(run.exit == .code(64) && !run.errors.contains("did you mean"), "\(run.errors)")
         }

@@ -188,7 +188,7 @@ extension ProcessTests {
             }
         }
 
-        @Test func aTurnAtALockCostsTheSameHoweverManyTasksWait() async throws {
+        @Test func lockAcquisitionCostsTheSameHoweverManyTasksWait() async throws {
             try await withCluster { _, db in
                 let before = try await db.put("mark", "")
                 try await withThrowingDiscardingTaskGroup { group in
@@ -209,14 +209,14 @@ extension ProcessTests {
             }
         }
 
-        @Test func bodiesCanChangeTheStateOfAnActor() async throws {
+        @Test func lockAndLeaseClosuresCanMutateActorState() async throws {
             try await withCluster { _, db in
                 let turns = try await Worker().work(db, on: "lock")
                 #expect(turns == 2)
             }
         }
 
-        @Test func leasesAndExpiry() async throws {
+        @Test func keysExpireByTTLOrLeaseAndWatchesReportWhy() async throws {
             try await withCluster { _, db in
                 let start = VikClient.Position(version: try await db.put("a", "", expires: .after(.seconds(100))))
                 try await db.put("a", "new", expires: .unchanged)
@@ -243,7 +243,7 @@ extension ProcessTests {
             }
         }
 
-        @Test func mutualTLS() async throws {
+        @Test func clientUsesMutualTLSAndRejectsAnUntrustedServer() async throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let (key, ca) = (directory.path + "/node.key", directory.path + "/ca.pem")

@@ -14,7 +14,7 @@ extension ProcessTests {
             #"{"if":[{"key":"bmV3","target":"exists","value":false}],"then":[{"op":"put","key":"bmV3","value":""}]}"#
 
         @Test(.enabled(if: earlier != nil, "VIK_OLD_VIKDB names a vikdb of an earlier commit"))
-        func nodeByNode() throws {
+        func rollingUpgradeStaysLinearizableAndThenRaisesTheLevel() throws {
             let earlier = try #require(Self.earlier)
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }

@@ -7,7 +7,7 @@ extension ProcessTests {
     /// `vikdb watch`, including while nodes fail and restart.
     @Suite struct WatchCommandTests {
         /// Watchers on every node see each write once, in order, however often the leader is killed.
-        @Test func nothingIsMissedWhenNodesGo() throws {
+        @Test func watchersSeeEachWriteOnceAcrossFailovers() throws {
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }
             try cluster.start()
@@ -59,7 +59,7 @@ extension ProcessTests {
         }
 
         /// Commits reach a follower's watchers without waiting for its next heartbeat.
-        @Test func followersTellAtOnce() throws {
+        @Test func followersNotifyWatchersBeforeTheNextHeartbeat() throws {
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }
             try cluster.start()
@@ -141,7 +141,7 @@ extension ProcessTests {
         }
 
         /// A node dies partway through sending the initial state. The next stream resends all of it.
-        @Test func aStateThatBreaksOffComesAgain() throws {
+        @Test func interruptedInitialStateIsResentInFull() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
             let node = single.process

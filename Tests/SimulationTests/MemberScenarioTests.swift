@@ -29,7 +29,7 @@ extension ScenarioTests {
         let new = try #require(simulation.awaitLeader(), "\(simulation.violation ?? "no leader")")
         #expect(isWritten(simulation.awaitOutcome(of: simulation.put("k", at: new))))
         for node in [away, added] {
-            guard case .answered? = simulation.awaitOutcome(of: simulation.get("k", at: node)) else {
+            guard case .served? = simulation.awaitOutcome(of: simulation.get("k", at: node)) else {
                 Issue.record("seed \(seed): node \(node) does not read")
                 continue
             }
@@ -135,7 +135,7 @@ extension ScenarioTests {
             }
             let last = simulation.get("k", at: leader)
             for read in reads + [last] {
-                guard case .answered? = simulation.awaitOutcome(of: read) else {
+                guard case .served? = simulation.awaitOutcome(of: read) else {
                     Issue.record(
                         "seed \(seed): a read of \(count) nodes ended as \(simulation.outcome(of: read) as Any)")
                     continue

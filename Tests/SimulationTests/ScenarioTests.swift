@@ -18,7 +18,7 @@ import VikWire
         return Simulation(profile, isPrinted: getenv("VIK_TRACE") != nil)
     }
 
-    func isWritten(_ outcome: Reply.Outcome?) -> Bool {
+    func isWritten(_ outcome: AnyOutcome?) -> Bool {
         if case .written? = outcome { true } else { false }
     }
 
@@ -73,7 +73,7 @@ import VikWire
         }
         #expect(simulation.core(of: old)?.isLeader == false, "a leader without a majority steps down")
         let unread = simulation.awaitOutcome(of: read, within: 10_000_000)
-        guard case .notAnswered(.noQuorum)? = unread else {
+        guard case .notServed(.noQuorum)? = unread else {
             Issue.record("seed \(seed): a read in a minority ended as \(String(describing: unread))")
             return
         }
@@ -191,7 +191,7 @@ import VikWire
             simulation.run(for: Self.electionTime / 4)
             simulation.run(within: 10 * Self.electionTime) { simulation.core(of: peer)?.commit == 6 }
             let read = simulation.awaitOutcome(of: simulation.get("k4", at: peer))
-            guard case .answered? = read else {
+            guard case .served? = read else {
                 Issue.record("seed \(seed): a restarted follower does not serve: \(String(describing: read))")
                 continue
             }

@@ -9,10 +9,6 @@ import VikTestSupport
 @Suite(.timeLimit(.minutes(1))) struct ClientFailureTests {
     private static let noLeader = PlayedNode.Reply.refusal("not_applied", code: "no_leader")
 
-    private func wait(until condition: () -> Bool) async throws {
-        while !condition() { try await Task.sleep(for: .milliseconds(5)) }
-    }
-
     @Test func retriesCarryTheSameIdempotencyKey() async throws {
         let node = try PlayedNode(level: 4) { _, number in number == 0 ? .hangUp : .ok }
         let db = VikClient([node.url])
@@ -23,7 +19,7 @@ import VikTestSupport
     }
 
     @Test(arguments: [(3, true), (4, false)])
-    func aWriteWithoutAKeyIsSentOnce(level: Int, usesKeys: Bool) async throws {
+    func writeWithoutAnIdempotencyKeyIsSentOnce(level: Int, usesKeys: Bool) async throws {
         let node = try PlayedNode(level: level) { _, _ in .hangUp }
         let db = VikClient([node.url, node.url], configuration: .init(usesIdempotencyKeys: usesKeys))
         let error = await #expect(throws: VikError.self) { try await db.put("a", "b") }
@@ -44,7 +40,7 @@ import VikTestSupport
         #expect(error?.outcome == .unknown && node.targets.count > 1)
     }
 
-    @Test func refusedAndUnsentWritesAreNotApplied() async throws {
+    @Test func rejectedAndUnsentWritesAreReportedAsNotApplied() async throws {
         let node = try PlayedNode(level: 4) { _, _ in Self.noLeader }
         for url in [node.url, "http://127.0.0.1:\(Ports.take())"] {
             let error = await #expect(throws: VikError.self) {
@@ -68,7 +64,7 @@ import VikTestSupport
             await #expect(throws: VikError.self) { try await db.get("a") }
         }
         #expect(time >= .milliseconds(250) && time < .seconds(2))
-        try await wait { node.openConnections == 0 }
+        try await eventually { node.openConnections == 0 }
     }
 
     @Test func aHungNodeIsNotTriedFirstAgain() async throws {
@@ -79,12 +75,12 @@ import VikTestSupport
     }
 
     /// A single endpoint may be a load balancer with one hung backend.
-    @Test func aSingleEndpointIsRetriedAfterSilence() async throws {
+    @Test func singleEndpointIsRetriedAfterAnAttemptTimesOut() async throws {
         let proxy = try PlayedNode(level: 4) { _, number in number == 0 ? .silence : .ok }
         #expect(try await VikClient([proxy.url], timeout: .seconds(2)).put("a", "b") == 7)
     }
 
-    @Test func aProxyWithoutItsNodeGetsNoWrite() async throws {
+    @Test func writeSkipsAProxyWhoseNodeIsDown() async throws {
         let proxy = try PlayedNode(level: 0) { _, _ in .text(.badGateway, "<html>") }
         let node = try PlayedNode(level: 4) { _, _ in .ok }
         #expect(try await VikClient([proxy.url, node.url]).put("a", "b") == 7)
@@ -92,18 +88,18 @@ import VikTestSupport
     }
 
     /// Whether a request is in flight or queued, cancelling it frees its place.
-    @Test func cancellation() async throws {
+    @Test func cancellingARequestFreesItsConnection() async throws {
         let node = try PlayedNode { path, _ in path.hasPrefix("/kv/Yg") ? .ok : .silence }
         let db = VikClient([node.url], timeout: .seconds(600), configuration: .init(maxConnections: 2))
         var tasks = (0..<10).map { _ in Task { _ = try await db.get("a") } }
         tasks.append(Task { for try await _ in db.watch(prefix: "a") {} })
-        try await wait { node.targets.count >= 3 }
+        try await eventually { node.targets.count >= 3 }
         let queued = await #expect(throws: VikError.self) { try await db.withTimeout(.milliseconds(100)).put("b", "") }
         #expect(queued?.outcome == .notApplied)
         #expect(node.targets.allSatisfy { !$0.hasPrefix("/kv/Yg") })
         for task in tasks { task.cancel() }
         for task in tasks { await #expect(throws: CancellationError.self) { try await task.value } }
-        try await wait { node.openConnections == 0 }
+        try await eventually { node.openConnections == 0 }
         #expect(try await db.get("b") != nil)
     }
 
@@ -117,7 +113,7 @@ import VikTestSupport
             #expect(node.targets.count == 1_000 && 1...4 ~= node.openConnections)
             extendLifetime(db)
         }
-        try await wait { node.openConnections == 0 }
+        try await eventually { node.openConnections == 0 }
     }
 
     @Test func lockWaitersThatNeverReachTheClusterFailTogether() async throws {
@@ -193,7 +189,7 @@ import VikTestSupport
         #expect(recorder.lines.all.withLock { $0 } == [broken.url])
     }
 
-    @Test func aTokenGoesToEndpointsOnly() async throws {
+    @Test func tokenIsSentOnlyToConfiguredEndpoints() async throws {
         let stranger = try PlayedNode { _, _ in .ok }
         let node = try PlayedNode { [target = stranger.target] _, number in number == 0 ? .redirect(target) : .ok }
         try await VikClient([node.url, node.url], configuration: .init(token: "app.secret\r\n")).put("a", "b")
@@ -205,12 +201,12 @@ import VikTestSupport
         [], [""], ["localhost"], ["ftp://localhost:1"], ["http://localhost:1/kv"], ["http://localhost:99999"],
         ["http://::1:1"], ["http://localhost:1,http://localhost:2"], ["http://me:secret@localhost:1"],
     ])
-    func invalidEndpoints(urls: [String]) async {
+    func invalidEndpointsAreRejectedWithoutRevealingPasswords(urls: [String]) async {
         let error = await #expect(throws: VikError.self) { try await VikClient(urls).get("a") }
         #expect(error?.code == .invalidConfiguration && error?.message.contains("secret") == false)
     }
 
-    @Test func endpointsAsPeopleTypeThem() async throws {
+    @Test func endpointsTolerateWhitespaceCaseAndAMissingScheme() async throws {
         let node = try PlayedNode { _, _ in .ok }
         let urls = [" \(node.url)/\r\n", node.url.uppercased(), "localhost:\(node.target.port)", "\u{FEFF}" + node.url]
         for url in urls { _ = try await VikClient([url]).get("a") }
@@ -219,7 +215,7 @@ import VikTestSupport
 
     /// A watch resumes after its last whole line, never inside the initial state, and never with the id of one cluster
     /// and the name of another.
-    @Test func whereAWatchResumes() async throws {
+    @Test func watchResumesAfterItsLastCompleteEvent() async throws {
         let streams = [
             [#"{"type":"created","id":5,"cluster":"a"}"#, #"{"type":"reset"}"#, ""],
             [

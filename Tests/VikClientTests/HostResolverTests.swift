@@ -23,7 +23,8 @@ import VikClient
         }
     }
 
-    @Test(arguments: ["fast.test", "127.0.0.1"]) func aSlowNameDoesNotHoldUpOtherEndpoints(host: String) async throws {
+    @Test(arguments: ["fast.test", "127.0.0.1"]) func slowDNSLookupDoesNotDelayOtherEndpoints(host: String) async throws
+    {
         let (node, names) = (try PlayedNode { _, _ in .ok }, NameServer())
         names.blocked.withLock { $0 = ["slow.test"] }
         defer { names.release.signal() }
@@ -35,7 +36,7 @@ import VikClient
         #expect(names.lookups.withLock { $0.count { $0 == "slow.test" } } == 1)
     }
 
-    @Test func aSlowNameIsBlamedForTheTimeout() async throws {
+    @Test func timeoutErrorNamesTheSlowDNSLookup() async throws {
         let names = NameServer()
         names.blocked.withLock { $0 = ["slow.test"] }
         defer { names.release.signal() }

@@ -32,7 +32,7 @@ import VikTestSupport
 
     /// A frozen node finds a buffered batch when it resumes. By then the client has retried it elsewhere and others may
     /// have overwritten the keys, so the node must not forward it.
-    @Test func whatASilentNodeHasIsNeverPassedOn() async throws {
+    @Test func writeThatMayBeRetriedElsewhereForbidsForwarding() async throws {
         let (frozen, leader) = (try PlayedNode { _, _ in .silence }, try PlayedNode { _, _ in .ok })
         #expect(try await client(frozen, leader).response(to: Self.batch).status == 200)
         #expect(frozen.targets == [Self.direct(Self.batch)] && leader.targets == [Self.direct(Self.batch)])
@@ -53,7 +53,7 @@ import VikTestSupport
 
     /// An announced address may be unreachable from the client, or belong to a different node.
     @Test(arguments: [true, false], [true, false])
-    func aLeaderOutOfReachGetsWritesByWayOfTheNode(announcesAddress: Bool, mayRepeat: Bool) async throws {
+    func writesAreForwardedIfTheLeaderIsUnreachable(announcesAddress: Bool, mayRepeat: Bool) async throws {
         let nowhere = try APITarget(url: "http://127.0.0.1:\(Ports.take())")
         let request = mayRepeat ? Self.batch : Self.put
         let follower = try PlayedNode { path, _ in
@@ -66,7 +66,7 @@ import VikTestSupport
     }
 
     /// A remote node may announce localhost. For the client that is a different machine, perhaps with its own cluster.
-    @Test func theLocalhostOfOthers() async throws {
+    @Test func redirectFromARemoteNodeToLocalhostIsNotFollowed() async throws {
         let stranger = try PlayedNode { _, _ in .ok }
         let target = stranger.target
         let follower = try PlayedNode { path, _ in path == Self.passedOn(Self.put) ? .ok : .redirect(target) }
@@ -78,14 +78,14 @@ import VikTestSupport
     }
 
     /// A single endpoint may be a proxy, so a request without a response may still be delivered.
-    @Test(arguments: [batch, put]) func silenceOfASingleEndpointIsFinal(request: APIRequest) async throws {
+    @Test(arguments: [batch, put]) func lostResponseFromASingleEndpointIsNotRetried(request: APIRequest) async throws {
         let proxy = try PlayedNode { _, _ in .hangUp }
         #expect(await Self.isUnknown { try await client(proxy).response(to: request) })
         #expect(proxy.targets == [Self.passedOn(request)])
     }
 
     /// Only a write that is safe to apply twice is retried. Both kinds are reported as having an unknown outcome.
-    @Test func silenceOfSeveral() async throws {
+    @Test func lostResponseIsRetriedOnlyForIdempotentWrites() async throws {
         let node = try PlayedNode { _, number in number == 0 ? .hangUp : .refusal("not_applied", code: "no_leader") }
         #expect(await Self.isUnknown { try await client(node, node, patience: 100).response(to: Self.batch) })
         #expect(node.targets.count >= 2)
@@ -100,7 +100,7 @@ import VikTestSupport
 
     /// A write that was not applied is retried. After an unknown outcome, it is retried only if it is safe to apply
     /// twice and went directly to a leader, since a forwarded write may still be in flight.
-    @Test func whatIsRepeatedAfterAnAnswer() async throws {
+    @Test func failedWriteIsRetriedOnlyIfNotAppliedOrSafeToRetry() async throws {
         for (outcome, endpoints, request, status) in [
             ("not_applied", 1, Self.batch, 200), ("not_applied", 1, Self.put, 200), ("not_applied", 2, Self.put, 200),
             ("unknown", 1, Self.batch, 503), ("unknown", 2, Self.batch, 200), ("unknown", 2, Self.put, 503),
@@ -115,14 +115,14 @@ import VikTestSupport
 
     /// A stopping node, like some proxies, closes the connection after responding to the probe. The write must use a
     /// new connection, or it would count as lost.
-    @Test func aConnectionThatEndsBehindTheProbe() async throws {
+    @Test func writeReconnectsIfTheConnectionClosesAfterTheProbe() async throws {
         let node = try PlayedNode(endsProbes: true) { _, _ in .ok }
         for _ in 0..<2 { #expect(try await client(node).response(to: Self.put).status == 200) }
         #expect(node.targets == [Self.put, Self.put].map(Self.passedOn))
     }
 
     /// Each page of a range deletion carries the parameters of the previous request.
-    @Test func otherParametersStay() async throws {
+    @Test func settingTheForwardParameterPreservesOtherParameters() async throws {
         let node = try PlayedNode { _, _ in .ok }
         let request = Self.request(.delete, "/kv/range?prefix=YQ&forward=false&encoding=base64", mayRepeat: false)
         _ = try await client(node).response(to: request)

@@ -3,7 +3,7 @@ import VikLint
 
 /// The `make lint` rules for layers, files and documents: this repository passes them, and each detects a violation.
 struct LayeringTests {
-    @Test func theRepositoryKeepsItsRules() throws {
+    @Test func repositoryPassesItsLintRules() throws {
         for finding in try SourceTree().findings() { Issue.record("\(finding)") }
     }
 
@@ -29,7 +29,7 @@ struct LayeringTests {
 
     private func messages(_ findings: [Finding]) -> [String] { findings.map(\.message).sorted() }
 
-    @Test func whatIsAllowedAndUsedIsFine() {
+    @Test func permittedDependenciesProduceNoFindings() {
         #expect(layers.findings(in: sources) == [])
     }
 
@@ -41,13 +41,13 @@ struct LayeringTests {
         ("Node/Start/Start.swift", "let manifest: Manifest", "Node may not use Manifest"),
         ("Extras/Extra.swift", "", "Extras is no layer: add it to Tests/VikLint/LayerRules.swift"),
     ])
-    func aFileThatBreaksItsLayerIsFound(path: String, text: String, message: String) {
+    func forbiddenDependencyIsReported(path: String, text: String, message: String) {
         let findings = layers.findings(in: sources + [Self.source(path, "struct Added {}\n" + text)])
         #expect(messages(findings) == [message])
         #expect(findings.first?.path == "Sources/VikDB/" + path)
     }
 
-    @Test func commentsAndTextNameNothing() {
+    @Test func commentsAndStringLiteralsAreNotDependencies() {
         let text = """
             /// As a Node has it.
             let text = "Node" + #"Node \\(Node) "Node"# // Node
@@ -58,7 +58,7 @@ struct LayeringTests {
         #expect(layers.findings(in: sources + [Self.source("Engine/Text.swift", text)]) == [])
     }
 
-    @Test func whatALayerMayAndDoesNotIsFound() {
+    @Test func unusedLayerRuleIsReported() {
         #expect(
             messages(layers.findings(in: Array(sources.dropFirst()))) == [
                 "Engine may import Glibc, and does not", "Node may use Engine, and does not",
@@ -69,7 +69,7 @@ struct LayeringTests {
             ])
     }
 
-    @Test func layersThatUseEachOtherAreFound() {
+    @Test func cycleBetweenLayersIsReported() {
         let layers = LayerRules([
             Layer("Engine", imports: [], uses: ["Gateway"]), Layer("Node", imports: [], uses: ["Engine"]),
             Layer("Gateway", imports: [], uses: ["Node"]),
@@ -87,7 +87,7 @@ struct LayeringTests {
         source("Engine/Other.swift", "struct Other { let table: Table }"),
     ]
 
-    @Test func aCircleOfThreeFilesIsFound() {
+    @Test func cycleOfThreeFilesIsReported() {
         #expect(
             messages(CircleRules(allowed: []).findings(in: circle)) == [
                 "Block and files that it needs need it: Block: Cursor; Cursor: Table; Table: Block"
@@ -95,7 +95,7 @@ struct LayeringTests {
         #expect(CircleRules(allowed: []).findings(in: Array(circle.dropFirst())) == [])
     }
 
-    @Test func anAllowedCircleMayOnlyShrink() {
+    @Test func allowedCycleMustMatchItsListedFiles() {
         let allowed = CircleRules(allowed: [AllowedCircle("Engine", "Block Cursor Table", because: "a test")])
         #expect(allowed.findings(in: circle) == [])
         #expect(allowed.findings(in: Array(circle.dropFirst())).count == 3)
@@ -103,7 +103,7 @@ struct LayeringTests {
         #expect(messages(allowed.findings(in: grown)).first?.hasPrefix("Other and files that it needs") == true)
     }
 
-    @Test func aNameThatTwoFilesDeclareIsFound() {
+    @Test func typeNameDeclaredInTwoFilesIsReported() {
         let sources = [
             Self.source("Node/A.swift", "enum Role {}"), Self.source("Raft/B.swift", "\nfinal class Role {}"),
         ]
@@ -130,7 +130,7 @@ struct LayeringTests {
         }
     }
 
-    @Test func metricsAndTheirPageAgree() {
+    @Test func mismatchBetweenMetricsAndTheirDocumentationIsReported() {
         #expect(findings([:]) == [])
         #expect(
             findings(["docs/metrics.md": "# Metrics\n`vikdb_lag`"]) == [
@@ -138,7 +138,7 @@ struct LayeringTests {
             ])
     }
 
-    @Test func invariantsThatAreNamedExist() {
+    @Test func referenceToAMissingInvariantIsReported() {
         #expect(
             findings([
                 "Sources/VikDB/Raft/Log.swift": "/// Keeps invariants 1, 2 and 3, and invariant\n/// 4.",
@@ -149,7 +149,7 @@ struct LayeringTests {
             ])
     }
 
-    @Test func linksLeadSomewhere() {
+    @Test func brokenLinksAreReported() {
         let page = """
             # A `title`, with (marks)
             [here](#a-title-with-marks), [there](invariants.md#1-first), [out](https://example.com), `[code](none)`
@@ -164,7 +164,7 @@ struct LayeringTests {
             ])
     }
 
-    @Test func longLinesAreFound() {
+    @Test func longLinesAreReported() {
         let text = String(repeating: "ä", count: 121)
         let tree = SourceTree([
             RepositoryFile(path: "a.swift", text: "// \(text.dropLast(4))\n// \(text)"),

@@ -33,45 +33,48 @@ package struct LayerRules {
 
     package static let vikDB = LayerRules([
         Layer(
-            "Storage",
+            "Platform",
             imports: ["CVikLinux", "Dispatch", "Glibc", "NIOCore", "VikWire", "DequeModule", "Synchronization"]),
         Layer("Sockets", imports: ["Glibc", "Logging", "NIOCore", "Synchronization"], usesEventLoops: true),
         Layer(
             "Security", imports: ["CVikOpenSSL", "Glibc", "NIOCore", "NIOSSL", "NIOTLS", "VikWire", "Synchronization"],
-            usesEventLoops: true),
+            // Uses Platform only to decode text files.
+            uses: ["Platform"], avoids: ["FileSystem", "PosixFileSystem", "StoreIdentity"], usesEventLoops: true),
         Layer("Raft", imports: ["NIOCore", "VikWire", "DequeModule"]),
-        Layer("Log", imports: ["Glibc", "NIOCore", "VikWire", "Synchronization"], uses: ["Storage"]),
+        Layer("Log", imports: ["Glibc", "NIOCore", "VikWire", "Synchronization"], uses: ["Platform"]),
         Layer(
             "Engine", imports: ["CVikLinux", "Glibc", "NIOCore", "VikWire", "Atomics", "Synchronization"],
-            uses: ["Storage"]),
+            uses: ["Platform"]),
         Layer(
             "Transport",
             imports: ["Glibc", "Logging", "NIOCore", "NIOPosix", "VikWire", "Synchronization"],
-            // Uses Storage only for its threads.
-            uses: ["Storage", "Sockets", "Security"], avoids: ["FileSystem", "PosixFileSystem", "StoreIdentity"],
+            // Uses Platform only for its threads.
+            uses: ["Platform", "Sockets", "Security"], avoids: ["FileSystem", "PosixFileSystem", "StoreIdentity"],
             usesEventLoops: true),
         Layer(
             "Node", imports: ["Logging", "NIOCore", "VikWire", "DequeModule", "Synchronization"],
-            uses: ["Raft", "Log", "Engine", "Storage"]),
+            uses: ["Raft", "Log", "Engine", "Platform"]),
         Layer(
-            "Restoration", imports: ["NIOCore", "VikWire"], uses: ["Storage", "Log", "Engine", "Node"]),
+            "Restoration", imports: ["NIOCore", "VikWire"], uses: ["Platform", "Log", "Engine", "Node"]),
         Layer(
-            "Inspection", imports: ["NIOCore", "VikWire"], uses: ["Storage", "Log", "Engine", "Node", "Restoration"]),
+            "Inspection", imports: ["NIOCore", "VikWire"], uses: ["Platform", "Log", "Engine", "Node", "Restoration"]),
         Layer(
             "Gateway",
             imports: [
                 "CVikDocuments", "Glibc", "Logging", "NIOCore", "NIOPosix", "NIOHTTP1", "VikWire", "Synchronization",
             ],
-            // Uses Storage only to write log lines.
-            uses: ["Node", "Sockets", "Security", "Storage"],
+            // Uses Platform only to write log lines.
+            uses: ["Node", "Sockets", "Security", "Platform"],
             avoids: [
                 "NodeShell", "NodeInput", "NodeInbox", "RecoveredNode", "FileSystem", "PosixFileSystem",
                 "StoreIdentity",
             ],
             usesEventLoops: true),
+        // Uses Gateway for its JSON, its Base64 and its limits.
+        Layer("Export", imports: ["NIOCore", "VikWire"], uses: ["Gateway"]),
         Layer(
             "Server", imports: ["Dispatch", "Glibc", "Logging", "NIOCore", "NIOPosix", "VikWire", "Synchronization"],
-            uses: ["Storage", "Log", "Engine", "Security", "Transport", "Node", "Gateway"],
+            uses: ["Platform", "Log", "Engine", "Security", "Transport", "Node", "Gateway"],
             usesEventLoops: true),
     ])
 
@@ -141,8 +144,12 @@ extension Layer {
 }
 
 extension SwiftSource {
-    /// The folder below `Sources/VikDB`, however deep the file is in it.
-    var layer: String { folders.count > 2 ? String(folders[2]) : "" }
+    /// The folder below `Sources/VikDB`, however deep the file is in it. The state machine extends the engine's types,
+    /// so the two are one layer.
+    var layer: String {
+        guard folders.count > 2 else { return "" }
+        return folders[2] == "StateMachine" ? "Engine" : String(folders[2])
+    }
 
     func finding(_ line: Int, _ message: String) -> Finding { Finding(path: path, line: line, message: message) }
 }

@@ -43,7 +43,7 @@ package struct ClusterModel {
     package init(of engine: Engine) throws {
         let reader = engine.snapshotReader()
         var records = SnapshotRecords(of: reader.index)
-        var firstRuns: [[UInt8]: FirstRun] = [:]
+        var firstRuns: [[UInt8]: IdempotencyRecord] = [:]
         while let chunk = try reader.next(targetBytes: 1 << 20) {
             let outcome: Result<Void, SnapshotError> = chunk.withUnsafeReadableBytes { bytes in
                 Result { () throws(SnapshotError) in
@@ -61,7 +61,7 @@ package struct ClusterModel {
                             leases[id] = Lease(
                                 milliseconds: lease.milliseconds, deadline: lease.deadline,
                                 listed: lease.listedDeadline)
-                        case .firstRun(let key): firstRuns[key] = FirstRun(value)!
+                        case .firstRun(let key): firstRuns[key] = IdempotencyRecord(value)!
                         case .idempotencyKey(let index):
                             let known = RememberedKey(value)!
                             let run = firstRuns[known.key]!

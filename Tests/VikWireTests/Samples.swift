@@ -127,11 +127,11 @@ enum Samples {
         (
             "member-question",
             .memberQuestion(
-                MemberQuestion(
+                PeerRequest(
                     id: 0x1122_3344_5566_7788,
                     .change(.setMember(nodeName: "node4", address: "10.0.0.4:8081", becomesVoter: true))))
         ),
-        ("member-answer", .memberAnswer(MemberAnswer(id: 0x1122_3344_5566_7788, .notChanged(.noSuchMember("node4"))))),
+        ("member-answer", .memberAnswer(PeerReply(id: 0x1122_3344_5566_7788, .notChanged(.noSuchMember("node4"))))),
         (
             "snapshot-offer",
             .snapshotOffer(

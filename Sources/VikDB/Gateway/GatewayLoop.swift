@@ -3,22 +3,30 @@ import NIOCore
 import VikWire
 
 /// The gateway's state on one event loop: connections, request tokens and the clock for timeouts. Bound to that loop,
-/// except for ``deliver(_:)``, which the node calls from its own threads.
+/// except for its reply sinks, which the node calls from its own threads.
 ///
 /// A token is a connection's slot and that slot's generation, which changes with each request, with its reply, and when
 /// the connection closes. A reply that comes too late finds another generation and is dropped.
 ///
-/// `@unchecked Sendable`: `deliver` touches only immutable state; everything else runs on `eventLoop`, as preconditions
+/// `@unchecked Sendable`: the sinks touch only immutable state; everything else runs on `eventLoop`, as preconditions
 /// check.
-package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
+package final class GatewayLoop: RequestHost, @unchecked Sendable {
     private struct Slot {
         var connection: HTTPConnection?
         var seat: ConnectionBudget.Seat?
         var generation: UInt64 = 0
         /// The generation at the last ``GatewayLoop/renewSeats()``.
         var renewedGeneration: UInt64 = 0
-        /// A queued page read.
-        var page: (query: Query, options: ReadOptions)?
+        /// Sends a large read that waits in the page queue.
+        var sendPage: (() -> Void)?
+    }
+
+    private struct Sinks {
+        let writes: ReplySink<WriteOutcome>
+        let reads: ReplySink<ReadOutcome>
+        let changes: ReplySink<AdminOutcome>
+        let reports: ReplySink<ReportOutcome>
+        let backups: ReplySink<BackupOutcome>
     }
 
     let eventLoop: any EventLoop
@@ -67,8 +75,10 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
     private static let maxBusyNanoseconds: UInt64 = 5_000_000
     /// Spent since the last round.
     private var busyNanoseconds: UInt64 = 0
-    /// Replies deferred to the next round, and when the node delivered them.
-    private var heldReplies = CircularBuffer<(replies: ArraySlice<Reply>, since: UInt64)>()
+    /// Each handles replies that were deferred to the next round.
+    private var heldReplies = CircularBuffer<() -> Void>()
+    /// They retain this loop, so it lets go of them when it has stopped.
+    private var storedSinks: Sinks?
 
     /// Set when this loop stops. Succeeds once its last connection is closed.
     private var drained: EventLoopPromise<Void>?
@@ -116,8 +126,8 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
         guard slowReaders.isDue("", at: now) else { return }
         logger.warning(
             """
-            a client was cut off before it had its answer, because it takes less than \
-            \(GatewayOptions.minTransferRate) bytes a second: let it read on, or ask for less at a time
+            disconnected a slow client that read its response at less than \(GatewayOptions.minTransferRate) bytes a \
+            second: it should read faster, or request less at a time
             """, metadata: ["address": "\(address?.ipAddress ?? "unknown")"])
     }
 
@@ -126,27 +136,55 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
         slowRequests?.note(timer, method, endpoint, status)
     }
 
-    package func deliver(_ replies: [Reply]) {
-        let delivery = nanoseconds
-        eventLoop.execute { [self] in complete(replies[...], since: delivery) }
+    private var sinks: Sinks {
+        if let storedSinks { return storedSinks }
+        let sinks = Sinks(
+            writes: sink { [self] reply in
+                connection(awaiting: reply.token)?.complete(reply)
+                return if case .written = reply.outcome { true } else { false }
+            }, reads: sink { $0.complete($1) }, changes: sink { $0.complete($1) }, reports: sink { $0.complete($1) },
+            backups: sink { [self] reply in
+                if let connection = connection(awaiting: reply.token) {
+                    connection.complete(reply.outcome)
+                } else if case .part(let part, _) = reply.outcome {
+                    // The client is gone, but the node still holds the state it was streaming.
+                    service.abandonBackup(part.id)
+                }
+                return false
+            })
+        storedSinks = sinks
+        return sinks
+    }
+
+    private func sink<Outcome>(_ complete: @escaping @Sendable (HTTPConnection, Outcome) -> Void) -> ReplySink<Outcome>
+    {
+        sink { [self] reply in
+            if let connection = connection(awaiting: reply.token) { complete(connection, reply.outcome) }
+            return false
+        }
+    }
+
+    /// - Parameter handle: called on this loop. Returns whether the reply was for a successful write.
+    private func sink<Outcome>(_ handle: @escaping @Sendable (Reply<Outcome>) -> Bool) -> ReplySink<Outcome> {
+        ReplySink { [self] replies in
+            let delivery = nanoseconds
+            eventLoop.execute { [self] in complete(replies[...], since: delivery, handle) }
+        }
     }
 
     /// Sends responses in the order of the replies. When the time budget runs out, defers the rest to the next round.
-    private func complete(_ replies: ArraySlice<Reply>, since delivery: UInt64) {
+    private func complete<Outcome>(
+        _ replies: ArraySlice<Reply<Outcome>>, since delivery: UInt64, _ handle: @escaping (Reply<Outcome>) -> Bool
+    ) {
         let (start, before) = (nanoseconds, busyNanoseconds)
         var writes = 0
         for (position, reply) in zip(replies.indices, replies) {
             guard busyNanoseconds < Self.maxBusyNanoseconds else {
-                heldReplies.append((replies[position...], delivery))
+                heldReplies.append { [self] in complete(replies[position...], since: delivery, handle) }
                 scheduleRound()
                 break
             }
-            complete(reply)
-            if case .written = reply.outcome {
-                writes += 1
-            } else {
-                busyNanoseconds = before + nanoseconds - start
-            }
+            if handle(reply) { writes += 1 } else { busyNanoseconds = before + nanoseconds - start }
         }
         let end = nanoseconds
         busyNanoseconds = before + end - start
@@ -156,15 +194,12 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
         service.handOver()
     }
 
-    private func complete(_ reply: Reply) {
-        pages.end(reply.token)
-        guard let slot = slot(of: reply.token) else {
-            // The client is gone, but the node still holds the state it was streaming.
-            if case .answered(.part(let part), _) = reply.outcome { abandonStream(part.id) }
-            return
-        }
+    /// Uses up a token. Returns nil if its request is no longer in progress.
+    private func connection(awaiting token: UInt64) -> HTTPConnection? {
+        pages.end(token)
+        guard let slot = slot(of: token) else { return nil }
         slots[slot].generation += 1
-        slots[slot].connection?.complete(reply)
+        return slots[slot].connection
     }
 
     /// Nil: the request with this token is no longer in progress.
@@ -195,7 +230,7 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
         let slot = freeSlots.last ?? slots.count
         let seat = ConnectionBudget.Seat(of: source) { [self] seat in
             eventLoop.execute { [self] in
-                if slots[slot].seat == seat { slots[slot].connection?.makeWay() }
+                if slots[slot].seat == seat { slots[slot].connection?.evict() }
             }
         }
         guard let place = budget.take(seat, isAdmin: isAdmin) else { return nil }
@@ -237,82 +272,72 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
 
     // MARK: The node
 
-    /// Proposes a write for the connection at `slot`.
-    func write(_ proposal: Proposal, slot: Int) {
-        service.write(proposal, for: nextCaller(slot: slot))
+    /// Hands a request's step to the node, whose reply goes to the connection at `slot`.
+    func submit(_ step: RequestStep, slot: Int) throws(HTTPFailure) {
+        switch step {
+        case .respond: break
+        case .write(let proposal, _): service.write(proposal, for: Caller(sinks.writes, token: nextToken(slot: slot)))
+        case .query(let query, let options, isLarge: false, _):
+            service.read(query, options, for: Caller(sinks.reads, token: nextToken(slot: slot)))
+        case .query(let query, let options, isLarge: true, _):
+            sendInTurn(sinks.reads, slot: slot) { [service] in service.read(query, options, for: $0) }
+        case .administer(let request, let forwards, _):
+            service.administer(request, forwards: forwards, for: Caller(sinks.changes, token: nextToken(slot: slot)))
+        case .report(let subject, let nodeName, _):
+            service.report(subject, of: nodeName, for: Caller(sinks.reports, token: nextToken(slot: slot)))
+        case .backUp(let options, _): backUp(.begin(options), slot: slot)
+        case .watch(let request, _, _):
+            guard let connection = slots[slot].connection else { return }
+            try feed.add(request, for: connection, slot: slot, of: source(of: slot))
+            connection.waitsForOthers()
+        }
+    }
+
+    func backUp(_ step: BackupStep, slot: Int) {
+        sendInTurn(sinks.backups, slot: slot) { [service] in service.backUp(step, for: $0) }
     }
 
     /// Retries a write after a pause, unless the client has left by then, as it may if the node was suspended.
     ///
-    /// - Parameter firstSentAt: the tick of the first attempt, whose deadline applies.
     /// - Returns: false if there is no time left, or no room to hold the write.
-    func repeatWrite(_ proposal: Proposal, slot: Int, in pause: TimeAmount, firstSentAt: UInt64) -> Bool {
-        let left = options.commitTimeout - Self.tick * (now - firstSentAt)
-        guard left > pause else { return false }
+    func schedule(_ retry: WriteRetries.Retry, slot: Int) -> Bool {
+        let (proposal, left) = (retry.proposal, options.commitTimeout - Self.tick * (now - retry.firstSentAt))
+        guard left > retry.pause else { return false }
         guard proposal.bytes < GatewayOptions.countedBodyBytes || collect(proposal.bytes, slot: slot) else {
             return false
         }
         let token = nextToken(slot: slot)
-        eventLoop.assumeIsolated().scheduleTask(in: pause) { [self] in
+        eventLoop.assumeIsolated().scheduleTask(in: retry.pause) { [self] in
             guard let slot = self.slot(of: token) else { return }
             releaseBody(slot: slot)
             if slots[slot].connection?.hasGivenUp == false {
-                service.write(proposal, for: Caller(self, token: token))
-                eventLoop.assumeIsolated().scheduleTask(in: left - pause) { [self] in
-                    complete(Reply(token: token, outcome: .unknown(.timedOut)))
+                service.write(proposal, for: Caller(sinks.writes, token: token))
+                eventLoop.assumeIsolated().scheduleTask(in: left - retry.pause) { [self] in
+                    connection(awaiting: token)?.complete(Reply(token: token, outcome: .unknown(.timedOut)))
                 }
             } else {
-                complete(Reply(token: token, outcome: .notApplied(.notLeader(leader: nil))))
+                connection(awaiting: token)?.complete(
+                    Reply(token: token, outcome: .notApplied(.notLeader(leader: nil))))
             }
         }
         return true
     }
 
-    func read(_ query: Query, _ options: ReadOptions, slot: Int) {
-        switch query {
-        case .range, .pinned, .decide, .stream, .lease, .leases, .listing: readInTurn(query, options, slot: slot)
-        case .get, .stateHash, .changes: service.read(query, options, for: nextCaller(slot: slot))
-        }
-    }
-
-    /// Reads something that may be large, once the ``PageQueue`` admits it.
-    func readInTurn(_ query: Query, _ options: ReadOptions, slot: Int) {
-        let token = nextToken(slot: slot)
-        if pages.admit(token, of: source(of: slot)) {
-            service.read(query, options, for: Caller(self, token: token))
+    /// Sends a request whose reply may be large, once the ``PageQueue`` admits it.
+    private func sendInTurn<Outcome>(_ sink: ReplySink<Outcome>, slot: Int, _ send: @escaping (Caller<Outcome>) -> Void)
+    {
+        let caller = Caller(sink, token: nextToken(slot: slot))
+        if pages.admit(caller.token, of: source(of: slot)) {
+            send(caller)
         } else {
-            slots[slot].page = (query, options)
+            slots[slot].sendPage = { send(caller) }
         }
-    }
-
-    /// Lets the node release a state that no client reads any more.
-    func abandonStream(_ id: UInt64) {
-        service.read(.stream(.abandon(id)), .stale, for: Caller(Nobody(), token: 0))
-    }
-
-    func watch(_ request: WatchRequest, slot: Int) throws(HTTPFailure) {
-        guard let connection = slots[slot].connection else { return }
-        try feed.add(request, for: connection, slot: slot, of: source(of: slot))
-        connection.waitsForOthers()
     }
 
     private func readWaitingPages() {
         while let token = pages.next() {
-            if let slot = slot(of: token), let page = slots[slot].page {
-                slots[slot].page = nil
-                service.read(page.query, page.options, for: Caller(self, token: token))
-            } else {
-                pages.end(token)
-            }
+            if let slot = slot(of: token), let send = slots[slot].sendPage.take() { send() } else { pages.end(token) }
         }
-    }
-
-    func administer(_ request: AdminRequest, passesOn: Bool, slot: Int) {
-        service.administer(request, passesOn: passesOn, for: nextCaller(slot: slot))
-    }
-
-    func ask(_ subject: MemberQuestion.Subject, of nodeName: String, slot: Int) {
-        service.ask(subject, of: nodeName, for: nextCaller(slot: slot))
     }
 
     /// Returns the token for the next request on `slot`, and invalidates the slot's earlier tokens.
@@ -321,13 +346,11 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
         return slots[slot].generation << Self.slotBits | UInt64(slot)
     }
 
-    private func nextCaller(slot: Int) -> Caller { Caller(self, token: nextToken(slot: slot)) }
-
     /// Drops any future reply to the request in progress on `slot`, and cancels its pending retry or watch.
     func voidToken(slot: Int) {
         feed.remove(slot)
         slots[slot].generation += 1
-        slots[slot].page = nil
+        slots[slot].sendPage = nil
         releaseBody(slot: slot)
     }
 
@@ -340,7 +363,7 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
     /// Reserves `count` more bytes for the body arriving at `slot`. Returns false if there is no room.
     func collect(_ count: Int, slot: Int) -> Bool {
         guard let displaced = bodies.take(count, for: slot, of: source(of: slot)) else { return false }
-        for slot in displaced { slots[slot].connection?.giveUpBody() }
+        for slot in displaced { slots[slot].connection?.evictBody() }
         return true
     }
 
@@ -374,7 +397,7 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
             busyNanoseconds = 0
             let replies = heldReplies
             heldReplies = []
-            for (replies, delivery) in replies { complete(replies, since: delivery) }
+            for complete in replies { complete() }
             let start = nanoseconds
             for _ in 0..<min(turns.count, Self.maxTurns) {
                 turns.removeFirst().takeTurn()
@@ -423,30 +446,7 @@ package final class GatewayLoop: ReplySink, RequestHost, @unchecked Sendable {
     private func finishStoppingIfDrained() {
         guard let drained, connectionCount == 0 else { return }
         sweeper?.cancel()
+        storedSinks = nil
         drained.succeed()
-    }
-}
-
-/// For replies that no client waits for.
-private final class Nobody: ReplySink {
-    func deliver(_ replies: [Reply]) {}
-}
-
-extension HTTPExchange.Times {
-    /// - Parameter tick: the length of a tick.
-    init(_ options: GatewayOptions, tick: TimeAmount) {
-        /// The number of ticks after which `time` is certain to have elapsed.
-        func ticks(_ time: TimeAmount) -> UInt64 {
-            UInt64(max(0, time.nanoseconds) / tick.nanoseconds) + 2
-        }
-        self.init(
-            head: ticks(options.headerTimeout), reservedHead: ticks(options.reservedHeadTimeout),
-            idle: ticks(options.idleTimeout), body: ticks(options.bodyTimeout), answer: ticks(options.answerTimeout),
-            longAnswer: ticks(options.longAnswerTimeout), write: ticks(options.writeTimeout),
-            transfer: ticks(options.maxTransferTime), linger: ticks(options.lingerTimeout),
-            farewell: ticks(options.farewellTimeout),
-            rate: TransferRate(
-                bytesPerTick: GatewayOptions.minTransferRate * Int(tick.nanoseconds / 1_000_000) / 1_000,
-                maxPause: ticks(options.maxTransferPause)))
     }
 }

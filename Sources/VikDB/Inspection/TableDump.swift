@@ -115,7 +115,7 @@ extension FileDump {
         case .clock: ClusterClock(value).map { "put \($0.time) ms" }
         case .lease:
             LeaseRecord(value).map { "put \($0.milliseconds) ms to live, ends at \($0.deadline) ms" }
-        case .firstRun: FirstRun(value).map { "put entry \($0.index)" }
+        case .firstRun: IdempotencyRecord(value).map { "put entry \($0.index)" }
         case .idempotencyKey: RememberedKey(value).map { "put \(quoted($0.key)), at \($0.time) ms" }
         case .idempotencyMemory:
             IdempotencyMemory(value).map { "put \($0.count) keys, none up to entry \($0.forgotten)" }

@@ -5,8 +5,10 @@ import VikWire
 package enum NodeInput: Sendable {
     /// One tick of ``NodeOptions/tickMilliseconds`` passed.
     case tick
-    case write(Proposal, Caller)
-    case read(Query, ReadOptions, Caller)
+    case write(Proposal, Caller<WriteOutcome>)
+    case read(Query, ReadOptions, Caller<ReadOutcome>)
+    case backUp(BackupStep, Caller<BackupOutcome>)
+    case abandonBackup(UInt64)
     /// A message from a member, with the store that it presented in the handshake.
     case message(Message, from: MemberID, store: StoreID)
     /// An outbound connection completed its handshake.
@@ -45,17 +47,17 @@ package enum NodeInput: Sendable {
     case snapshotProgress(MemberID, transfer: UInt64, SendingProgress)
     case snapshotInstallation(InstallationProgress)
     /// The snapshot lane hashed part of the state for a read. The hash comes with the last part.
-    case stateHashed(StateHasher, UInt64?, Caller)
+    case stateHashed(StateHasher, UInt64?, Caller<ReadOutcome>)
     /// The snapshot lane produced the last part of a backup.
-    case backupEnded(StreamPart, index: LogIndex, Caller)
-    /// An operator's request. `passesOn` is whether this node may forward it to the leader.
-    case administer(AdminRequest, passesOn: Bool, Caller)
-    /// A client's question to the member with this name.
-    case ask(MemberQuestion.Subject, of: String, Caller)
+    case backupEnded(BackupPart, index: LogIndex, Caller<BackupOutcome>)
+    /// An operator's request. `forwards` is whether this node may forward it to the leader.
+    case administer(AdminRequest, forwards: Bool, Caller<AdminOutcome>)
+    /// A client's request for the status or metrics of the member with this name.
+    case report(PeerRequest.Subject, of: String, Caller<ReportOutcome>)
     /// The outcomes of writes that another member forwarded to this node.
-    case repliedToForwarded(MemberID, [Reply])
+    case forwardedWritesEnded(MemberID, [Reply<WriteOutcome>])
     /// The outcomes of cluster changes that another member forwarded to this node.
-    case repliedToQuestions(MemberID, [Reply])
+    case forwardedChangesEnded(MemberID, [Reply<AdminOutcome>])
     /// Transfer leadership before a stop.
     case transferLeadership
     case backgroundDone(BackgroundOutcome)
@@ -148,20 +150,5 @@ struct NodeLanes: Sendable {
     /// Posts an additional input from within a job.
     func post(_ input: NodeInput) {
         inbox.post(input)
-    }
-}
-
-/// Posts the replies to another member's forwarded requests back to the node's loop. Callable from any thread.
-final class MemberSink: ReplySink {
-    private let lanes: NodeLanes
-    private let input: @Sendable ([Reply]) -> NodeInput
-
-    init(_ lanes: NodeLanes, input: @escaping @Sendable ([Reply]) -> NodeInput) {
-        self.lanes = lanes
-        self.input = input
-    }
-
-    func deliver(_ replies: [Reply]) {
-        lanes.post(input(replies))
     }
 }

@@ -24,11 +24,11 @@ extension NodeShell {
     private func mayForward(_ proposal: Proposal) -> Bool { level >= .transactions && level.allows(proposal) }
 
     func refusalOfForwarding(_ proposal: Proposal) -> Refusal? {
-        if phase != .running { return .notReady(Self.stopping) }
+        if phase != .running { return .stopping }
         return forwarded.count < options.maxWaitingWrites && forwarded.hasRoom(for: proposal) ? nil : .overloaded
     }
 
-    func forward(_ proposal: Proposal, to leader: MemberID, _ caller: Caller) {
+    func forward(_ proposal: Proposal, to leader: MemberID, _ caller: Caller<WriteOutcome>) {
         if let refusal = refusalOfForwarding(proposal) {
             return replies.append(.notApplied(refusal), to: caller)
         }
@@ -43,7 +43,7 @@ extension NodeShell {
     }
 
     func receive(_ reply: ForwardedReply, from member: MemberID) {
-        let outcome: Reply.Outcome =
+        let outcome: WriteOutcome =
             switch reply.outcome {
             case .applied(let index): .written(version: index, result: .applied(operations: 0))
             case .decided(let index, let decision, let reads):
@@ -80,7 +80,7 @@ extension NodeShell {
         admitWrite(proposal, caller)
     }
 
-    func reply(_ replies: [Reply], toForwardedBy member: MemberID) {
+    func reply(_ replies: [Reply<WriteOutcome>], toForwardedBy member: MemberID) {
         for reply in replies {
             let outcome: ForwardedReply.Outcome =
                 switch reply.outcome {
@@ -89,7 +89,7 @@ extension NodeShell {
                     .decided(index, decision.withoutKeys, reads)
                 case .written(let index, .leased(let outcome)): .leased(index, outcome)
                 case .notApplied(let refusal): .notApplied(ForwardedReply.Refusal(refusal))
-                case .unknown, .answered, .notAnswered, .administered, .notAdministered, .told: .unknown
+                case .unknown: .unknown
                 }
             peers.send(.forwardedReply(ForwardedReply(id: reply.token, outcome: outcome)), to: member)
         }

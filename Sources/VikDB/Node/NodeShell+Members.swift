@@ -4,26 +4,26 @@ import VikWire
 extension NodeShell {
     // MARK: Operators' requests
 
-    /// - Parameter passesOn: whether the request may be forwarded if another node is the leader.
-    func administer(_ request: AdminRequest, passesOn: Bool, _ caller: Caller) {
+    /// - Parameter forwards: whether the request may be forwarded if another node is the leader.
+    func administer(_ request: AdminRequest, forwards: Bool, _ caller: Caller<AdminOutcome>) {
         func refuse(_ refusal: AdminRefusal) {
-            replies.append(.notAdministered(refusal), to: caller)
+            replies.append(.notChanged(refusal), to: caller)
         }
         func wait(for goal: MembershipRequests.Goal) {
             requests.append(
                 MembershipRequests.Pending(
                     goal: goal, deadline: now + UInt64(options.requestWaitTicks), caller: caller))
         }
-        guard phase == .running else { return refuse(.notReady("the node is stopping")) }
+        guard phase == .running else { return refuse(.notReady(Refusal.stoppingReason)) }
         if request == .mergeTables {
             // Respond immediately, because the merge may take a long time. Metrics show its progress.
             lanes.engine.requestMerge()
             events.mergesOnRequest()
-            return replies.append(.administered(index: applied), to: caller)
+            return replies.append(.changed(index: applied), to: caller)
         }
         guard identity.isReplicated else { return refuse(.impossible("a standalone node has no other members")) }
         guard core.isLeader, let current = core.configuration else {
-            if passesOn, passOn(request, caller) { return }
+            if forwards, forward(request, caller) { return }
             return refuse(.notLeader(leader: leaderHello?.apiAddress))
         }
         do throws(AdminRefusal) {
@@ -102,16 +102,16 @@ extension NodeShell {
         if requests.answer(&replies, outcome) { publishSizes() }
     }
 
-    private func outcome(of request: MembershipRequests.Pending) -> Reply.Outcome? {
+    private func outcome(of request: MembershipRequests.Pending) -> AdminOutcome? {
         switch request.goal {
         case .entry(let index, let term) where core.commit >= index:
             // An entry without a term has been discarded, so it was applied while this node led.
             let isOwn = core.termOfEntry(at: index).map { $0 == term } ?? true
-            return isOwn ? .administered(index: index) : .unknown(.leadershipLost)
+            return isOwn ? .changed(index: index) : .unknown(.leadershipLost)
         case .otherLeader where core.leader != nil && core.leader != identity.member.id && leaderHello != nil:
-            return .administered(index: core.commit)
+            return .changed(index: core.commit)
         case .otherLeader where !core.isTransferringLeadership && core.isLeader:
-            return .notAdministered(.busy("the transfer timed out; this node still leads"))
+            return .notChanged(.busy("the transfer timed out; this node still leads"))
         case .entry, .otherLeader:
             return now >= request.deadline ? .unknown(.timedOut) : nil
         }
@@ -266,15 +266,15 @@ extension NodeShell {
     /// and the joining node would use it for as long as it runs.
     ///
     /// - Parameter answer: called once, with nil if no read index arrives in time.
-    package func tell(_ request: JoinRequest, _ answer: @escaping (JoinReply?) -> Void) {
-        guard phase == .running, reads.joins.count < PendingJoins.limit else { return answer(nil) }
+    package func handle(_ request: JoinRequest, _ answer: @escaping (JoinReply?) -> Void) {
+        guard phase == .running, reads.queue.joins.count < PendingJoins.limit else { return answer(nil) }
         // Half the client request timeout, because the waiting connection has its own timeout.
         let deadline = now + UInt64(options.requestWaitTicks / 2)
-        reads.append(PendingJoins.Pending(request: request, deadline: deadline, answer: answer))
+        reads.queue.append(PendingJoins.Pending(request: request, deadline: deadline, answer: answer))
     }
 
     func answerJoins() {
-        for join in reads.takeAnswerableJoins(commit: core.commit) { join.answer(reply(to: join.request)) }
+        for join in reads.queue.takeAnswerableJoins(commit: core.commit) { join.answer(reply(to: join.request)) }
     }
 
     /// Uses the newest configuration that is known to be committed. Any later one may still be replaced by one with

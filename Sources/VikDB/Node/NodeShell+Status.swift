@@ -51,10 +51,10 @@ extension NodeShell {
             status.failure = failure.map { "\($0)" }
         }
         status.metrics.note(engine)
-        prefetch.note(misses: engine.blockCache.misses)
-        status.metrics.pinnedStates = pins.count + listings.count
-        status.metrics.waitingWrites = writes.count + throttle.count
-        status.metrics.waitingReads = reads.count
+        applier.prefetch.note(misses: engine.blockCache.misses)
+        status.metrics.pinnedStates = reads.pinnedViews
+        status.metrics.waitingWrites = writes.count
+        status.metrics.waitingReads = reads.queue.count
         status.metrics.unappliedEntries = core.commit - min(core.commit, applied)
         status.metrics.logWrittenBytes = lanes.log.writtenBytes
         status.metrics.freeBytes = disk.freeBytes

@@ -9,9 +9,8 @@ extension NodeShell {
         raiseLevel()
         relocate()
         noteNewAddresses()
-        dropPins()
-        dropListings()
-        dropBackup()
+        reads.dropUnusedViews(isDiskFull: disk.isFull, isRunning: phase == .running, now: now)
+        backups.dropIfUnused(isDiskFull: disk.isFull, isRunning: phase == .running, now: now)
         installation.retry()
         bootstrapIfPossible()
         events.waits(toBootstrap: bootstrap.plan, hasSeenTerm: core.storeState == .voted, now: now)
@@ -23,43 +22,6 @@ extension NodeShell {
         }
         upkeep.run(saving: core.hardState, on: lanes, now: now)
         catchingUp.isAskDue = core.leader != nil && !core.isLeader
-    }
-
-    /// A backup retains tables that merges have replaced, so it is dropped if the disk is full or its client is gone.
-    private func dropBackup() {
-        let oldest = now - min(now, UInt64(options.backupTicks))
-        guard let stream = backups.drop(unusedSince: oldest, isShort: disk.isFull || phase != .running) else { return }
-        if phase == .running { events.dropsBackup(at: stream.index, isDiskFull: disk.isFull) }
-        release(stream)
-    }
-
-    /// Views pinned for pagination use memory and disk space, so they are dropped first when either runs low.
-    private func dropPins() {
-        let isShort = disk.isFull || lanes.engine.pressure == .stall || phase != .running
-        let oldest = now - min(now, UInt64(options.pinTicks))
-        guard isShort || pins.needUpkeep else { return }
-        lanes.run(.read) { [pins] () throws(StorageError) in
-            pins.drop(unusedSince: oldest, isShort: isShort)
-            return nil
-        }
-    }
-
-    private func dropListings() {
-        guard listings.needUpkeep else { return }
-        let oldest = phase == .running ? now - min(now, UInt64(options.pinTicks)) : .max
-        lanes.run(.read) { [listings, engine = lanes.engine, isFull = disk.isFull, now] () throws(StorageError) in
-            listings.drop(unusedSince: oldest, isDiskFull: isFull, engine, now: now)
-            return nil
-        }
-    }
-
-    /// Called once per tick, because a memtable can fill up within a second.
-    func boundPins() {
-        guard pins.beginFitting() else { return }
-        lanes.run(.read) { [pins, engine = lanes.engine] () throws(StorageError) in
-            pins.fit(into: engine)
-            return nil
-        }
     }
 
     /// Tells the core what the log has discarded, and the log what it may discard.
@@ -119,10 +81,10 @@ extension NodeShell {
     /// A snapshot has replaced the tables and the log. Continues after its last entry.
     func finishInstalling(_ offer: SnapshotOffer, _ configuration: IndexedConfiguration) {
         core.installed(through: offer.index, term: offer.indexTerm, configuration)
-        apply.jump(to: offer.index)
+        applier.stage.jump(to: offer.index)
         upkeep.begin(after: offer.index)
         // There is no way to tell which of this node's proposals the snapshot includes.
-        writes.abandonProposed(through: applied, .leadershipLost, &replies)
+        writes.queue.abandonProposed(through: applied, .leadershipLost, &replies)
         status.board.count { $0.snapshotsInstalled += 1 }
         events.installed(offer)
         core.replyToSnapshot(offer.transfer, .installed(offer.index))

@@ -27,23 +27,19 @@ package final class NodeShell {
     var phase = Phase.running
 
     // Requests.
-    var writes = WriteQueue()
-    var reads: ReadQueue
-    var apply: ApplyStage
-    let prefetch = KeyPrefetch()
+    var writes: WriteAdmission
+    var applier: Applier
+    var reads: ReadService
+    var backups: BackupService
     var forwarded: ForwardedWrites
-    var questions: MemberQuestions
+    var peerRequests: PeerRequests
     /// Members to which the connection for entries, and for forwarded writes, is open.
     var openLinks: Set<MemberID> = []
-    let pins: PinnedViews
-    let listings = ListingViews()
-    var backups: Backups
     var requests = MembershipRequests()
     var replies = ReplyBatch()
 
     // Expiry.
     var time = Timekeeper()
-    var throttle = ExpiryThrottle()
     var cleanup = CleanupSchedule()
     /// Whether ``keepTime()`` may have something to do.
     var isTimeDue = false
@@ -66,7 +62,8 @@ package final class NodeShell {
     var stalls: StallMonitor
 
     var status: StatusReporter
-    var stages = StageMarks()
+    /// Nil for a standalone node, whose elections are a formality.
+    private var elections: ElectionLog?
     var catchingUp = CatchingUp()
 
     enum Phase: Equatable {
@@ -101,10 +98,11 @@ package final class NodeShell {
             seed: random.next())
         bootstrap = BootstrapAttempt(
             identity, isNew: core.storeState != .entries, clusterID: ClusterID(using: &random))
-        reads = ReadQueue(firstContext: random.next())
+        let firstReadContext = random.next()
         forwarded = ForwardedWrites(firstID: random.next())
-        questions = MemberQuestions(firstID: random.next())
-        apply = ApplyStage(applied: recovered.engine.appliedIndex, options)
+        peerRequests = PeerRequests(firstID: random.next())
+        writes = WriteAdmission(options: options, engine: recovered.engine)
+        applier = Applier(options: options, lanes: lanes)
         outgoing = OutgoingSnapshots(
             options: options, lanes: lanes, events: events, board: board, peers: peers, seed: random.next())
         installation = SnapshotInstallation(options: options, lanes: lanes, events: events)
@@ -112,15 +110,17 @@ package final class NodeShell {
         upkeep = LogUpkeep(recovered)
         stalls = StallMonitor(options)
         status = StatusReporter(board)
-        backups = Backups(seed: random.next())
-        pins = PinnedViews(seed: random.next())
+        if identity.isReplicated { elections = ElectionLog(logger, members: members, options: options) }
+        backups = BackupService(options: options, lanes: lanes, events: events, seed: random.next())
+        reads = ReadService(
+            options: options, lanes: lanes, board: board, firstContext: firstReadContext, seed: random.next())
         bootstrapIfPossible()
         publish()
         publishSizes()
     }
 
     /// The last entry that the engine has applied.
-    package var applied: LogIndex { apply.applied }
+    package var applied: LogIndex { applier.stage.applied }
     package var isClosed: Bool { phase == .closed }
     package var isInBackground: Bool { background.isBusy }
     package var failure: StorageError? { if case .failed(let error) = phase { error } else { nil } }
@@ -132,12 +132,16 @@ package final class NodeShell {
         switch input {
         case .tick: tick()
         case .write(let proposal, let caller): admitWrite(proposal, caller)
-        case .read(let query, let options, let caller): admitRead(query, options, caller)
-        case .stateHashed(let hasher, let hash, let caller): stateHashed(hasher, hash, caller)
-        case .backupEnded(let part, let index, let caller): endBackup(with: part, at: index, caller)
-        case .administer(let request, let passesOn, let caller):
-            administer(request, passesOn: passesOn, caller)
-        case .ask(let subject, let nodeName, let caller): ask(subject, of: nodeName, caller)
+        case .read(let query, let options, let caller): admitRead(.query(query, caller), options)
+        case .stateHashed(let hasher, let hash, let caller):
+            reads.hashed(hasher, hash, caller, isRunning: phase == .running, &replies)
+        case .backUp(let step, let caller): backUp(step, caller)
+        case .abandonBackup(let id): if phase == .running { backups.end(id) }
+        case .backupEnded(let part, let index, let caller):
+            backups.end(part.id)
+            replies.append(.part(part, index: index), to: caller)
+        case .administer(let request, let forwards, let caller): administer(request, forwards: forwards, caller)
+        case .report(let subject, let nodeName, let caller): requestReport(subject, of: nodeName, caller)
 
         case .message(let message, let member, let store): receive(message, from: member, store: store)
         case .peerConnected(let hello, let acknowledged): connected(hello, acknowledged)
@@ -151,7 +155,7 @@ package final class NodeShell {
         case .appendsCutOff(let member):
             openLinks.remove(member)
             forwarded.abandon(at: member, &replies)
-            questions.abandon(at: member, &replies)
+            peerRequests.abandon(at: member, &replies)
             core.setAppends(to: member, areCutOff: true)
         case .snapshotConnected(let member): outgoing.connection(to: member, isOpen: true)
         case .snapshotDisconnected(let member): outgoing.connection(to: member, isOpen: false)
@@ -164,7 +168,7 @@ package final class NodeShell {
         case .persisted(let sequence, let nanoseconds):
             status.metrics.syncLatency.observe(nanoseconds)
             core.persisted(sequence)
-            if core.isLeader { stages.noteDurable(through: core.logEnd.durableIndex) }
+            if core.isLeader { applier.stages.noteDurable(through: core.logEnd.durableIndex) }
         case .persistenceRefused(let sequence, let path):
             // The log is unchanged. The entries are written again once there is space.
             core.persistenceRefused(sequence)
@@ -190,8 +194,8 @@ package final class NodeShell {
         case .backgroundDone(let outcome): backgroundEnded(outcome)
         case .freeSpace(let bytes, let files): measured(bytes: bytes, files: files)
 
-        case .repliedToForwarded(let member, let replies): reply(replies, toForwardedBy: member)
-        case .repliedToQuestions(let member, let replies): reply(replies, toQuestionsBy: member)
+        case .forwardedWritesEnded(let member, let replies): reply(replies, toForwardedBy: member)
+        case .forwardedChangesEnded(let member, let replies): reply(replies, toForwardedBy: member)
         case .transferLeadership: _ = beginTransfer()
         case .failed(let error): fail(error)
         case .stop: if phase == .running { phase = .draining }
@@ -204,7 +208,10 @@ package final class NodeShell {
         stopIfStoreIsLost()
         switch phase {
         case .running, .draining:
-            releaseThrottledWrites()
+            if writes.hasDelayedWrites {
+                let isOverdue = time.isOverdue && core.isLeader && phase == .running
+                writes.releaseDelayedWrites(isOverdue: isOverdue, now: now, &replies)
+            }
             propose()
             if isTimeDue { keepTime() }
             isTimeDue = false
@@ -216,12 +223,13 @@ package final class NodeShell {
             // that. Once all entries are durable locally and no more have arrived, they are probably committed.
             let isIdle = core.durableIndex == core.lastIndex
             let awaitsCommit =
-                core.commit < core.lastIndex && isIdle && !core.isLeader && core.leader != nil && reads.awaitsChanges
-            reads.askForIndex(of: &core, isDue: catchingUp.isAskDue, forCommit: awaitsCommit)
+                core.commit < core.lastIndex && isIdle && !core.isLeader && core.leader != nil
+                && reads.queue.awaitsChanges
+            reads.queue.askForIndex(of: &core, isDue: catchingUp.isAskDue, forCommit: awaitsCommit)
             catchingUp.isAskDue = false
             carryOut(core.takeReady())
             outgoing.pump(&core, now: now)
-            installation.replaceIfPossible(&core, isEngineQuiet: !apply.isRunning && !background.isBusy)
+            installation.replaceIfPossible(&core, isEngineQuiet: !applier.stage.isRunning && !background.isBusy)
             answerRequests()
             applyCommitted()
             // Once the node is stopping, a merge would only delay shutdown.
@@ -242,20 +250,20 @@ package final class NodeShell {
     private func tick() {
         now += 1
         core.tick()
-        apply.tick(applicable: core.applicable, at: now)
-        core.isBehind = apply.ticksBehind >= options.successorLagTicks
+        applier.stage.tick(applicable: core.applicable, at: now)
+        core.isBehind = applier.stage.ticksBehind >= options.successorLagTicks
         isTimeDue = true
         status.metrics.pressure.tick(lanes.engine.pressure, milliseconds: UInt64(options.tickMilliseconds))
         outgoing.tick(&core, now: now)
         installation.tick(now: now)
         transferLeadershipIfDiskIsFull()
-        writes.expire(at: now, &replies)
-        reads.expire(at: now, &replies)
+        writes.queue.expire(at: now, &replies)
+        reads.queue.expire(at: now, &replies)
         forwarded.follow(core.leader, at: now, options.raft)
         forwarded.expire(at: now, &replies)
-        questions.expire(at: now, &replies)
+        peerRequests.expire(at: now, &replies)
         watchForStalls()
-        boundPins()
+        reads.boundViews()
         // Members change rarely, so once per tick is often enough.
         updatePeers()
         publishSizes()
@@ -315,12 +323,12 @@ package final class NodeShell {
         for fetch in ready.fetches { submit(fetch) }
         if let read = ready.confirmedRead {
             catchingUp.confirm(read.index)
-            if let violation = reads.confirm(read), let leader = core.leader { refuse(leader, violation) }
+            if let violation = reads.queue.confirm(read), let leader = core.leader { refuse(leader, violation) }
         }
         if ready.lostLeadership {
             // The next leader may or may not commit the rest.
-            writes.abandonProposed(after: core.commit, .leadershipLost, &replies)
-            stages.removeAll()
+            writes.queue.abandonProposed(after: core.commit, .leadershipLost, &replies)
+            applier.stages.removeAll()
             abandonRequests()
         }
         for member in ready.snapshotsNeeded { outgoing.start(to: member, core: &core, now: now) }
@@ -331,7 +339,7 @@ package final class NodeShell {
 
     private func persist(_ group: PersistGroup) {
         status.noteGroup(entries: group.entries.count)
-        prefetch.begin(group.entries, on: lanes)
+        applier.prefetch.begin(group.entries, on: lanes)
         lanes.run(.log) { [log = lanes.log] () throws(StorageError) in
             let start = MonotonicClock.nanoseconds
             // The hard state goes first: no entry on disk may be of a later term.
@@ -367,9 +375,16 @@ package final class NodeShell {
     }
 
     private func noteLeader() {
-        guard let leader = status.takeNewLeader(core.leader, isKnown: leaderHello != nil) else { return }
-        objections = MemberObjections()
-        events.follows(leader, term: core.term)
+        let isLeaderNamed = leaderHello != nil
+        if status.isNewLeader(core.leader, isKnown: isLeaderNamed) { objections = MemberObjections() }
+        let state = ElectionLog.State(
+            role: core.role, term: core.term, leader: core.leader, isTransferring: core.isTransferringLeadership)
+        elections?.observe(state, isLeaderNamed: isLeaderNamed, now: now) {
+            if core.configuration?.member(identity.member.id)?.role != .voter {
+                return "this node is no longer a voter"
+            }
+            return core.isDiskStalled ? "its disk is full or stalled" : "a majority has stopped responding"
+        }
     }
 
     // MARK: Shutdown
@@ -388,7 +403,8 @@ package final class NodeShell {
     }
 
     private func closeWhenDrained() {
-        guard writes.count == 0, reads.count == 0, forwarded.count == 0, !apply.isRunning, !background.isBusy,
+        guard writes.queue.count == 0, reads.queue.count == 0, forwarded.count == 0, !applier.stage.isRunning,
+            !background.isBusy,
             !installation.isReplacingTables
         else { return }
         phase = .closing

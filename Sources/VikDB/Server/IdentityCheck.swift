@@ -96,8 +96,8 @@ final class IdentityCheck {
         isOver = true
         logger.notice(
             answer.id == own.id
-                ? "this node is a member of a cluster, whose data its store does not have: it starts anew"
-                : "the cluster has removed this node and added it again: it starts anew",
+                ? "this node is a member of a cluster, whose data its store does not have: restarting as a new member"
+                : "the cluster has removed this node and added it again: restarting as a new member",
             metadata: ["member": "\(answer.id)", "former": "\(own.id)"])
         whenReplaced(asked)
     }

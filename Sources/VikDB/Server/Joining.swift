@@ -179,26 +179,27 @@ package final class WaitingNode: KeyValueService {
         self.nodeName = nodeName
     }
 
-    package func write(_ proposal: Proposal, for caller: Caller) {
+    package func write(_ proposal: Proposal, for caller: Caller<WriteOutcome>) {
         caller.deliver(.notApplied(.notReady(Self.reason)))
     }
 
-    package func read(_ query: Query, _ options: ReadOptions, for caller: Caller) {
-        caller.deliver(.notAnswered(.notReady(Self.reason)))
+    package func read(_ query: Query, _ options: ReadOptions, for caller: Caller<ReadOutcome>) {
+        caller.deliver(.notServed(.notReady(Self.reason)))
     }
 
-    package func administer(
-        _ request: AdminRequest, passesOn: Bool, for caller: Caller
-    ) {
-        caller.deliver(.notAdministered(.notReady(Self.reason)))
+    package func administer(_ request: AdminRequest, forwards: Bool, for caller: Caller<AdminOutcome>) {
+        caller.deliver(.notChanged(.notReady(Self.reason)))
     }
 
-    package func ask(
-        _ subject: MemberQuestion.Subject, of nodeName: String, for caller: Caller
-    ) {
-        caller.deliver(.notAdministered(.notReady(Self.reason)))
+    package func report(_ subject: PeerRequest.Subject, of nodeName: String, for caller: Caller<ReportOutcome>) {
+        caller.deliver(.noReport(.notReady(Self.reason)))
     }
 
+    package func backUp(_ step: BackupStep, for caller: Caller<BackupOutcome>) {
+        caller.deliver(.notServed(.notReady(Self.reason)))
+    }
+
+    package func abandonBackup(_ id: UInt64) {}
     package func observeAnswers(_ count: Int, nanoseconds: UInt64) {}
 
     package var status: NodeStatus {

@@ -169,6 +169,7 @@ private struct LoopParts: Sendable {
             identity: identity, options: settings.node, recovered: recovered, executor: executor, inbox: inbox,
             peers: sender, board: board, logger: logger, seed: seed)
         var options = TransportOptions(seed: seed)
+        options.startupGrace = .seconds(5)
         options.credentials = settings.replication?.credentials
         options.plainPeers = settings.replication?.plainPeers
         let identityCheck = IdentityCheck(

@@ -29,7 +29,6 @@ package final class Node: KeyValueService {
     static let transferPollMicroseconds: UInt32 = 2_000
     /// A stop waits only for voters that were heard from within this time.
     static let transferContactMilliseconds: UInt64 = 1_000
-    fileprivate static let stopping = "the node is stopping"
 
     init(
         identity: NodeIdentity, stores: StoreIdentity, inbox: LoopInbox, board: StatusBoard, executor: ThreadExecutor,
@@ -51,38 +50,33 @@ package final class Node: KeyValueService {
 
     // MARK: KeyValueService
 
-    package func write(_ proposal: Proposal, for caller: Caller) {
-        let offer = inbox.offer(
-            .write(proposal, caller), bytes: proposal.payload.readableBytes)
+    package func write(_ proposal: Proposal, for caller: Caller<WriteOutcome>) {
+        let offer = inbox.offer(.write(proposal, caller), bytes: proposal.payload.readableBytes)
         if let refusal = offer.refusal { caller.deliver(.notApplied(refusal)) }
     }
 
-    package func read(_ query: Query, _ options: ReadOptions, for caller: Caller) {
+    package func read(_ query: Query, _ options: ReadOptions, for caller: Caller<ReadOutcome>) {
         let offer = inbox.offer(.read(query, options, caller), bytes: 0)
-        if let refusal = offer.refusal { caller.deliver(.notAnswered(refusal)) }
+        if let refusal = offer.refusal { caller.deliver(.notServed(refusal)) }
     }
 
-    package func administer(
-        _ request: AdminRequest, passesOn: Bool, for caller: Caller
-    ) {
-        offer(.administer(request, passesOn: passesOn, caller), caller)
+    package func administer(_ request: AdminRequest, forwards: Bool, for caller: Caller<AdminOutcome>) {
+        let offer = inbox.offer(.administer(request, forwards: forwards, caller), bytes: 0)
+        if let refusal = offer.adminRefusal { caller.deliver(.notChanged(refusal)) }
     }
 
-    package func ask(
-        _ subject: MemberQuestion.Subject, of nodeName: String, for caller: Caller
-    ) {
-        offer(.ask(subject, of: nodeName, caller), caller)
+    package func report(_ subject: PeerRequest.Subject, of nodeName: String, for caller: Caller<ReportOutcome>) {
+        let offer = inbox.offer(.report(subject, of: nodeName, caller), bytes: 0)
+        if let refusal = offer.adminRefusal { caller.deliver(.noReport(refusal)) }
     }
 
-    private func offer(_ request: NodeInput, _ caller: Caller) {
-        let reason: String
-        switch inbox.offer(request, bytes: 0) {
-        case .taken: return
-        case .closed: reason = Self.stopping
-        case .full: reason = "it has too many pending requests"
-        }
-        caller.deliver(.notAdministered(.notReady(reason)))
+    package func backUp(_ step: BackupStep, for caller: Caller<BackupOutcome>) {
+        let offer = inbox.offer(.backUp(step, caller), bytes: 0)
+        if let refusal = offer.refusal { caller.deliver(.notServed(refusal)) }
     }
+
+    /// If the inbox is full, the backup times out instead.
+    package func abandonBackup(_ id: UInt64) { _ = inbox.offer(.abandonBackup(id), bytes: 0) }
 
     package func handOver() { inbox.handOver() }
 
@@ -117,8 +111,16 @@ extension LoopInbox.Offer {
     fileprivate var refusal: Refusal? {
         switch self {
         case .taken: nil
-        case .closed: .notReady(Node.stopping)
+        case .closed: .stopping
         case .full: .overloaded
+        }
+    }
+
+    fileprivate var adminRefusal: AdminRefusal? {
+        switch self {
+        case .taken: nil
+        case .closed: .notReady(Refusal.stoppingReason)
+        case .full: .notReady("it has too many pending requests")
         }
     }
 }
@@ -134,7 +136,7 @@ extension Node {
 
     /// This node's status or metrics for clients of other members, exactly as its own clients see them. Nil for any
     /// other subject.
-    func text(about subject: MemberQuestion.Subject) -> ByteBuffer? {
+    func text(about subject: PeerRequest.Subject) -> ByteBuffer? {
         switch subject {
         case .status: Response.clusterStatus(status.told).body
         case .metrics:

@@ -19,9 +19,9 @@ final class NodeLoop: TransportDelegate {
     private var hasEnded = false
     private let identityCheck: IdentityCheck?
     /// Answers other members' questions about this node; returns nil for any other subject.
-    var describe: (MemberQuestion.Subject) -> ByteBuffer? = { _ in nil }
+    var describe: (PeerRequest.Subject) -> ByteBuffer? = { _ in nil }
     /// Responses cached since the last tick, so that a flood of questions cannot overload this loop.
-    private var descriptions: [(subject: MemberQuestion.Subject, text: ByteBuffer)] = []
+    private var descriptions: [(subject: PeerRequest.Subject, text: ByteBuffer)] = []
 
     init(
         eventLoop: any EventLoop, inbox: LoopInbox, shell: NodeShell, sender: TransportSender, board: StatusBoard,
@@ -123,12 +123,12 @@ final class NodeLoop: TransportDelegate {
 
     func transportReceived(_ message: Message, from peer: Hello) {
         if case .memberQuestion(let question) = message, let text = description(question.subject) {
-            return sender.send(.memberAnswer(MemberAnswer(id: question.id, .text(text))), to: peer.member)
+            return sender.send(.memberAnswer(PeerReply(id: question.id, .text(text))), to: peer.member)
         }
         shell.handle(.message(message, from: peer.member, store: peer.store))
     }
 
-    private func description(_ subject: MemberQuestion.Subject) -> ByteBuffer? {
+    private func description(_ subject: PeerRequest.Subject) -> ByteBuffer? {
         if let known = descriptions.first(where: { $0.subject == subject }) { return known.text }
         guard let text = describe(subject) else { return nil }
         descriptions.append((subject, text))
@@ -189,7 +189,7 @@ final class NodeLoop: TransportDelegate {
     func acknowledgedLog(of member: MemberID) -> AcknowledgedLog? { shell.core.acknowledgedLog(of: member) }
 
     func joinReply(to request: JoinRequest, _ answer: @escaping (JoinReply?) -> Void) {
-        shell.tell(request, answer)
+        shell.handle(request, answer)
         schedulePump()
     }
 

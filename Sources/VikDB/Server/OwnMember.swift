@@ -121,7 +121,7 @@ package struct OwnMember: Sendable {
             Set(stored.members.map(\.address)) != Set(founders.cluster.map(\.description))
         else { return }
         logger.warning(
-            "-cluster differs from the stored configuration, which counts",
+            "-cluster differs from the stored configuration, which takes precedence",
             metadata: ["stored": "\(stored.members.map(\.address).joined(separator: ","))"])
     }
 

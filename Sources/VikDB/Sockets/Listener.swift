@@ -230,3 +230,11 @@ package enum KernelTimeout {
     /// count microseconds in 31 bits.
     package static let postponed = 30 * 60 * 1_000
 }
+
+extension SocketAddress {
+    /// Whether this is a loopback address: 127.0.0.0/8 or ::1.
+    var isLoopback: Bool {
+        guard let host = ipAddress else { return false }
+        return host == "::1" || host.hasPrefix("127.") || host.hasPrefix("::ffff:127.")
+    }
+}

@@ -48,11 +48,3 @@ package struct ListeningAddress {
         }
     }
 }
-
-extension SocketAddress {
-    /// Whether this is a loopback address: 127.0.0.0/8 or ::1.
-    fileprivate var isLoopback: Bool {
-        guard let host = ipAddress else { return false }
-        return host == "::1" || host.hasPrefix("127.") || host.hasPrefix("::ffff:127.")
-    }
-}

@@ -28,6 +28,8 @@ final class PeerLink: PeerConnectionOwner {
     private var retryDelay: RetryDelay
     /// The last logged reason why the peer cannot be reached. Each is logged once.
     private var trouble: String?
+    /// Until then, or the first connection, it is normal that the peer cannot be reached.
+    private var quietUntil: NIODeadline
 
     /// Whether the current attempt is unencrypted.
     private var doesWithoutEncryption = false
@@ -52,6 +54,7 @@ final class PeerLink: PeerConnectionOwner {
         self.channel = channel
         self.transport = transport
         let options = transport.options
+        quietUntil = .now() + options.startupGrace
         maxQueueBytes = options.maxQueueBytes(channel)
         retryDelay = RetryDelay(
             minimum: options.minRetryDelay, maximum: options.maxRetryDelay,
@@ -176,7 +179,9 @@ final class PeerLink: PeerConnectionOwner {
         // Failures at a second address are not logged, because the two causes would alternate.
         if wasOpen || target === configured {
             // A refusal has already been logged where it was decided.
-            if trouble != ending.cause, !ending.isRefusal {
+            if wasUnreachable, .now() < quietUntil {
+                logger.debug("the peer is not up yet: \(ending)")
+            } else if trouble != ending.cause, !ending.isRefusal {
                 trouble = ending.cause
                 logger.warning("not connected to the peer: \(ending)")
             }
@@ -224,7 +229,7 @@ final class PeerLink: PeerConnectionOwner {
         target.reached(at: connection.remoteAddress)
         open = connection
         openedAt = .now()
-        trouble = nil
+        (trouble, quietUntil) = (nil, .distantPast)
         logger.info("connected to the peer", metadata: ["label": "\(hello.nodeName)"])
         transport.delegate.transportConnected(hello, channel, acknowledged: acknowledged)
     }

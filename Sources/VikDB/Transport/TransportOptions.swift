@@ -25,6 +25,8 @@ package struct TransportOptions: Sendable {
     /// The timeout for this node's own name is longer, because the node cannot start without an address.
     package var ownLookUpTimeout: TimeAmount = .seconds(10)
     package var lookUp: HostLookUp = SystemHosts.lookUp
+    /// How long a new peer may be unreachable before that is worth a warning. Nodes never start at quite the same time.
+    package var startupGrace = TimeAmount.zero
     /// The bounds of the redial delay, which doubles with each attempt and has jitter.
     package var minRetryDelay: TimeAmount = .milliseconds(50)
     package var maxRetryDelay: TimeAmount = .seconds(2)

@@ -8,7 +8,8 @@ final class DirectClients: SystemUnderTest {
     var completion: (_ client: Int, _ outcome: Outcome) -> Void = { _, _ in }
     private let cluster: LocalCluster
     private let workload: Workload
-    private let replies: ReplyMailbox
+    private let writes: ReplyMailbox<WriteOutcome>
+    private let reads: ReplyMailbox<ReadOutcome>
     private var leader = 0
     /// The version of each written key, if puts are conditional.
     private var versions: [Int: LogIndex]?
@@ -20,9 +21,10 @@ final class DirectClients: SystemUnderTest {
         self.cluster = cluster
         self.workload = workload
         if isConditional { versions = [:] }
-        replies = ReplyMailbox(eventLoop: eventLoop)
-        replies.connect { [weak self] replies, waited in
-            self?.receive(replies, waited)
+        (writes, reads) = (ReplyMailbox(eventLoop: eventLoop), ReplyMailbox(eventLoop: eventLoop))
+        writes.connect { [weak self] replies, waited in self?.receive(replies, waited) }
+        reads.connect { [weak self] replies, _ in
+            for reply in replies { self?.completion(Int(reply.token), Outcome(reply.outcome)) }
         }
     }
 
@@ -30,10 +32,10 @@ final class DirectClients: SystemUnderTest {
         let token = UInt64(client)
         switch operation {
         case .put(let write):
-            cluster.nodes[leader].write(proposal(write, token), for: Caller(replies, token: token))
+            cluster.nodes[leader].write(proposal(write, token), for: Caller(writes.sink, token: token))
         case .get(let key, let node):
             cluster.nodes[node].read(
-                .get(key: workload.key(key)), .linearizable, for: Caller(replies, token: token))
+                .get(key: workload.key(key)), .linearizable, for: Caller(reads.sink, token: token))
         }
     }
 
@@ -46,8 +48,8 @@ final class DirectClients: SystemUnderTest {
         return Proposal(.transaction, Transaction.encoded(if: [condition], command))
     }
 
-    private func receive(_ replies: [Reply], _ waited: TimeAmount) {
-        // The HTTP server normally records this stage. Reads start only after all write figures are collected.
+    private func receive(_ replies: [Reply<WriteOutcome>], _ waited: TimeAmount) {
+        // The HTTP server normally records this stage.
         cluster.nodes[leader].observeAnswers(replies.count, nanoseconds: UInt64(waited.nanoseconds))
         for reply in replies {
             noteVersion(reply)
@@ -55,7 +57,7 @@ final class DirectClients: SystemUnderTest {
         }
     }
 
-    private func noteVersion(_ reply: Reply) {
+    private func noteVersion(_ reply: Reply<WriteOutcome>) {
         guard versions != nil, case .written(let version, _) = reply.outcome, let key = keys[reply.token] else {
             return
         }
@@ -69,51 +71,55 @@ final class DirectClients: SystemUnderTest {
 
 /// Hands the nodes' replies to the clients' loop, with one wake-up for all replies that arrive before it runs. Any
 /// thread may deliver. Bounded by the number of clients, because each waits for at most one reply.
-private final class ReplyMailbox: ReplySink {
-    private let eventLoop: any EventLoop
+private struct ReplyMailbox<Kind: Sendable> {
     /// Receives replies, and how long the first of them has waited.
-    typealias Receiver = ([Reply], TimeAmount) -> Void
+    typealias Receiver = ([Reply<Kind>], TimeAmount) -> Void
 
-    private let waiting = Mutex<[Reply]>([])
+    private final class Waiting: Sendable {
+        let replies = Mutex<[Reply<Kind>]>([])
+    }
+
+    let sink: ReplySink<Kind>
     /// Set once, before the first request.
     private let receiver: NIOLoopBoundBox<Receiver>
 
     /// Call on the loop.
     init(eventLoop: any EventLoop) {
-        self.eventLoop = eventLoop
         receiver = NIOLoopBoundBox({ _, _ in }, eventLoop: eventLoop)
+        sink = ReplySink { [receiver, waiting = Waiting()] replies in
+            let isFirst = waiting.replies.withLock { waiting in
+                let isFirst = waiting.isEmpty
+                waiting.append(contentsOf: replies)
+                return isFirst
+            }
+            guard isFirst else { return }
+            let start = NIODeadline.now()
+            eventLoop.execute { receiver.value(waiting.replies.withLock { exchange(&$0, with: []) }, .now() - start) }
+        }
     }
 
     /// Call on the loop.
     func connect(_ receiver: @escaping Receiver) {
         self.receiver.value = receiver
     }
-
-    func deliver(_ replies: [Reply]) {
-        let isFirst = waiting.withLock { waiting in
-            let isFirst = waiting.isEmpty
-            waiting.append(contentsOf: replies)
-            return isFirst
-        }
-        guard isFirst else { return }
-        let start = NIODeadline.now()
-        eventLoop.execute { [self] in
-            receiver.value(waiting.withLock { exchange(&$0, with: []) }, .now() - start)
-        }
-    }
 }
 
 extension Outcome {
-    fileprivate init(_ outcome: Reply.Outcome) {
+    fileprivate init(_ outcome: WriteOutcome) {
         switch outcome {
         case .written(_, .decided(let decision, _)) where decision.outcome != .then:
             self = .refused("the key has version \(decision.found)")
         case .written: self = .acknowledged
-        case .notApplied(let refusal), .notAnswered(let refusal): self = .refused("\(refusal)")
+        case .notApplied(let refusal): self = .refused("\(refusal)")
         case .unknown(let reason): self = .unknown("\(reason)")
-        case .answered(.value(let stored), _): self = .value(stored?.bytes)
-        case .answered, .administered, .notAdministered, .told:
-            preconditionFailure("clients send only puts and gets")
+        }
+    }
+
+    fileprivate init(_ outcome: ReadOutcome) {
+        switch outcome {
+        case .served(.value(let stored), _): self = .value(stored?.bytes)
+        case .served(let result, _): self = .refused("a get was served with \(result)")
+        case .notServed(let refusal): self = .refused("\(refusal)")
         }
     }
 }

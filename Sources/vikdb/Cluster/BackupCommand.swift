@@ -33,8 +33,8 @@ struct BackupCommand: Subcommand {
     var stale = false
 
     @Option(
-        name: .both("rate"), help: .value("bytes", "Maximum transfer rate, in bytes per second.", default: "no limit"),
-        transform: FlagValues.number(64 << 10...1 << 40))
+        name: .both("rate"), help: .value("size", "Maximum transfer per second, such as 10MiB.", default: "no limit"),
+        transform: FlagValues.size(64 << 10...1 << 40))
     var rate: Int?
 
     @Flag(name: .both("verify"), help: "Verify an existing backup file without contacting a node.")

@@ -41,9 +41,9 @@ struct ClusterFlags: ParsableArguments {
     @Option(
         name: .both("timeout"),
         help: .value(
-            "seconds", "How long to keep retrying. Each endpoint gets up to 3 seconds regardless.", default: "10"),
-        transform: FlagValues.number(0...3_600))
-    var timeout = 10
+            "time", "How long to keep retrying. Each endpoint gets up to 3 seconds regardless.", default: "10s"),
+        transform: FlagValues.duration(0...3_600_000))
+    var timeout: UInt64 = 10_000
 
     private static func parse(_ text: String) throws -> [APITarget] {
         try text.split(separator: ",", omittingEmptySubsequences: false).map { entry in
@@ -100,7 +100,7 @@ struct ClusterFlags: ParsableArguments {
         var configuration = try configuration(for: targets)
         configuration.logger = Logger(label: command) { WarningPrinter(command: $0) }
         configuration.observer = WaitingNotice.observe
-        return VikClient(targets: targets, timeout: .seconds(timeout), configuration: configuration)
+        return VikClient(targets: targets, timeout: .milliseconds(timeout), configuration: configuration)
     }
 
     /// One client per node, each of which contacts only that node, once.

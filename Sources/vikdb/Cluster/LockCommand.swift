@@ -54,7 +54,7 @@ struct LockCommand: RemoteCommand {
 
     @Option(
         name: .both("ttl"),
-        help: .value("time", "How soon the lock expires if this machine fails: 5s to 1h.", default: "30"),
+        help: .value("time", "How soon the lock expires if this machine fails: 5s to 1h.", default: "30s"),
         transform: FlagValues.duration(5_000...3_600_000))
     var ttl: UInt64 = 30_000
 

@@ -17,9 +17,9 @@ struct TopCommand: RemoteCommand {
             """)
 
     @Option(
-        name: .both("interval"), help: .value("seconds", "Refresh interval.", default: "1"),
-        transform: FlagValues.number(1...3_600))
-    var interval = 1
+        name: .both("interval"), help: .value("time", "Refresh interval.", default: "1s"),
+        transform: FlagValues.duration(1_000...3_600_000))
+    var interval: UInt64 = 1_000
 
     @OptionGroup var cluster: ClusterFlags
 
@@ -58,7 +58,7 @@ struct TopCommand: RemoteCommand {
                 if !Terminal.isInteractive { return }
             }
             isFirst = false
-            try await Task.sleep(for: .seconds(interval))
+            try await Task.sleep(for: .milliseconds(interval))
         }
     }
 
@@ -70,7 +70,7 @@ struct TopCommand: RemoteCommand {
             guard Terminal.isInteractive else { throw error }
             let reason = LogText.escaped(CommandFailure(error).sentence)
             try StandardOutput.write(line: Self.cleared("no node responds: \(reason)"))
-            try await Task.sleep(for: .seconds(interval))
+            try await Task.sleep(for: .milliseconds(interval))
             return nil
         }
     }

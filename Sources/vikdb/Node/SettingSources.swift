@@ -121,7 +121,7 @@ struct SettingSources {
             guard let whole = try InputStream(path).whole(limit: maxFileBytes) else {
                 throw CommandFailure("\(path) is too large")
             }
-            text = SettingsText.decode(whole)
+            text = String(decoding: SavedText.plain(Array(whole.readableBytesView)), as: UTF8.self)
         } catch {
             throw Misuse(sentence: "-config: \(error.sentence)")
         }

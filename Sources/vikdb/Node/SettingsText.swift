@@ -1,20 +1,6 @@
-import NIOCore
-
 /// Parses settings as people type them, and as their editors save them.
 enum SettingsText {
     private static let quotes: [Character: Character] = ["\"": "\"", "'": "'", "“": "”", "‘": "’"]
-
-    /// Editors on Windows may add a byte order mark and save the text as UTF-16.
-    static func decode(_ file: ByteBuffer) -> String {
-        var file = file
-        for order in [Endianness.big, .little]
-        where file.getInteger(at: file.readerIndex, endianness: order, as: UInt16.self) == 0xFEFF {
-            var units: [UInt16] = []
-            while let unit = file.readInteger(endianness: order, as: UInt16.self) { units.append(unit) }
-            return String(decoding: units, as: UTF16.self)
-        }
-        return String(buffer: file)
-    }
 
     /// Parses a `name = value` line. Returns nil for a blank line or a comment.
     ///

@@ -139,57 +139,6 @@ enum FlagValues {
         }
     }
 
-    /// Parses a time such as `30`, `1.5`, `10m` or `2h`, in seconds unless it names another unit. The result is in
-    /// milliseconds, and in `range`.
-    static func duration(_ range: ClosedRange<UInt64>) -> @Sendable (String) throws -> UInt64 {
-        { text in
-            let units: [Character: Double] = ["s": 1, "m": 60, "h": 3_600, "d": 86_400]
-            let unit = text.last.flatMap { units[$0] }
-            let number = unit == nil ? text[...] : text.dropLast()
-            let isPlain = number.allSatisfy { $0.isASCII && $0.isNumber || $0 == "." }
-            guard isPlain, let seconds = Double(number), case let time = (seconds * (unit ?? 1) * 1_000).rounded(),
-                time < 1e15, range.contains(UInt64(time))
-            else {
-                throw ValidationError(
-                    "expected a time from \(duration(range.lowerBound)) to \(duration(range.upperBound)), such as 30, 10m or "
-                        + "2h")
-            }
-            return UInt64(time)
-        }
-    }
-
-    private static func duration(_ milliseconds: UInt64) -> String {
-        for (unit, length) in [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000)] as [(String, UInt64)]
-        where milliseconds >= length && milliseconds % length == 0 {
-            return "\(milliseconds / length)\(unit)"
-        }
-        return "\(milliseconds / 1_000)s"
-    }
-
-    /// Parses a time in milliseconds, which must be in `range` and a multiple of the node's tick.
-    static func milliseconds(_ range: ClosedRange<Int>) -> @Sendable (String) throws -> Int {
-        { text in
-            guard let number = Int(text), range.contains(number), number % tickMilliseconds == 0 else {
-                throw ValidationError(
-                    "expected milliseconds from \(range.lowerBound) to \(range.upperBound), in steps of "
-                        + "\(tickMilliseconds)")
-            }
-            return number
-        }
-    }
-
-    /// Parses `minimum-maximum`, both in milliseconds.
-    static func millisecondRange(_ text: String) throws -> ClosedRange<Int> {
-        let ends = text.split(separator: "-", omittingEmptySubsequences: false).compactMap {
-            try? milliseconds(10...600_000)(String($0))
-        }
-        guard ends.count == 2, ends[0] < ends[1] else {
-            throw ValidationError(
-                "expected minimum-maximum in milliseconds, in steps of \(tickMilliseconds), such as 300-600")
-        }
-        return ends[0]...ends[1]
-    }
-
     static func readConsistency(_ text: String) throws -> ReadConsistency {
         guard let consistency = ReadConsistency(rawValue: text) else {
             throw ValidationError("expected linearizable or stale")
@@ -220,7 +169,18 @@ enum FlagValues {
         }
         return level
     }
+}
 
-    /// The node's tick: times are multiples of it.
-    static let tickMilliseconds = NodeOptions().tickMilliseconds
+extension NameSpecification {
+    /// Both `-name`, as the documentation writes flags, and `--name`.
+    static func both(_ name: String) -> NameSpecification {
+        [.customLong(name, withSingleDash: true), .customLong(name)]
+    }
+}
+
+extension ArgumentHelp {
+    /// - Parameter value: The default, which the library only shows for types that it parses itself.
+    static func value(_ name: String, _ text: String, default value: String? = nil) -> ArgumentHelp {
+        ArgumentHelp(value.map { "\(text) (default: \($0))" } ?? text, valueName: name)
+    }
 }

@@ -23,15 +23,7 @@ struct RestoreCommand: Subcommand {
         help: ArgumentHelp("The backup file.", valueName: "file"), completion: .file(), transform: FlagValues.file)
     var file: String
 
-    @Option(
-        name: .both("wal-path"), help: .value("directory", "Directory of the replicated log.", default: "./data/wal"),
-        completion: .directory, transform: FlagValues.directory)
-    var walPath = "./data/wal"
-
-    @Option(
-        name: .both("sstable-dir"), help: .value("directory", "Directory of the tables.", default: "./data/sstables"),
-        completion: .directory, transform: FlagValues.directory)
-    var sstableDir = "./data/sstables"
+    @OptionGroup var directories: DataDirectoryFlags
 
     @Option(
         name: .both("cluster"),
@@ -42,11 +34,11 @@ struct RestoreCommand: Subcommand {
     @OptionGroup var succession: SuccessionFlags
 
     func validate() throws {
-        if cluster == nil, (walPath + sstableDir).contains("%") {
+        if cluster == nil, (directories.walPath + directories.sstableDir).contains("%") {
             throw ValidationError("a \"%\" stands for the node's position in -cluster, which is missing")
         }
         guard let cluster, cluster.count > 1 else { return }
-        guard walPath.contains("%"), sstableDir.contains("%") else {
+        guard directories.walPath.contains("%"), directories.sstableDir.contains("%") else {
             throw ValidationError(
                 "-wal-path and -sstable-dir need a \"%\", which stands for the node's position in -cluster")
         }
@@ -59,7 +51,8 @@ struct RestoreCommand: Subcommand {
             }
             let places = cluster.map { $0.enumerated().map { place(number: $0 + 1, address: $1.description) } }
             let restoration = BackupRestoration(
-                places ?? [.init(logDirectory: walPath, tableDirectory: sstableDir)], fileSystem: PosixFileSystem()
+                places ?? [.init(logDirectory: directories.walPath, tableDirectory: directories.sstableDir)],
+                fileSystem: PosixFileSystem()
             ) { pass, bytes in
                 StandardError.writeProgress(
                     "vikdb restore: \(pass == 0 ? "verifying" : "writing node \(pass)"), \(bytes >> 20) MiB")
@@ -91,6 +84,7 @@ struct RestoreCommand: Subcommand {
             pattern.split(separator: "%", omittingEmptySubsequences: false).joined(separator: "\(number)")
         }
         return BackupRestoration.Place(
-            logDirectory: directory(walPath), tableDirectory: directory(sstableDir), address: address)
+            logDirectory: directory(directories.walPath), tableDirectory: directory(directories.sstableDir),
+            address: address)
     }
 }

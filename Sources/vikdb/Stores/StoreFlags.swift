@@ -20,6 +20,30 @@ struct StoreFlags: ParsableArguments {
     }
 }
 
+/// The directories of a store that a command creates or runs on.
+struct DataDirectoryFlags: ParsableArguments {
+    @Option(
+        name: .both("data-dir"),
+        help: .value("directory", "Directory for both the log and the tables.", default: "./data"),
+        completion: .directory, transform: FlagValues.directory)
+    private var parent = "./data"
+
+    @Option(
+        name: .both("wal-path"), help: .value("directory", "Log directory.", default: "DATA-DIR/wal"),
+        completion: .directory, transform: FlagValues.directory)
+    private var log: String?
+
+    @Option(
+        name: .both("sstable-dir"), help: .value("directory", "Table directory.", default: "DATA-DIR/sstables"),
+        completion: .directory, transform: FlagValues.directory)
+    private var tables: String?
+
+    var walPath: String { log ?? path(of: "wal") }
+    var sstableDir: String { tables ?? path(of: "sstables") }
+
+    private func path(of name: String) -> String { parent + (parent.hasSuffix("/") ? "" : "/") + name }
+}
+
 /// Where the log of a new cluster begins.
 struct SuccessionFlags: ParsableArguments {
     @Option(

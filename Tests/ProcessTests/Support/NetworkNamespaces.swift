@@ -1,4 +1,5 @@
 import Glibc
+import VikTestSupport
 
 /// Simulates one machine per node: network namespaces with an address each, bridged to each other and to the test.
 /// Needs root. The namespaces and their contents are removed on deinitialization.

@@ -1,5 +1,6 @@
 import Foundation
 import Synchronization
+import VikTestSupport
 
 /// A flag that one thread sets and others poll.
 final class StopFlag: Sendable {
@@ -28,20 +29,5 @@ final class Workers: Sendable {
 
     func wait(within seconds: Double) throws {
         _ = try poll(within: seconds, for: "the end of the load") { left.withLock { $0 == 0 } ? true : nil }
-    }
-}
-
-/// A value that several threads change.
-final class Shared<Value: Sendable>: Sendable {
-    private let state: Mutex<Value>
-
-    init(_ value: Value) {
-        state = Mutex(value)
-    }
-
-    var value: Value { state.withLock { $0 } }
-
-    func change(_ body: (inout Value) -> Void) {
-        state.withLock { body(&$0) }
     }
 }

@@ -10,20 +10,3 @@ func monotonicNanoseconds() -> UInt64 {
 func secondsSince(_ start: UInt64) -> Double {
     Double(monotonicNanoseconds() - start) / 1e9
 }
-
-struct TimedOut: Error, CustomStringConvertible {
-    let description: String
-}
-
-/// Retries `attempt` until it returns a value.
-func poll<Result>(
-    within seconds: Double, everyMilliseconds pause: UInt32 = 10, for what: @autoclosure () -> String,
-    _ attempt: () throws -> Result?
-) throws -> Result {
-    let start = monotonicNanoseconds()
-    while true {
-        if let result = try attempt() { return result }
-        guard secondsSince(start) < seconds else { throw TimedOut(description: "\(what()): not within \(seconds) s") }
-        usleep(pause * 1_000)
-    }
-}

@@ -31,7 +31,7 @@ import VikWire
         }
     }
 
-    @Test func changesOfMembersAndLeader() async throws {
+    @Test func membershipAndLeadershipChangesAreAudited() async throws {
         let file = try AuditFile()
         try await GatewayHarness.run(auditLog: file.log) { gateway in
             let client = gateway.client()
@@ -39,7 +39,7 @@ import VikWire
             _ = client.request("POST", "/cluster/members/node4/promote")
             _ = client.request("POST", "/cluster/leader", #"{"node_id":"node4"}"#)
             _ = client.request("POST", "/cluster/leader")
-            gateway.service.dictated = .notAdministered(.noSuchMember("node5"))
+            gateway.service.dictated = .notChanged(.noSuchMember("node5"))
             _ = client.request("DELETE", "/cluster/members/node5")
             // These are not audited.
             gateway.service.dictated = nil
@@ -60,7 +60,7 @@ import VikWire
         #expect(lines[4] == refused + #","reason":"no member is named node5""#)
     }
 
-    @Test func refusedRequests() async throws {
+    @Test func forbiddenRequestsAreAuditedWithTheirReason() async throws {
         let file = try AuditFile()
         var options = GatewayOptions()
         options.browserRules = BrowserRules(allowedHosts: ["kv.example"])
@@ -92,7 +92,7 @@ import VikWire
         #expect(lines[4].hasPrefix(#""method":"GET","route":"/cluster/state-hash","status":403,"reason":"#))
     }
 
-    @Test func writesWithTheirKeysAndWithoutValues() async throws {
+    @Test func writesAreAuditedWithKeysButWithoutValues() async throws {
         let file = try AuditFile(includesWrites: true)
         let key = base64([UInt8](0...255))
         let keys = (0..<20).map { "\"" + base64("key\($0)") + "\"" }
@@ -119,7 +119,7 @@ import VikWire
     }
 
     /// They neither end the line nor change how it reads.
-    @Test func hostileNames() async throws {
+    @Test func controlCharactersInMemberNamesAreEscaped() async throws {
         let file = try AuditFile()
         try await GatewayHarness.run(auditLog: file.log) { gateway in
             let name = "%22%5C%C2%85%E2%80%A8%E2%80%AE%E2%81%A6%C3%A4"
@@ -131,7 +131,7 @@ import VikWire
     }
 
     /// The node carries out the request even if the client has disconnected.
-    @Test func aClientThatDoesNotWaitForItsAnswer() async throws {
+    @Test func requestIsAuditedEvenIfItsClientDisconnects() async throws {
         let file = try AuditFile()
         try await GatewayHarness.run(auditLog: file.log) { gateway in
             gateway.service.hold()
@@ -148,7 +148,7 @@ import VikWire
         #expect(lines == [#""method":"POST","route":"/cluster/leader","reason":"\#(reason)""#])
     }
 
-    @Test func clientsWithAndWithoutACertificate() async throws {
+    @Test func clientCertificatesAndFailedHandshakesAreAudited() async throws {
         let file = try AuditFile()
         let credentials = Rotating(try APICredentials.test(clientAuthority: "authority.pem"))
         try await GatewayHarness.run(credentials: credentials, auditLog: file.log) { gateway in
@@ -170,7 +170,7 @@ import VikWire
     // MARK: The file
 
     /// A full disk may have cut it off.
-    @Test func aLineThatWasCutOffSpoilsNoOther() async throws {
+    @Test func truncatedLastLineDoesNotCorruptTheNextLine() async throws {
         let directory = TemporaryDirectory()
         defer { extendLifetime(directory) }
         let path = directory.path + "/audit.log"
@@ -184,7 +184,7 @@ import VikWire
         #expect(lines.count == 2 && lines.last?.hasPrefix("{\"time\":") == true && lines.last?.hasSuffix("}") == true)
     }
 
-    @Test func aRenamedFileIsOpenedAnew() async throws {
+    @Test func reopeningAfterRotationStartsANewFile() async throws {
         let file = try AuditFile()
         try await GatewayHarness.run(auditLog: file.log) { gateway in
             let client = gateway.client()
@@ -211,7 +211,7 @@ import VikWire
         }
     }
 
-    @Test func aFileThatTakesNothingHoldsUpNobody() async throws {
+    @Test func blockedAuditFileDropsLinesInsteadOfDelayingRequests() async throws {
         let directory = TemporaryDirectory()
         defer { extendLifetime(directory) }
         let path = directory.path + "/pipe"
@@ -253,7 +253,7 @@ import VikWire
         }
     }
 
-    @Test func whatIsNoFileIsNotOpened() throws {
+    @Test func unusableAuditLogPathsAreRejected() throws {
         try withTemporaryDirectory { directory in
             #expect(symlink("/dev/null", directory + "/link") == 0)
             #expect(mkfifo(directory + "/unread", 0o600) == 0)

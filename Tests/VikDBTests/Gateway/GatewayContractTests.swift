@@ -6,7 +6,7 @@ import VikWire
 
 /// The response to each API request.
 @Suite(.serialized, .ownThreads) struct GatewayContractTests {
-    @Test func guideExamples() async throws {
+    @Test func guideExamplesReturnTheDocumentedResponses() async throws {
         try await GatewayHarness.run { gateway in
             let client = gateway.client()
             let put = try #require(client.request("PUT", "/kv/dGVzdC1rZXk=", #"{"value": "dGVzdC12YWx1ZQ=="}"#))
@@ -40,7 +40,7 @@ import VikWire
     }
 
     /// `make api-check` compares its responses in full.
-    @Test func itsOwnDescription() async throws {
+    @Test func servedOpenAPIDocumentListsEveryErrorCode() async throws {
         try await GatewayHarness.run { gateway in
             let answer = try #require(gateway.client().request("GET", "/openapi.yaml"))
             #expect(answer.status == 200 && answer.headers["content-type"] == "application/yaml")
@@ -49,7 +49,7 @@ import VikWire
     }
 
     /// The page may load its own files and talk to this node, and nothing else.
-    @Test func theWebPage() async throws {
+    @Test func webPageAndItsFilesAreServedWithSecurityHeaders() async throws {
         try await GatewayHarness.run { gateway in
             let client = gateway.client()
             let page = try #require(client.request("GET", "/ui"))
@@ -67,7 +67,7 @@ import VikWire
 
     /// For every write, the client must know whether to retry.
     @Test(arguments: ["Expect: foo", "X: " + String(repeating: "0", count: 17_000)])
-    func refusedHeadersLeaveNoDoubt(header: String) async throws {
+    func writeWithRejectedHeadersIsReportedAsNotApplied(header: String) async throws {
         try await GatewayHarness.run { gateway in
             let put = try #require(gateway.client().request("PUT", "/raw/a", "1", headers: [header]))
             #expect(put.json["outcome"] as? String == "not_applied", "\(put.text)")
@@ -76,7 +76,7 @@ import VikWire
         }
     }
 
-    @Test func healthAndClusterStatus() async throws {
+    @Test func healthAndClusterStatusReportTheNodesState() async throws {
         try await GatewayHarness.run { gateway in
             let client = gateway.client()
             #expect(
@@ -235,7 +235,7 @@ import VikWire
     ]
 
     /// A bad request gets an explanation, changes nothing, and leaves the connection open.
-    @Test func refusals() async throws {
+    @Test func invalidRequestsAreExplainedAndWriteNothing() async throws {
         try await GatewayHarness.run { gateway in
             let client = gateway.client()
             for refused in Self.refused {
@@ -251,7 +251,7 @@ import VikWire
     }
 
     /// Each response has a date and forbids caching.
-    @Test func dateAndCaching() async throws {
+    @Test func everyResponseHasACurrentDateAndForbidsCaching() async throws {
         try await GatewayHarness.run { gateway in
             let client = gateway.client()
             let parser = DateFormatter()
@@ -270,8 +270,7 @@ import VikWire
                 #expect((-10...2).contains(date.timeIntervalSinceNow), "\(text)")
             }
             let before = client.request("GET", "/health")?.headers["date"]
-            let goesOn = await GatewayHarness.eventually { client.request("GET", "/health")?.headers["date"] != before }
-            #expect(goesOn, "the clock of the answers stands still")
+            try await eventually { client.request("GET", "/health")?.headers["date"] != before }
         }
     }
 
@@ -289,7 +288,7 @@ import VikWire
         ("cmFuZ2U", Array("range".utf8)),
     ]
 
-    @Test func keysInThePath() async throws {
+    @Test func keysInThePathAcceptEveryBase64Variant() async throws {
         try await GatewayHarness.run { gateway in
             let client = gateway.client()
             for (target, key) in Self.keys {
@@ -303,7 +302,7 @@ import VikWire
         }
     }
 
-    @Test func bodiesThatAreFine() async throws {
+    @Test func bodiesMayBeAnyValidJSONButNotOtherMediaTypes() async throws {
         try await GatewayHarness.run { gateway in
             let client = gateway.client()
             let bodies = [
@@ -338,7 +337,7 @@ import VikWire
         }
     }
 
-    @Test func randomValuesComeBack() async throws {
+    @Test func randomKeysAndValuesRoundTrip() async throws {
         var random = Seeds.announced()
         try await GatewayHarness.run { gateway in
             let client = gateway.client()
@@ -363,7 +362,7 @@ import VikWire
         }
     }
 
-    @Test func consistency() async throws {
+    @Test func consistencyParameterOverridesTheDefault() async throws {
         var options = GatewayOptions()
         options.readConsistency = .stale
         try await GatewayHarness.run(options) { gateway in
@@ -380,7 +379,7 @@ import VikWire
         }
     }
 
-    static let outcomes: [(Reply.Outcome, isWrite: Bool, status: Int, outcome: String?, retry: Bool, mention: String)] =
+    static let outcomes: [(AnyOutcome, isWrite: Bool, status: Int, outcome: String?, retry: Bool, mention: String)] =
         [
             (.notApplied(.overloaded), true, 429, "not_applied", true, "try again"),
             (.notApplied(.engineBehind), true, 429, "not_applied", true, "flushes and merges are behind"),
@@ -396,19 +395,19 @@ import VikWire
             (.unknown(.leadershipLost), true, 503, "unknown", false, "may still take effect"),
             (.unknown(.timedOut), true, 503, "unknown", false, "may still take effect"),
             (.unknown(.stopping), true, 503, "unknown", false, "may still take effect"),
-            (.notAnswered(.noQuorum), false, 503, nil, true, "consistency=stale"),
-            (.notAnswered(.notLeader(leader: nil)), false, 503, nil, true, "consistency=stale"),
+            (.notServed(.noQuorum), false, 503, nil, true, "consistency=stale"),
+            (.notServed(.notLeader(leader: nil)), false, 503, nil, true, "consistency=stale"),
             (
-                .notAnswered(.behind), false, 503, nil, true,
+                .notServed(.behind), false, 503, nil, true,
                 "this node is behind: it has not yet applied what this read must see, and the read timed out; "
                     + "without min_index, consistency=stale reads what this node has"
             ),
-            (.notAnswered(.overloaded), false, 429, nil, true, "try again"),
-            (.notAnswered(.notReady("installing a snapshot")), false, 503, nil, true, "installing a snapshot"),
-            (.notAnswered(.failed("table 3 is corrupt")), false, 503, nil, false, "table 3"),
+            (.notServed(.overloaded), false, 429, nil, true, "try again"),
+            (.notServed(.notReady("installing a snapshot")), false, 503, nil, true, "installing a snapshot"),
+            (.notServed(.failed("table 3 is corrupt")), false, 503, nil, false, "table 3"),
         ]
 
-    @Test func refusalsOfTheNode() async throws {
+    @Test func nodeRejectionsMapToStatusOutcomeAndRetryAfter() async throws {
         try await GatewayHarness.run { gateway in
             let client = gateway.client()
             for (dictated, isWrite, status, outcome, retry, mention) in Self.outcomes {

@@ -25,7 +25,7 @@ import VikWire
 
     // MARK: Bodies
 
-    @Test func puts() {
+    @Test func acceptedPutBodiesDecodeAsFoundationDecodesThem() {
         fuzz([#"{"value":"YWJjZGVm"}"#, #" { "value" : "\/\u0041==" } "#, #"{"value":""}"#]) { input, _ in
             let command = try RequestBody.put(key: [1], ByteBuffer(bytes: input), Self.limits).command
             var value: [UInt8]?
@@ -36,7 +36,7 @@ import VikWire
         }
     }
 
-    @Test func batches() {
+    @Test func acceptedBatchesRespectTheSizeLimits() {
         fuzz([#"{"keys":["YQ==","Yg=="],"values":["YWJj",""]}"#, #"{"values":["AA=="],"keys":["/+8="]}"#]) { input, _ in
             let batch = try RequestBody.batch(ByteBuffer(bytes: input), Self.limits)
             var sizes: [(key: Int, value: Int)] = []
@@ -47,14 +47,14 @@ import VikWire
         }
     }
 
-    @Test func rangesInBodies() {
+    @Test func acceptedRangeBodiesHaveAValidLimit() {
         fuzz([#"{"start_key":"YQ==","end_key":"Yg==","limit":17}"#, #"{"limit":10000}"#, "{}"]) { input, _ in
             let range = try RequestBody.range(ByteBuffer(bytes: input), Self.limits)
             try #require((1...10_000).contains(range.limit ?? 1))
         }
     }
 
-    @Test func membersInBodies() {
+    @Test func acceptedMemberBodiesHaveAValidNameAndAddress() {
         fuzz([
             #"{"node_id":"node4","address":"10.0.0.4:9090","voter":false}"#,
             #"{"address":"[::1]:1","node_id":"n\u00f8de \ud83d\ude00"}"#,
@@ -70,7 +70,7 @@ import VikWire
     // MARK: Targets
 
     /// A key has only one encoding, apart from alphabet, padding and percent-encoding.
-    @Test func keys() {
+    @Test func acceptedKeysHaveOneCanonicalEncoding() {
         fuzz(["/kv/YWJjZGVm", "/kv/%2B_-%2f?consistency=linearizable", "/kv/-_8=", "/kv/%59Q"]) { input, _ in
             let target = try RequestTarget.originForm(String(decoding: input, as: UTF8.self)).target
             guard target.hasPrefix("/kv/") else { return }
@@ -85,7 +85,7 @@ import VikWire
 
     /// An accepted range means the same to every client, including those that write a space as `+` or use `;` as a
     /// separator.
-    @Test func ranges() {
+    @Test func acceptedRangeQueriesAgreeWithFormDecoding() {
         fuzz([
             "/kv/range?start=a%20b&end=c+d&limit=5&encoding=base64&consistency=stale", "/kv/range?start=a+b",
             "/kv/range?start=a%2Bb&end=c%20d&limit=7", "/kv/range?start=a;end=b", "http://a:1/kv/range?",
@@ -125,7 +125,7 @@ import VikWire
     // MARK: Header fields
 
     /// A proxy that forwards the request reads the same length.
-    @Test func headerFields() {
+    @Test func acceptedContentLengthIsUnambiguous() {
         fuzz([
             "Host: x\nContent-Length: 16\nExpect: 100-continue\nContent-Type: application/json; charset=utf-8",
             "hOST: x\ntransfer-encoding: Chunked\nContent-Encoding: identity", "Host: x\nContent-Length: \t0 ",

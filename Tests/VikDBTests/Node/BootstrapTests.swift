@@ -38,7 +38,7 @@ import VikWire
         bootstrap.configuration(clusterID: clusterID, hasSeenTerm: false)
     }
 
-    @Test func allWithNamesOfTheirOwn() {
+    @Test func clusterBootstrapsOnceEveryFounderHasConnected() {
         var bootstrap = Self.bootstrap()
         #expect(Self.configuration(bootstrap) == nil && bootstrap.missing == ["b:1", "c:1"])
         bootstrap.record(Self.hello(1))
@@ -52,7 +52,7 @@ import VikWire
 
     /// One node was recovered on its own, and the others have empty disks and their original flags. They must not
     /// bootstrap a second cluster, even if told to leave that node out.
-    @Test func strangersAreNoFounders() {
+    @Test func founderInAnotherClusterPreventsBootstrap() {
         var bootstrap = Self.bootstrap(optional: [2])
         bootstrap.record(Self.hello(1))
         #expect(bootstrap.missing == ["c:1"])
@@ -65,7 +65,7 @@ import VikWire
         #expect(Self.configuration(bootstrap) != nil)
     }
 
-    @Test func doubledNameFoundsNothing() {
+    @Test func duplicateNodeNamePreventsBootstrap() {
         for (place, nodeName) in [(2, "node1"), (2, "node0"), (1, "node0")] {
             var bootstrap = Self.bootstrap()
             for other in 1...2 { bootstrap.record(Self.hello(other, nodeName: other == place ? nodeName : nil)) }
@@ -78,7 +78,7 @@ import VikWire
     }
 
     /// A founder that was not waited for has no name or store yet. It counts as soon as it presents them.
-    @Test func absentFounderIsLeftOutUntilItComes() throws {
+    @Test func optionalFounderHasNoNameOrStoreUntilItConnects() throws {
         var bootstrap = Self.bootstrap(optional: [1, 2])
         bootstrap.endListening()
         #expect(bootstrap.missing == ["b:1", "c:1"], "one of three founders elects nobody")
@@ -91,7 +91,7 @@ import VikWire
     }
 
     /// An election that the others start after this store was seen to be new does not undo that.
-    @Test func voteAfterTheAnswerIsNoObstacle() {
+    @Test func founderThatVotesAfterItsFirstHelloDoesNotPreventBootstrap() {
         var bootstrap = Self.bootstrap()
         for other in 1...2 { bootstrap.record(Self.hello(other)) }
         bootstrap.record(Self.hello(1, .voted))
@@ -100,7 +100,7 @@ import VikWire
 
     /// `-bootstrap-without` was left in the flags, and the member that it names has data. That member is reachable,
     /// rejects the new store, or only dials in.
-    @Test func memberWithDataIsNotLeftOut() throws {
+    @Test func optionalFounderWithDataPreventsBootstrap() throws {
         var refusal = Self.hello(2, .entries)
         refusal.isStoreRefused = true
         let ways: [(inout Bootstrap) -> Void] = [
@@ -120,7 +120,7 @@ import VikWire
     }
 
     /// A single-node cluster has grown, and its first node starts with an empty disk. The nodes that joined dial it.
-    @Test func onlyFounderListensFirst() throws {
+    @Test func soleFounderListensForAnExistingClusterFirst() throws {
         func bootstrap() -> Bootstrap {
             Bootstrap(founders: [Bootstrap.Founder(id: Self.member(0).id, address: "a:1")], own: Self.member(0))
         }
@@ -138,7 +138,7 @@ import VikWire
     }
 
     /// A standalone node has no peers and no port for them to dial.
-    @Test func nodeAloneStartsAtOnce() {
+    @Test func standaloneNodeBootstrapsImmediately() {
         let own = Member(
             id: .founder(address: Member.loneAddress), store: StoreID(high: 1, low: 1), address: Member.loneAddress,
             nodeName: Member.loneName)
@@ -147,7 +147,7 @@ import VikWire
     }
 
     /// A founder that was left out arrives before a leader is elected, so its vote counts.
-    @Test func founderThatComesLateVotes() throws {
+    @Test func lateFounderVotesInTheFirstElection() throws {
         let node = try ShellHarness(members: 2, meetsOthers: false, bootstrapWithout: [2])
         node.tick(400)
         #expect(node.core.role == .follower && node.status.trouble?.contains("waiting for host2:7000") == true)
@@ -157,7 +157,7 @@ import VikWire
     }
 
     /// Two of three have bootstrapped the cluster, as far as they know, and one of them is gone before the election.
-    @Test func founderThatComesLateReplacesOneThatWent() throws {
+    @Test func lateFounderCompletesTheMajorityAfterAnotherLeaves() throws {
         let node = try ShellHarness(members: 3, meetsOthers: false, bootstrapWithout: [2])
         node.connect(3)
         node.tick(400)
@@ -168,7 +168,7 @@ import VikWire
     }
 
     /// The same, but the late one has data: there is a cluster, and this store was lost.
-    @Test func founderThatComesLateWithData() throws {
+    @Test func lateFounderWithDataStopsThisNodeFromVoting() throws {
         let node = try ShellHarness(members: 3, meetsOthers: false, bootstrapWithout: [2])
         node.connect(3)
         node.tick(400)
@@ -182,7 +182,7 @@ import VikWire
 
     /// A condition that may last forever is logged immediately, then at growing intervals, and immediately when it
     /// changes.
-    @Test func aFirstStartThatWaitsSaysSoSeldom() throws {
+    @Test func blockedBootstrapIsLoggedAtGrowingIntervals() throws {
         var options = ShellHarness.impatient
         options.reminderTicks = 1_000
         options.maxReminderTicks = 4_000
@@ -211,7 +211,7 @@ import VikWire
     }
 
     /// Until the cluster is bootstrapped, the node always reports a reason.
-    @Test func whatIsWaitedFor() throws {
+    @Test func blockedBootstrapNamesWhatItIsWaitingFor() throws {
         var bootstrap = Self.bootstrap()
         func obstacle(hasSeenTerm: Bool = false) -> String? { bootstrap.obstacle(hasSeenTerm: hasSeenTerm) }
         bootstrap.record(Self.hello(1))
@@ -239,7 +239,7 @@ import VikWire
     }
 
     /// Regardless of what the members report about themselves.
-    @Test func aReasonWheneverNothingIsFounded() {
+    @Test func reasonIsReportedExactlyWhenBootstrapIsBlocked() {
         let states: [(StoreState?, StoreID)] =
             StoreState.allCases.flatMap { [($0, StoreID.zero), ($0, Self.member(0).store)] } + [(nil, .zero)]
         for first in states {
@@ -260,7 +260,7 @@ import VikWire
         }
     }
 
-    @Test func joiningNodeFoundsNothing() {
+    @Test func joiningNodeNeverBootstrapsACluster() {
         let bootstrap = Bootstrap(founders: [], own: Self.member(0))
         #expect(bootstrap.missing.isEmpty && Self.configuration(bootstrap) == nil)
     }

@@ -22,7 +22,7 @@ import VikWire
         return node
     }
 
-    @Test func aFollowerThatLacksEntries() throws {
+    @Test func followerIsCatchingUpUntilItAppliesTheLeadersCommitIndex() throws {
         let node = try ShellHarness(members: 3)
         #expect(node.status.isCatchingUp)
         node.step(node.firstAppend, from: 2)
@@ -37,7 +37,7 @@ import VikWire
     }
 
     /// It falls behind only later, and its leader sends it nothing.
-    @Test func aFollowerThatFallsBehind() throws {
+    @Test func followerThatFallsBehindReportsAnApplyStall() throws {
         let node = try Self.followerWithEverything()
         for tick in 0..<400 where node.status.applyStall == nil {
             if tick % 5 == 0 { node.step(.heartbeat(1, commit: 1), from: 2) }
@@ -48,7 +48,7 @@ import VikWire
     }
 
     /// What the old leader confirmed says nothing about what the new one has committed.
-    @Test func aNewLeader() throws {
+    @Test func followerIsCatchingUpAgainAfterALeaderChange() throws {
         let node = try Self.followerWithEverything()
         node.step(.heartbeat(2, commit: 1), from: 3)
         #expect(node.status.isCatchingUp)
@@ -56,7 +56,7 @@ import VikWire
         #expect(!node.status.isCatchingUp)
     }
 
-    @Test func aNodeAlone() throws {
+    @Test func standaloneNodeIsNotCatchingUp() throws {
         #expect(try !ShellHarness().status.isCatchingUp)
     }
 }

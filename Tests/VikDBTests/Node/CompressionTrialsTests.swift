@@ -3,7 +3,7 @@ import VikDB
 
 /// Which snapshot chunks get a compression trial, depending on whether trials pay off.
 @Suite struct CompressionTrialsTests {
-    @Test func whileTheyPayAllAreTried() {
+    @Test func everyChunkIsTriedWhileCompressionPaysOff() {
         var trials = CompressionTrials()
         for _ in 0..<100 {
             #expect(turn(&trials))
@@ -11,7 +11,7 @@ import VikDB
         }
     }
 
-    @Test func thoseThatDoNotPayGetRareAndNeverEnd() {
+    @Test func failedTrialsBackOffExponentiallyUpToACap() {
         var trials = CompressionTrials()
         var skipped: [Int] = []
         for _ in 0..<8 {
@@ -27,7 +27,7 @@ import VikDB
         #expect(skipped == [1, 2, 4, 8, 16, 32, 32, 32])
     }
 
-    @Test func oneThatPaysStartsOver() {
+    @Test func successfulTrialResetsTheBackoff() {
         var trials = CompressionTrials()
         for _ in 0..<4 {
             while !trials.takeTurn() {}

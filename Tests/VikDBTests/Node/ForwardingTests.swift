@@ -37,7 +37,7 @@ import VikWire
         node.peers.take(to: number).compactMap { if case .forwardedWrite(let write) = $0 { write } else { nil } }
     }
 
-    @Test func theLeadersReplyIsTheClients() throws {
+    @Test func onlyTheLeadersReplyCompletesAForwardedWrite() throws {
         let node = try Self.follower()
         let token = node.propose(Self.put())
         node.run()
@@ -54,7 +54,7 @@ import VikWire
     }
 
     /// Like any write, it waits for a leader. It is then forwarded instead of redirected.
-    @Test func aWriteWaitsForItsLeader() throws {
+    @Test func writeIsForwardedOnceALeaderIsKnown() throws {
         let node = try ShellHarness(members: 3)
         let token = node.propose(Self.put())
         node.run()
@@ -64,7 +64,7 @@ import VikWire
         #expect(Self.sent(by: node).count == 1 && node.outcome(of: token) == nil)
     }
 
-    @Test func aBrokenConnectionLeavesTheOutcomeOpen() throws {
+    @Test func brokenConnectionMakesTheOutcomeUnknown() throws {
         let node = try Self.follower()
         let token = node.propose(Self.put())
         node.run()
@@ -104,7 +104,7 @@ import VikWire
     }
 
     /// More bytes than that would fill the connection's queue, and break it for the log too.
-    @Test func onlySoManyBytesAreUnderWay() throws {
+    @Test func forwardedBytesInFlightAreBounded() throws {
         let node = try Self.follower()
         let tokens = (0..<20).map { _ in node.propose(Self.put(1 << 20)) }
         node.run()
@@ -120,7 +120,7 @@ import VikWire
     }
 
     /// A reply that cannot belong to the write must not reach the gateway, which relies on its shape.
-    @Test(arguments: [false, true]) func aReplyToAnotherKindOfWriteIsRefused(isTransaction: Bool) throws {
+    @Test(arguments: [false, true]) func replyToAnotherKindOfWriteIsRejected(isTransaction: Bool) throws {
         let node = try Self.follower()
         let deletion = Transaction(
             then: [.deleteRange(start: [1], end: [], limit: 5), .deleteRange(start: [], end: [1], limit: nil)])
@@ -144,7 +144,7 @@ import VikWire
     }
 
     /// The node that a write was forwarded to has lost leadership, and this node has since been elected.
-    @Test func thisNodeLeadsByTheTimeOfTheReply() throws {
+    @Test func notLeaderReplyNeverRedirectsToThisNodeItself() throws {
         let node = try Self.follower(NodeOptions())
         let token = node.propose(Self.put())
         node.run()
@@ -154,7 +154,7 @@ import VikWire
         #expect(node.refusal(of: token) == .notLeader(leader: nil))
     }
 
-    @Test func theLeaderRepliesToEach() throws {
+    @Test func leaderRepliesToEachForwardedWrite() throws {
         let node = try ShellHarness(members: 3)
         node.elect()
         _ = node.peers.take(to: 3)
@@ -171,7 +171,7 @@ import VikWire
     }
 
     /// A write is never forwarded twice.
-    @Test func aFollowerRefusesWhatIsPassedOnToIt() throws {
+    @Test func followerRejectsAWriteForwardedToIt() throws {
         let node = try Self.follower()
         node.step(.forwardedWrite(ForwardedWrite(id: 5, kind: .command, payload: Self.put().payload)), from: 3)
         node.run()
@@ -183,7 +183,7 @@ import VikWire
     }
 
     /// The values that the leader sends back must not fill its queue to this node either.
-    @Test func valuesOnTheirWayAreBounded() throws {
+    @Test func readResultsOfForwardedTransactionsAreBoundedInBytes() throws {
         let node = try Self.follower()
         var proposal = Self.forwarded(Proposal(Transaction(then: [.delete(key: [1])])))
         proposal.reads = TransactionReads(then: [.init(key: [1], place: 0)], maxBytes: WireLimits.maxReadAlongBytes)
@@ -202,7 +202,7 @@ import VikWire
     }
 
     /// The client's reads run on the node that decides the transaction.
-    @Test func transactionsReadAtTheLeader() throws {
+    @Test func forwardedTransactionReadsAtTheLeader() throws {
         var proposal = Self.forwarded(Proposal(Transaction(then: [.put(key: [1], value: [2])])))
         proposal.reads = TransactionReads(
             then: [.init(key: [1], place: 0), .init(key: [1], place: 1)], maxBytes: 1 << 20)
@@ -228,6 +228,6 @@ import VikWire
     }
 }
 
-extension Reply.Outcome {
+extension AnyOutcome {
     fileprivate var isLeadershipLost: Bool { if case .unknown(.leadershipLost) = self { true } else { false } }
 }

@@ -13,29 +13,29 @@ import VikWire
         return node
     }
 
-    @Test func aSecondLeaderIsRefused() throws {
+    @Test func followerDisconnectsASecondLeaderOfTheSameTerm() throws {
         let node = try Self.follower()
         for _ in 0..<3 { node.step(.heartbeat(1), from: 3) }
         #expect(node.peers.refused.map(\.member) == Array(repeating: ShellHarness.member(3), count: 3))
         #expect(node.core.leader == ShellHarness.member(2) && node.failure == nil)
         // Each connection is closed, and one line is logged.
-        #expect(node.detailedLines.count { $0.contains("broke Raft's rules") } == 1, "\(node.detailedLines)")
+        #expect(node.detailedLines.count { $0.contains("Raft protocol violation") } == 1, "\(node.detailedLines)")
         #expect(node.counters.peerViolations == 3)
     }
 
-    @Test func aLeadersMessageInTheLeadersOwnTerm() throws {
+    @Test func leaderDisconnectsAnotherLeaderOfItsOwnTerm() throws {
         let node = try ShellHarness(members: 3)
         node.elect()
         node.step(.heartbeat(node.core.term), from: 3)
         #expect(node.peers.refused.map(\.member) == [ShellHarness.member(3)])
         #expect(node.core.isLeader)
-        let line = try #require(node.detailedLines.first { $0.contains("broke Raft's rules") })
+        let line = try #require(node.detailedLines.first { $0.contains("Raft protocol violation") })
         // Both names.
         #expect(line.contains("node3") && line.contains("node1"), "\(line)")
     }
 
     /// A read index beyond every log blocks only the reads that received it.
-    @Test func aReadIndexBeyondAnyLog() throws {
+    @Test func impossibleReadIndexBlocksOnlyTheReadsThatReceivedIt() throws {
         let node = try Self.follower()
         func ask() throws -> (token: UInt64, context: UInt64) {
             _ = node.peers.take(to: 2)
@@ -63,7 +63,7 @@ import VikWire
         answer(third.context, 1)
         #expect(node.outcome(of: third.token) != nil)
         node.waitInVain()
-        guard case .notAnswered(.behind)? = node.outcome(of: first.token) else {
+        guard case .notServed(.behind)? = node.outcome(of: first.token) else {
             Issue.record("\(String(describing: node.outcome(of: first.token)))")
             return
         }
@@ -73,7 +73,7 @@ import VikWire
     /// Messages that members can send to a shell: forged, duplicated, delayed, to every role, and interleaved with
     /// jobs.
     @Test(arguments: Seeds.list(60))
-    func nothingThatAMemberSaysIsTheEnd(seed: UInt64) throws {
+    func forgedMessagesNeverStopTheNode(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let node = try ShellHarness(members: 3)
         // A follower, a candidate, a leader.
@@ -96,7 +96,7 @@ import VikWire
                 var proposal = Proposal(.command, Command.put(key: [1], value: [2]))
                 proposal.mayBeForwarded = true
                 _ = node.propose(proposal)
-                _ = node.administer(.remove(nodeName: "node3"), passesOn: true)
+                _ = node.administer(.remove(nodeName: "node3"), forwards: true)
                 node.run(.log)
                 for message in node.peers.take(to: 2) {
                     if case .forwardedWrite(let write) = message { forwarded = write.id }
@@ -198,12 +198,12 @@ import VikWire
                 .remove(nodeName: "node9"), .promote(nodeName: "node9"), .transferLeadership(to: nil),
             ]
             return .memberQuestion(
-                MemberQuestion(id: .random(in: 1...3, using: &random), .change(changes.randomElement(using: &random)!)))
+                PeerRequest(id: .random(in: 1...3, using: &random), .change(changes.randomElement(using: &random)!)))
         case 18:
-            let outcomes: [MemberAnswer.Outcome] = [
+            let outcomes: [PeerReply.Outcome] = [
                 .changed(max(1, place)), .notChanged(.busy("")), .text(ByteBuffer(string: "x")), .unknown,
             ]
-            return .memberAnswer(MemberAnswer(id: asked, outcomes.randomElement(using: &random)!))
+            return .memberAnswer(PeerReply(id: asked, outcomes.randomElement(using: &random)!))
         default:
             let outcomes: [SnapshotReply.Outcome] = [
                 .wants(sequence: .random(in: 1...4, using: &random)), .installed(max(1, place)), .refused,

@@ -11,7 +11,7 @@ import VikWire
         }
     }
 
-    @Test func leaderAnswersOnceAMajorityHasConfirmedIt() throws {
+    @Test func leaderRepliesOnceAMajorityHasConfirmedIt() throws {
         let node = try ShellHarness(members: 3)
         node.elect()
         _ = Self.rounds(node, to: 2)
@@ -30,7 +30,7 @@ import VikWire
     }
 
     /// The member was removed and added again under another id, which this node does not know yet.
-    @Test func laggingFollowerWaitsUntilItKnows() throws {
+    @Test func laggingFollowerRepliesOnlyAfterCatchingUp() throws {
         let node = try ShellHarness(members: 3)
         node.step(node.firstAppend, from: 2)
         node.run(.log, .apply)
@@ -57,7 +57,7 @@ import VikWire
         #expect(answer.replies == [.member(MemberID(rawValue: 3), added)])
     }
 
-    @Test func nobodyAnswersAlone() throws {
+    @Test func isolatedOrStoppingNodeGivesNoMemberID() throws {
         let node = try ShellHarness(members: 3)
         node.step(node.firstAppend, from: 2)
         node.run(.log, .apply)
@@ -75,7 +75,7 @@ import VikWire
         #expect(node.ask("node3").replies == [nil])
     }
 
-    @Test func onlySoManyWait() throws {
+    @Test func pendingJoinRequestsAreBounded() throws {
         let node = try ShellHarness(members: 3)
         let answers = (0..<65).map { _ in node.ask("node3") }
         #expect(answers[..<64].allSatisfy { $0.replies.isEmpty } && answers[64].replies == [nil])

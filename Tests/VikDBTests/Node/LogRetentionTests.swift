@@ -18,7 +18,7 @@ import VikWire
         ).discardable
     }
 
-    @Test func whatTheTablesLackIsKept() {
+    @Test func unflushedEntriesAreKept() {
         #expect(Self.retention() == 100)
         #expect(Self.retention(flushed: 99) == 99)
         #expect(Self.retention(flushed: 0) == 0)
@@ -34,7 +34,7 @@ import VikWire
     }
 
     /// The tail has two limits; the stricter one applies.
-    @Test func theTailIsNoLargerThanItsBytes() {
+    @Test func stricterOfTheTailsEntryAndByteLimitsApplies() {
         #expect(Self.retention(tailEntries: 50, tailStart: 51) == 50)
         #expect(Self.retention(tailEntries: 50, tailStart: 52) == 51)
         #expect(Self.retention(tailEntries: 50, tailStart: 50) == 50)
@@ -42,7 +42,7 @@ import VikWire
         #expect(Self.retention(flushed: 30, tailEntries: 50, tailStart: 90) == 30)
     }
 
-    @Test func whatFollowersNeedIsKept() {
+    @Test func entriesThatFollowersNeedAreKept() {
         #expect(Self.retention(neededByPeers: 70) == 70)
         #expect(Self.retention(tailEntries: 50, tailStart: 1, neededByPeers: 70) == 50)
         #expect(Self.retention(tailEntries: 50, tailStart: 1, neededByPeers: 30) == 30)
@@ -50,7 +50,7 @@ import VikWire
         #expect(Self.retention(neededByPeers: 200) == 100)
     }
 
-    @Test func notPastTheLimit() {
+    @Test func entriesAreNotKeptForFollowersPastTheSizeLimit() {
         #expect(Self.retention(neededByPeers: 30, logBytes: 999) == 30)
         #expect(Self.retention(neededByPeers: 30, logBytes: 1_000) == 100)
         #expect(Self.retention(neededByPeers: 30, maxLogBytes: 0) == 100)
@@ -92,7 +92,7 @@ import VikWire
         var first: LogIndex { node.status.firstLogIndex }
     }
 
-    @Test func theLogGoesOnWithTheSlowerFollower() throws {
+    @Test func logIsCompactedOnlyUpToTheSlowestFollower() throws {
         let leader = try Leader()
         leader.write(200, matchOfOther: 50)
         // Only whole segments are discarded, so some eligible entries remain.
@@ -102,7 +102,7 @@ import VikWire
         #expect(leader.first > 130 && leader.first <= 202, "\(leader.first)")
     }
 
-    @Test func aFollowerThatDoesNotAnswerKeepsNothing() throws {
+    @Test func silentFollowerDoesNotHoldBackCompaction() throws {
         let leader = try Leader()
         leader.write(50, matchOfOther: 20)
         #expect(leader.first <= 21)
@@ -111,7 +111,7 @@ import VikWire
         #expect(leader.first > 250, "\(leader.first)")
     }
 
-    @Test func aFollowerKeepsNoMoreThanTheMaximum() throws {
+    @Test func laggingFollowerHoldsBackCompactionOnlyUpToTheLimit() throws {
         let leader = try Leader { $0.logRetentionMaxBytes = 128 << 10 }
         leader.write(60, matchOfOther: 20)
         #expect(leader.first <= 21)
@@ -119,7 +119,7 @@ import VikWire
         #expect(leader.first > 200, "\(leader.first)")
     }
 
-    @Test func theTailStays() throws {
+    @Test func leaderKeepsTheConfiguredTailOfTheLog() throws {
         let leader = try Leader { $0.logTailEntries = 100 }
         leader.silence()
         leader.write(300, matchOfOther: nil, answeredBy: [3])
@@ -134,7 +134,7 @@ import VikWire
     }
 
     /// Entries after a snapshot in progress are kept; otherwise its receiver would immediately need another.
-    @Test func aReceiverFindsTheEntryAfterItsSnapshot() throws {
+    @Test func entriesAfterASnapshotInProgressAreKept() throws {
         let leader = try Leader()
         leader.silence()
         leader.write(200, matchOfOther: nil, answeredBy: [3])

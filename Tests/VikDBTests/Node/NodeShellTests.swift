@@ -5,7 +5,7 @@ import VikWire
 /// How the shell responds while one of its stages lags.
 @Suite struct NodeShellTests {
     /// While flushes are behind, writes are rejected up front; heartbeats and reads continue.
-    @Test func aStalledEngineRefusesWrites() throws {
+    @Test func stalledEngineRejectsWritesButServesReads() throws {
         var options = EngineOptions()
         options.memtableMaxBytes = EngineOptions.minMemtableBytes
         let node = try ShellHarness(engineOptions: options)
@@ -30,7 +30,7 @@ import VikWire
             Issue.record("a write at a stalled engine ended as \(String(describing: node.outcome(of: refused)))")
             return
         }
-        guard case .answered? = node.outcome(of: read) else {
+        guard case .served? = node.outcome(of: read) else {
             Issue.record("a read at a stalled engine ended as \(String(describing: node.outcome(of: read)))")
             return
         }
@@ -46,7 +46,7 @@ import VikWire
         #expect(node.metrics.pressure.slowdowns.count == 0)
     }
 
-    @Test func metricsHaveWhatTheEngineAndTheLogDid() throws {
+    @Test func metricsCountEngineWorkAndLogBytes() throws {
         let node = try ShellHarness()
         node.tick()
         let before = node.metrics.logWrittenBytes
@@ -62,7 +62,7 @@ import VikWire
     }
 
     /// An election does not count as contact with members that did not take part.
-    @Test func theLastContactWithAMember() throws {
+    @Test func lastContactIsReportedOnlyForMembersThatHaveReplied() throws {
         let node = try ShellHarness(members: 3)
         node.elect()
         node.tick(20, answeredBy: [2])
@@ -78,7 +78,7 @@ import VikWire
     }
 
     /// A read whose index a majority has confirmed was waiting for the engine, not for a majority.
-    @Test func aReadThatWaitedForTheEngineSaysSo() throws {
+    @Test func readThatTimesOutWaitingForApplyReportsBehind() throws {
         let node = try ShellHarness()
         let write = node.put([1])
         node.run(.log)
@@ -86,7 +86,7 @@ import VikWire
         node.run(.log, .read)
         #expect(node.outcome(of: read) == nil)
         node.waitInVain()
-        guard case .notAnswered(.behind)? = node.outcome(of: read) else {
+        guard case .notServed(.behind)? = node.outcome(of: read) else {
             Issue.record("the read ended as \(String(describing: node.outcome(of: read)))")
             return
         }
@@ -98,14 +98,14 @@ import VikWire
 
     /// A few plain entries are applied without the apply lane, and the requests waiting for them complete without it
     /// too.
-    @Test func fewEntriesAreAppliedAtOnce() throws {
+    @Test func onlyCheapEntriesBypassTheApplyLane() throws {
         let node = try ShellHarness(appliesAtOnce: true)
         let write = node.put([1])
         let read = node.get()
         node.run(.log)
         #expect(node.isWritten(write) && node.waitingJobs(.apply) == 0)
         node.run(.read)
-        guard case .answered(.value(let value?), _)? = node.outcome(of: read) else {
+        guard case .served(.value(let value?), _)? = node.outcome(of: read) else {
             Issue.record("the read ended as \(String(describing: node.outcome(of: read)))")
             return
         }

@@ -11,7 +11,7 @@ import VikWire
         return try ShellHarness(members: 3, options: options)
     }
 
-    @Test func proposedHereOnceThisNodeLeads() throws {
+    @Test func parkedWritesAreProposedOnceThisNodeLeads() throws {
         let node = try Self.node()
         let writes = (0..<3).map { _ in node.put([1]) }
         node.run()
@@ -23,7 +23,7 @@ import VikWire
         #expect(node.core.lastIndex == 4)
     }
 
-    @Test func sentToTheNewLeader() throws {
+    @Test func parkedWritesAreRedirectedToTheNewLeader() throws {
         let node = try Self.node()
         let writes = (0..<3).map { _ in node.put([1]) }
         node.run()
@@ -35,7 +35,7 @@ import VikWire
         #expect(node.refusal(of: node.putAndRun([1])) == .notLeader(leader: APIAddress(ShellHarness.apiAddress(3))))
     }
 
-    @Test func givenUpInTime() throws {
+    @Test func parkedWritesTimeOutWithoutALeader() throws {
         let node = try Self.node { $0.leaderWaitTicks = 20 }
         let early = node.put([1])
         node.tick(10)
@@ -50,7 +50,7 @@ import VikWire
         #expect(node.refusal(of: late) == .noQuorum)
     }
 
-    @Test func boundedInNumber() throws {
+    @Test func parkedWritesAreBoundedInNumber() throws {
         let node = try Self.node {
             $0.leaderWaitTicks = 20
             $0.maxWaitingWrites = 3
@@ -67,7 +67,7 @@ import VikWire
         #expect(node.refusal(of: node.putAndRun([1])) == .overloaded)
     }
 
-    @Test func boundedInBytes() throws {
+    @Test func parkedWritesAreBoundedInBytes() throws {
         let node = try Self.node {
             $0.leaderWaitTicks = 20
             $0.raft.maxUncommittedBytes = 1_000
@@ -91,7 +91,7 @@ import VikWire
         #expect(node.refusal(of: node.putAndRun(value)) == .overloaded)
     }
 
-    @Test func answeredWhenTheNodeStops() throws {
+    @Test func parkedWritesAreRejectedWhenTheNodeStops() throws {
         let node = try Self.node()
         let write = node.putAndRun([1])
         node.handle(.stop)
@@ -110,7 +110,7 @@ import VikWire
         return (node, change)
     }
 
-    @Test func sentToTheOneThatTookOver() throws {
+    @Test func parkedWritesAreRedirectedAfterALeadershipTransfer() throws {
         let (node, change) = try Self.handingOver()
         let write = node.putAndRun([1])
         #expect(node.outcome(of: write) == nil)
@@ -121,13 +121,13 @@ import VikWire
         #expect(node.peers.take(to: 2).contains(.vote(2, granted: true)) && node.outcome(of: write) == nil)
         node.step(.heartbeat(2), from: 2)
         #expect(node.refusal(of: write) == .notLeader(leader: APIAddress(ShellHarness.apiAddress(2))))
-        guard case .administered? = node.outcome(of: change) else {
+        guard case .changed? = node.outcome(of: change) else {
             Issue.record("the hand-over ended as \(String(describing: node.outcome(of: change)))")
             return
         }
     }
 
-    @Test func proposedHereIfNobodyTakesOver() throws {
+    @Test func parkedWritesAreProposedIfTheLeadershipTransferFails() throws {
         let (node, change) = try Self.handingOver()
         let write = node.putAndRun([1])
         node.tick(29, answeredBy: [2, 3])
@@ -136,13 +136,13 @@ import VikWire
         #expect(!node.core.isTransferringLeadership && node.core.isLeader)
         node.acknowledge(from: 2)
         #expect(node.isWritten(write))
-        guard case .notAdministered(.busy)? = node.outcome(of: change) else {
+        guard case .notChanged(.busy)? = node.outcome(of: change) else {
             Issue.record("the hand-over ended as \(String(describing: node.outcome(of: change)))")
             return
         }
     }
 
-    @Test func boundedWhileHandingOver() throws {
+    @Test func parkedWritesAreBoundedDuringALeadershipTransfer() throws {
         let node = try Self.node { $0.maxWaitingWrites = 2 }
         node.elect()
         // A proposed but uncommitted write also counts.

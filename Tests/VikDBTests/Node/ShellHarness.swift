@@ -14,7 +14,7 @@ final class ShellHarness {
     private let shell: NodeShell
     private let executor = HeldExecutor()
     private let inbox = HeldInbox()
-    private let sink = ReplyRecorder()
+    private let replies = ReplyRecorder()
     private let log = LineRecorder()
     private let board: StatusBoard
     private let stores: StoreIdentity
@@ -54,6 +54,7 @@ final class ShellHarness {
             board: board, logger: Logger(label: "shell") { [log] _ in log }, seed: 1)
         if members == 1 {
             for _ in 0..<200 where !core.isLeader || shell.applied < core.lastIndex { tick() }
+            guard core.isLeader else { throw TimedOut(description: "a standalone node must elect itself") }
         } else if meetsOthers {
             for number in 2...members { connect(number) }
         }
@@ -85,7 +86,7 @@ final class ShellHarness {
     /// - Returns: the reply to a node with this name, which arrives later.
     func ask(_ nodeName: String) -> JoinAnswer {
         let answer = JoinAnswer()
-        shell.tell(JoinRequest(store: StoreID(high: 9, low: 9), nodeName: nodeName)) { answer.replies.append($0) }
+        shell.handle(JoinRequest(store: StoreID(high: 9, low: 9), nodeName: nodeName)) { answer.replies.append($0) }
         run([])
         return answer
     }
@@ -157,7 +158,7 @@ final class ShellHarness {
 
     func propose(_ proposal: Proposal) -> UInt64 {
         lastToken += 1
-        shell.handle(.write(proposal, Caller(sink, token: lastToken)))
+        shell.handle(.write(proposal, replies.sink.caller(lastToken)))
         return lastToken
     }
 
@@ -167,24 +168,30 @@ final class ShellHarness {
 
     func read(_ query: Query) -> UInt64 {
         lastToken += 1
-        shell.handle(.read(query, .linearizable, Caller(sink, token: lastToken)))
+        shell.handle(.read(query, .linearizable, replies.sink.caller(lastToken)))
         return lastToken
     }
 
-    func administer(_ request: AdminRequest, passesOn: Bool = false) -> UInt64 {
+    func backUp(_ step: BackupStep) -> UInt64 {
         lastToken += 1
-        shell.handle(.administer(request, passesOn: passesOn, Caller(sink, token: lastToken)))
+        shell.handle(.backUp(step, replies.sink.caller(lastToken)))
         return lastToken
     }
 
-    func ask(_ subject: MemberQuestion.Subject, of nodeName: String) -> UInt64 {
+    func administer(_ request: AdminRequest, forwards: Bool = false) -> UInt64 {
         lastToken += 1
-        handle(.ask(subject, of: nodeName, Caller(sink, token: lastToken)))
+        shell.handle(.administer(request, forwards: forwards, replies.sink.caller(lastToken)))
         return lastToken
     }
 
-    func outcome(of token: UInt64) -> Reply.Outcome? {
-        sink.outcomes[token]
+    func ask(_ subject: PeerRequest.Subject, of nodeName: String) -> UInt64 {
+        lastToken += 1
+        handle(.report(subject, of: nodeName, replies.sink.caller(lastToken)))
+        return lastToken
+    }
+
+    func outcome(of token: UInt64) -> AnyOutcome? {
+        replies.outcomes[token]
     }
 
     func refusal(of token: UInt64) -> Refusal? {
@@ -363,18 +370,17 @@ final class RecordedPeers: PeerSender {
 }
 
 /// The reply to each request.
-final class ReplyRecorder: ReplySink {
-    private let replies = Mutex<[UInt64: Reply.Outcome]>([:])
+struct ReplyRecorder: Sendable {
+    private let replies = Shared<[UInt64: AnyOutcome]>([:])
+    let sink: AnySink
 
-    var outcomes: [UInt64: Reply.Outcome] { replies.withLock { $0 } }
-
-    func deliver(_ delivered: [Reply]) {
-        replies.withLock { replies in
-            for reply in delivered {
-                precondition(replies.updateValue(reply.outcome, forKey: reply.token) == nil, "one answer a request")
-            }
+    init() {
+        sink = AnySink { [replies] reply in
+            replies.change { precondition($0.updateValue(reply.outcome, forKey: reply.token) == nil, "a second reply") }
         }
     }
+
+    var outcomes: [UInt64: AnyOutcome] { replies.value }
 }
 
 /// The replies to a node that asked for its member id.

@@ -29,7 +29,7 @@ import VikWire
                 == .value(StoredValue(bytes: value, version: index)))
     }
 
-    @Test func takenInChunkByChunk() throws {
+    @Test func snapshotIsReceivedInChunksAndInstalledAtItsEnd() throws {
         let node = try Self.follower()
         let sent = Self.snapshot(7, for: node)
         #expect(node.answers(to: .snapshotOffer(sent.offer)) == [.wants(sequence: 1)])
@@ -50,7 +50,7 @@ import VikWire
 
     /// A chunk is dropped if it is a duplicate, is early, belongs to another transfer or precedes any offer. So is a
     /// premature end.
-    @Test func partsOutOfPlaceAreDropped() throws {
+    @Test func duplicateEarlyAndForeignChunksAreDropped() throws {
         let node = try Self.follower()
         let (sent, other) = (Self.snapshot(7, for: node), Self.snapshot(8, value: [2], for: node))
         #expect(node.answers(to: .snapshotChunk(sent.chunks[0])) == [])
@@ -80,7 +80,7 @@ import VikWire
 
     /// A damaged part, or an end that does not match the chunks, aborts the transfer and changes nothing. The next
     /// transfer works.
-    @Test func spoiltTransfersAreRefused() throws {
+    @Test func corruptSnapshotIsRejectedAndLeavesNoFiles() throws {
         let fileSystem = MemoryFileSystem()
         let node = try Self.follower(on: fileSystem)
         let files = try fileSystem.list("/tables")
@@ -122,7 +122,7 @@ import VikWire
     }
 
     /// The next leader sends its own snapshot; the previous leader's chunks are not reused.
-    @Test func anotherLeaderBeginsAnew() throws {
+    @Test func newLeadersSnapshotReplacesTheTransferInProgress() throws {
         let node = try Self.follower()
         let (old, new) = (Self.snapshot(7, for: node), Self.snapshot(8, term: 2, index: 60, value: [2], for: node))
         _ = node.answers(to: .snapshotOffer(old.offer))
@@ -134,7 +134,7 @@ import VikWire
     }
 
     /// A leader that has compacted again offers a newer one at once (etcd#18055).
-    @Test func twoInQuickSuccession() throws {
+    @Test func secondSnapshotWaitsUntilTheFirstIsInstalled() throws {
         let node = try Self.follower()
         let first = Self.snapshot(7, for: node)
         let second = Self.snapshot(8, index: 60, value: [2], for: node)
@@ -153,7 +153,7 @@ import VikWire
     }
 
     /// After a restart in the middle of a transfer, no state or files remain from it (logcabin#174).
-    @Test func restartedInTheMidst() throws {
+    @Test func transferStartsOverAfterTheReceiverRestarts() throws {
         let fileSystem = MemoryFileSystem()
         var node = try Self.follower(on: fileSystem)
         let sent = Self.snapshot(7, for: node)
@@ -172,7 +172,7 @@ import VikWire
     }
 
     /// A node that has caught up through its log meanwhile needs no snapshot.
-    @Test func overtakenByTheLog() throws {
+    @Test func snapshotIsDiscardedIfTheLogHasCaughtUp() throws {
         let node = try Self.follower()
         let sent = Self.snapshot(7, index: 3, for: node)
         _ = node.answers(to: .snapshotOffer(sent.offer))
@@ -186,7 +186,7 @@ import VikWire
     }
 
     /// A snapshot that does not fit on the disk is rejected before any of it is received.
-    @Test func refusedForLackOfSpace() throws {
+    @Test func snapshotThatDoesNotFitOnDiskIsRejected() throws {
         let node = try Self.follower()
         let sent = Self.snapshot(7, for: node)
         let needed = ShellHarness.impatient.minFreeBytes + sent.offer.estimatedBytes
@@ -198,7 +198,7 @@ import VikWire
     // MARK: Misbehaving senders
 
     /// Memory is bounded by the window, whatever a sender sends.
-    @Test func chunksBeyondTheWindowAreRefused() throws {
+    @Test func chunksBeyondTheWindowAreRejected() throws {
         let node = try Self.follower()
         let sent = Self.snapshot(7, for: node)
         _ = node.answers(to: .snapshotOffer(sent.offer))
@@ -221,7 +221,7 @@ import VikWire
     }
 
     @Test(arguments: [0, 3, .max - 1, .max] as [UInt64])
-    func anEndWithAnotherNumberOfChunksIsDropped(chunks: UInt64) throws {
+    func endMessageWithTheWrongChunkCountIsDropped(chunks: UInt64) throws {
         let node = try Self.follower()
         let sent = Self.snapshot(7, for: node)
         _ = node.answers(to: .snapshotOffer(sent.offer))
@@ -236,7 +236,7 @@ import VikWire
     }
 
     /// Without members the cluster could not continue, so nothing is replaced.
-    @Test func oneWithoutAConfigurationIsRefused() throws {
+    @Test func snapshotWithoutAValidConfigurationIsRejected() throws {
         let fileSystem = MemoryFileSystem()
         let node = try Self.follower(on: fileSystem)
         let files = try fileSystem.list("/tables")
@@ -274,7 +274,7 @@ import VikWire
     }
 
     /// An offer's estimate is not binding, so free space is checked for every chunk and at every measurement.
-    @Test func givenUpWhenTheRoomEnds() throws {
+    @Test func transferIsAbandonedWhenSpaceRunsOut() throws {
         let node = try Self.follower()
         let sent = Self.snapshot(7, for: node)
         let (first, second) = (UInt64(sent.chunks[0].rawBytes), UInt64(sent.chunks[1].rawBytes))

@@ -10,7 +10,7 @@ import VikWire
 
     private static func warnings(_ node: ShellHarness) -> [String] { node.lines.filter { $0.hasPrefix("warning") } }
 
-    @Test func aNodeAlone() throws {
+    @Test func diskStallIsReportedAndLoggedOnceUntilItRecovers() throws {
         let node = try ShellHarness()
         let write = node.put([1])
         node.run(.apply)
@@ -23,7 +23,7 @@ import VikWire
         }
         node.tick(1, running: [.apply, .read])
         #expect(node.status.diskStall == "a write to the log has been pending for 2 s")
-        #expect(Self.warnings(node).count == 1 && Self.warnings(node)[0].contains("has not come back"))
+        #expect(Self.warnings(node).count == 1 && Self.warnings(node)[0].contains("log write is stalled"))
         // However long it lasts, one line is logged and no work piles up.
         node.tick(5_000, running: [.apply, .read])
         #expect(Self.warnings(node).count == 1)
@@ -44,7 +44,7 @@ import VikWire
 
     /// A stall is detected even without writes, because saving the commit index and checking free space use the same
     /// disk.
-    @Test func anIdleNode() throws {
+    @Test func idleNodeDetectsADiskStall() throws {
         let node = try ShellHarness()
         node.tick(Self.stall + 100, running: [.apply, .read])
         #expect(node.status.diskStall != nil)
@@ -55,7 +55,7 @@ import VikWire
     }
 
     /// Repeated short stalls log two lines in total, not two per write.
-    @Test func aDiskThatIsSlowAgainAndAgain() throws {
+    @Test func repeatedShortStallsAreLoggedOnce() throws {
         let node = try ShellHarness()
         for round in 0..<10 {
             _ = node.put([UInt8(round)])
@@ -66,11 +66,11 @@ import VikWire
             #expect(node.status.diskStall == nil)
         }
         node.tick(1_000)
-        #expect(Self.warnings(node).filter { $0.contains("has not come back") }.count == 1)
+        #expect(Self.warnings(node).filter { $0.contains("log write is stalled") }.count == 1)
         #expect(Self.warnings(node).filter { $0.contains("has recovered") }.count == 1)
     }
 
-    @Test func aFollower() throws {
+    @Test func followerWithAStalledDiskAlsoReportsAnApplyStall() throws {
         let node = try ShellHarness(members: 3)
         node.step(node.firstAppend, from: 2)
         node.run(.log, .apply)
@@ -86,7 +86,7 @@ import VikWire
     }
 
     /// It is no longer the leader, and reports why it is unavailable.
-    @Test func aLeader() throws {
+    @Test func leaderWithAStalledDiskStepsDown() throws {
         let node = try ShellHarness(members: 3)
         node.elect()
         _ = node.put([1])
@@ -101,7 +101,7 @@ import VikWire
     }
 
     /// The log accepts everything, but committed entries are not applied.
-    @Test func anEngineThatIsBehind() throws {
+    @Test func laggingEngineIsReportedAsAnApplyStall() throws {
         let node = try ShellHarness()
         _ = node.put([1])
         node.run(.log)
@@ -119,7 +119,7 @@ import VikWire
     }
 
     /// A steady stream of promptly applied writes is not a stall, even though some are always pending.
-    @Test func anEngineThatKeepsUp() throws {
+    @Test func steadyBacklogThatIsAppliedPromptlyIsNotAStall() throws {
         let node = try ShellHarness()
         for round in 0..<300 {
             _ = node.put([UInt8(round % 250)])

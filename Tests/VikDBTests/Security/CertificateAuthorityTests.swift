@@ -9,7 +9,7 @@ import VikTestSupport
         return PeerCertificate(try NIOSSLCertificate.fromPEMBytes(files.certificate)[0].toDERBytes())
     }
 
-    @Test func certificatesNameWhatTheyAreMadeFor() throws {
+    @Test func certificateMatchesOnlyTheNamesItWasIssuedFor() throws {
         let certificate = try Self.shown(["10.0.0.1", "db1.example", "fd00::1"])
         for name in ["10.0.0.1", "db1.example", "DB1.example", "fd00::1", "fd00:0:0::1"] {
             #expect(certificate.names(name), "\(name)")
@@ -21,7 +21,7 @@ import VikTestSupport
     }
 
     /// The first name is also the common name, which is ignored.
-    @Test func theCommonNameDoesNotCount() throws {
+    @Test func commonNameIsIgnoredWhenMatchingNames() throws {
         let authority = CertificateAuthority().files
         let certificate = try NIOSSLCertificate.fromPEMBytes(authority.certificate)[0]
         let shown = PeerCertificate(try certificate.toDERBytes())
@@ -30,7 +30,7 @@ import VikTestSupport
     }
 
     /// Peers would reject a node whose files do not match.
-    @Test func aCertificateMustBeSignedByAnAuthorityOfTheSameFiles() throws {
+    @Test func ownCertificateMustBeSignedByAConfiguredAuthority() throws {
         let (own, other) = (CertificateAuthority(), CertificateAuthority())
         let node = own.sign(names: ["a"], validDays: 1)
         func credentials(_ authorities: [UInt8]) throws -> PeerCredentials {
@@ -48,7 +48,7 @@ import VikTestSupport
         #expect(try !credentials(own.files.certificate).accepts(ownAt: "b"))
     }
 
-    @Test func filesOfAnAuthorityMakeItAgain() throws {
+    @Test func authorityLoadsOnlyFromAMatchingCertificateAndKey() throws {
         let files = CertificateAuthority().files
         let other = CertificateAuthority().files
         #expect(String(decoding: files.key, as: UTF8.self).hasPrefix("-----BEGIN PRIVATE KEY-----"))
@@ -68,7 +68,7 @@ import VikTestSupport
     /// Apple's systems accept 825 days, including the first and last second. No system accepts a certificate after its
     /// CA has expired.
     @Test(arguments: [(365, 3_650, 366), (825, 3_650, 825), (3_650, 3_650, 825), (365, 10, 11)])
-    func certificatesLastNoLongerThanAllAccept(days: Int, authorityDays: Int, lasting: Int) throws {
+    func validityIsCappedAt825DaysAndAtTheAuthoritysExpiry(days: Int, authorityDays: Int, lasting: Int) throws {
         let authority = CertificateAuthority(validDays: authorityDays)
         let (start, end) = try Self.validity(authority.sign(names: ["a"], validDays: days))
         let seconds = end - start + 1
@@ -77,7 +77,7 @@ import VikTestSupport
     }
 
     /// Its file may hold other certificates, which are kept.
-    @Test func aRenewedAuthorityHasSignedWhatTheFormerOneHas() throws {
+    @Test func renewedAuthorityStillVerifiesEarlierCertificates() throws {
         let (former, other) = (CertificateAuthority(validDays: 1), CertificateAuthority())
         let node = former.sign(names: ["a"], validDays: 1)
         let joined = CertificateAuthority.Files(
@@ -97,7 +97,7 @@ import VikTestSupport
     }
 
     /// Certificates from easy-rsa also include their CA's serial number.
-    @Test func aRenewedAuthorityKeepsANumberThatOthersName() throws {
+    @Test func renewedAuthorityVerifiesCertificatesThatCiteItsSerialNumber() throws {
         let former = CertificateAuthority.Files(
             certificate: try Certificates.bytes("numbered-authority.pem"),
             key: try Certificates.bytes("numbered-authority.key"))

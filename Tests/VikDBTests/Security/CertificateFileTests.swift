@@ -32,7 +32,7 @@ import VikTestSupport
         ("after a comment about it", { Array("# From -----BEGIN CERTIFICATE----- on:\n\($0)".utf8) }),
     ]
 
-    @Test(arguments: spellings.indices) func spelling(index: Int) throws {
+    @Test(arguments: spellings.indices) func pemFilesAreReadRegardlessOfEncodingAndWhitespace(index: Int) throws {
         let (name, spell) = Self.spellings[index]
         func spelled(_ text: [UInt8]) -> [UInt8] { spell(String(decoding: text, as: UTF8.self)) }
         let credentials = try Self.credentials(
@@ -45,7 +45,7 @@ import VikTestSupport
         #expect(joined.objectionOfPeers == nil, "\(name)")
     }
 
-    @Test func oneFileForKeyAndCertificate() throws {
+    @Test func keyAndCertificateMayShareOneFile() throws {
         for both in [Self.own.key + Self.own.certificate, Self.own.certificate + Self.own.key] {
             let credentials = try Self.credentials(certificate: both, key: both)
             #expect(credentials.objectionOfPeers == nil)
@@ -53,7 +53,7 @@ import VikTestSupport
     }
 
     /// The message names the cause and the file.
-    @Test func whatIsNoGood() throws {
+    @Test func unusableCertificateFilesAreRejectedWithTheCause() throws {
         let encrypted = Array("-----BEGIN ENCRYPTED PRIVATE KEY-----\nMIH=\n-----END ENCRYPTED PRIVATE KEY-----\n".utf8)
         #expect(throws: CredentialsError.encryptedKey) { try Self.credentials(key: encrypted) }
         #expect(throws: CredentialsError.damagedKey) { try Self.credentials(key: Self.own.key.cut(by: 50)) }

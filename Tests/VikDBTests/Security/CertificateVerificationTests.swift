@@ -63,7 +63,7 @@ import VikTestSupport
         (["by-intermediate.pem", "intermediate.pem"], ["authority.pem"]),
         (["by-intermediate.pem", "intermediate.pem", "authority.pem"], ["authority.pem"]),
     ])
-    func good(chain: [String], authorities: [String]) async throws {
+    func trustedChainsCompleteTheHandshake(chain: [String], authorities: [String]) async throws {
         #expect(try await Self.errorsOfPeers(showing: chain, trusting: authorities) == [])
         let server = try APICredentials(
             certificate: Self.joined(chain), key: Certificates.bytes("node.key"),
@@ -87,7 +87,9 @@ import VikTestSupport
         (["node.pem"], ["other-authority.pem"], "is signed by CN=VikDB tests: authority, which is not trusted"),
         (["by-intermediate.pem"], ["authority.pem"], "is signed by CN=VikDB tests: intermediate, which is not trusted"),
     ])
-    func bad(chain: [String], authorities: [String], reason: String) async throws {
+    func expiredOrUntrustedChainsFailWithAReadableReason(chain: [String], authorities: [String], reason: String)
+        async throws
+    {
         let errors = try await Self.errorsOfPeers(showing: chain, trusting: authorities)
         #expect(
             errors.contains { $0.hasPrefix("TLS failed: CERTIFICATE_VERIFY_FAILED: ") && $0.contains(reason) },
@@ -99,7 +101,7 @@ import VikTestSupport
         ["node.pem"], ["expired.pem"], ["future.pem"], ["by-intermediate.pem"],
         ["by-intermediate.pem", "intermediate.pem"], ["node.pem", "former-authority.pem"],
     ])
-    func asOpenSSLVerifies(chain: [String]) async throws {
+    func verificationAgreesWithOpenSSL(chain: [String]) async throws {
         let directory = TemporaryDirectory()
         defer { extendLifetime(directory) }
         func file(_ names: ArraySlice<String>, as name: String) throws -> String {
@@ -129,7 +131,7 @@ import VikTestSupport
     }
 
     /// Found by its subject hash, the file name that `openssl rehash` gives it.
-    @Test func aFolderOfAuthorities() async throws {
+    @Test func authorityIsFoundInAHashedDirectory() async throws {
         let directory = TemporaryDirectory()
         defer { extendLifetime(directory) }
         try Data(Certificates.bytes("authority.pem")).write(to: URL(filePath: "\(directory.path)/d3008787.0"))
@@ -139,7 +141,7 @@ import VikTestSupport
     }
 
     /// The dialled address must be in the certificate, regardless of who signed it.
-    @Test func clientsLookAtTheName() async throws {
+    @Test func clientsVerifyTheServersHostName() async throws {
         let server = try APICredentials.test("client.pem", key: "client.key")
         let client = try APIClientCredentials(authorityFile: Certificates.path("authority.pem"))
         let errors = try await Self.errors(

@@ -13,7 +13,7 @@ import VikWire
     }
 
     /// The example in `proto-spec.md`, computed by the code that nodes run.
-    @Test func workedExample() throws {
+    @Test func proofsMatchTheSpecificationsExample() throws {
         let secret = Self.secret("a secret of at least sixteen bytes")
         for (name, prover) in [
             ("authentication-proof", ClusterSecret.Prover.dialler), ("authentication-proof-acceptor", .acceptor),
@@ -26,7 +26,7 @@ import VikWire
         }
     }
 
-    @Test func aProofIsForOneSideAndTwoCertificatesAndOneSecret() {
+    @Test func proofIsBoundToItsSideBothCertificatesAndTheSecret() {
         let secret = Self.secret("a secret of at least sixteen bytes")
         let proof = secret.proof(of: .dialler, dialler: Self.dialler, acceptor: Self.acceptor)
         #expect(!secret.accepts(proof, of: .acceptor, dialler: Self.dialler, acceptor: Self.acceptor))
@@ -42,7 +42,7 @@ import VikWire
         #expect(!other.accepts(proof, of: .dialler, dialler: Self.dialler, acceptor: Self.acceptor))
     }
 
-    @Test func noTextShowsIt() {
+    @Test func secretNeverAppearsInDescriptionsOrDumps() {
         let text = "sixteen bytes..."
         var options = TransportOptions(seed: 1)
         let secret = Self.secret(text)

@@ -21,14 +21,14 @@ import VikTestSupport
         }
     }
 
-    @Test func aWordMoreOftenAsTheEndComes() {
+    @Test func warningsBecomeMoreFrequentAsExpiryApproaches() {
         let words = Self.days { _ in [Self.end(after: 100)] }.prefix(9)
         #expect(words.map(\.day) == [70, 86, 93, 97, 98, 99, 100, 101, 102])
         #expect(words.map(\.cause) == Array(repeating: .expiresSoon, count: 6) + Array(repeating: .expired, count: 3))
     }
 
     /// Files are also reloaded for other reasons.
-    @Test func aReloadRepeatsNothing() {
+    @Test func reloadingCertificatesDoesNotRepeatAWarning() {
         // A new two-day certificate is issued every day.
         let words = Self.days { day in
             [
@@ -40,7 +40,7 @@ import VikTestSupport
         #expect(words.map(\.day) == [0])
     }
 
-    @Test func authoritiesAreToldApart() {
+    @Test func authorityExpiryIsTrackedApartFromTheNodesCertificate() {
         var warnings = ExpiryWarnings()
         let ends = [Self.end(after: 400), Self.end(after: 20, isAuthority: true)]
         let due = warnings.due(ends, at: Self.start)
@@ -50,12 +50,12 @@ import VikTestSupport
     }
 
     /// A CA may be succeeded by another with the same name, and both may be trusted for a while.
-    @Test func authoritiesOfOneName() {
+    @Test func authoritiesWithTheSameNameGetSeparateWarnings() {
         let words = Self.days { _ in [Self.end(after: 10, isAuthority: true), Self.end(after: 20, isAuthority: true)] }
         #expect(words.prefix(4).map(\.day) == [0, 0, 3, 7])
     }
 
-    @Test func notValidYet() {
+    @Test func certificateThatIsNotYetValidGetsOneWarning() {
         var warnings = ExpiryWarnings()
         let ends = [Self.end(after: 20)]
         #expect(warnings.due(ends, at: Self.start - 1).map(\.cause) == [.notYetValid])
@@ -64,7 +64,7 @@ import VikTestSupport
     }
 
     /// Among certificates with the same name and key, the one that expires last counts.
-    @Test func whichAuthoritiesMatter() throws {
+    @Test func renewedAuthoritySupersedesTheExpiryOfItsPredecessor() throws {
         let former = CertificateAuthority(validDays: 20)
         let renewed = try #require(former.renewed())
         let own = former.sign(names: ["a"], validDays: 10)

@@ -19,7 +19,7 @@ import VikTestSupport
         return PrivateFile.objection(to: file, in: folders, as: user)
     }
 
-    @Test func privateFiles() {
+    @Test func commonSafePermissionsAreAccepted() {
         #expect(Self.objection(to: Self.file(0o600, Self.vikdb), inFolders: [0o700]) == nil)
         #expect(Self.objection(to: Self.file(0o600, Self.vikdb), inFolders: [0o775]) == nil)
         #expect(Self.objection(to: Self.file(0o400, Self.vikdb), inFolders: [0o1777]) == nil, "in /tmp")
@@ -27,7 +27,7 @@ import VikTestSupport
         #expect(Self.objection(to: Self.file(0o440, Self.root), inFolders: [0o3777, 0o3777]) == nil, "Kubernetes")
     }
 
-    @Test func othersMayKnowOrReplaceIt() throws {
+    @Test func fileThatOthersCanReadOrReplaceIsRejected() throws {
         for (mode, owner, user, cure) in [
             (0o644, Self.root, Self.vikdb, "chmod o= it"), (0o602, Self.vikdb, Self.vikdb, "chmod o= it"),
             (0o660, Self.root, Self.vikdb, "chmod g-w it"), (0o600, Self.alice, Self.vikdb, "chown it"),
@@ -43,7 +43,7 @@ import VikTestSupport
     }
 
     /// A certificate is public, but anyone who can modify the file can add their own CA.
-    @Test func whoCanChangeAPublicFile() {
+    @Test func publicFileThatOthersCanWriteIsRejected() {
         func objection(_ mode: UInt32) -> String? {
             PrivateFile.objection(to: Self.file(mode, Self.root), in: [], as: Self.vikdb, isPublic: true)
         }
@@ -69,7 +69,7 @@ import VikTestSupport
         close(descriptor)
     }
 
-    @Test func filesAreReadWhole() throws {
+    @Test func filesAreReadWholeUpToTheSizeLimit() throws {
         try withTemporaryDirectory { directory in
             let path = directory + "/file"
             for text in ["", "secret"] {
@@ -83,7 +83,7 @@ import VikTestSupport
         }
     }
 
-    @Test func publicFiles() throws {
+    @Test func publicFileMayBeWorldReadable() throws {
         try withTemporaryDirectory { directory in
             let path = directory + "/file"
             Self.write("known", to: path)
@@ -97,7 +97,7 @@ import VikTestSupport
     }
 
     /// Both the link's directory and its target's directory are checked.
-    @Test func links() throws {
+    @Test func directoriesOfASymlinkAndItsTargetAreBothChecked() throws {
         try withTemporaryDirectory { directory in
             for folder in ["links", "files"] { #expect(mkdir("\(directory)/\(folder)", 0o700) == 0) }
             Self.write("secret", to: directory + "/files/file")
@@ -114,7 +114,7 @@ import VikTestSupport
         }
     }
 
-    @Test(.timeLimit(.minutes(1))) func whatIsNoFileIsNotWaitedFor() throws {
+    @Test(.timeLimit(.minutes(1))) func nonRegularFilesAreRejectedWithoutBlocking() throws {
         try withTemporaryDirectory { directory in
             #expect(mkfifo(directory + "/fifo", 0o600) == 0)
             var pipe: [Int32] = [0, 0]

@@ -18,12 +18,12 @@ import VikTestSupport
         (base64, 1), (base64 + "\n", 1), (base64 + "\r\n", 1), (" \t\(base64)  \n\n", 1), (urlSafe, 1), (hex, 1),
         (hex.uppercased(), 1), (short, 1), (short + "==\n", 1), ("\(base64)\n\n\(short)\n", 2),
     ])
-    func good(text: String, count: Int) throws {
+    func base64AndHexSecretsAreAccepted(text: String, count: Int) throws {
         #expect(try Self.parse(text).count == count)
     }
 
     /// As Windows editors and shells save it.
-    @Test func savedOnWindows() throws {
+    @Test func byteOrderMarksAndUTF16AreAccepted() throws {
         let text = "\(Self.base64)\r\n\(Self.short)\r\n"
         let units = Array(text.utf16)
         let expected = try Self.parse(text).map(\.fingerprint)
@@ -40,7 +40,7 @@ import VikTestSupport
 
     /// Different encodings of the same bytes are the same secret.
     @Test(arguments: [base64, base64 + "\r", String(base64.dropLast()), urlSafe, urlSafe + "=", hex, hex.uppercased()])
-    func repeated(spelling: String) {
+    func duplicateSecretIsRejectedInAnyEncoding(spelling: String) {
         #expect(throws: SecretError.repeated(line: 2)) { try Self.parse("\(Self.base64)\n\(spelling)\n") }
     }
 
@@ -61,12 +61,12 @@ import VikTestSupport
         ("changemechangemechangeme", .guessable(line: 1)),
         ("\(base64)\n0123456789abcdef0123456789abcdef", .guessable(line: 2)),
     ])
-    func refused(text: String, error: SecretError) {
+    func missingMalformedOrGuessableSecretsAreRejected(text: String, error: SecretError) {
         #expect(throws: error) { try Self.parse(text) }
     }
 
     /// A file has one secret per line.
-    @Test func mutatedFiles() {
+    @Test func acceptedFuzzedFilesHaveOneSecretPerLine() {
         let samples = [
             Self.base64, Self.urlSafe, Self.hex, "\(Self.base64)\n\n\(Self.short)==\n",
             " \t\(Self.hex.uppercased())\r\n",
@@ -78,13 +78,13 @@ import VikTestSupport
         }
     }
 
-    @Test func eightAreEnough() throws {
+    @Test func moreThanEightSecretsAreRejected() throws {
         let lines = (0..<9).map { _ in ClusterSecret.randomLine() }
         #expect(try Self.parse(lines.dropLast().joined(separator: "\n")).count == 8)
         #expect(throws: SecretError.tooMany) { try Self.parse(lines.joined(separator: "\n")) }
     }
 
-    @Test func randomLines() throws {
+    @Test func generatedSecretsAreDistinctAndValid() throws {
         let lines = Set((0..<100).map { _ in ClusterSecret.randomLine() })
         #expect(lines.count == 100)
         for line in lines {
@@ -94,7 +94,7 @@ import VikTestSupport
     }
 
     @Test(arguments: [base64, urlSafe, hex, hex.uppercased(), " \(base64)\r"])
-    func spellingsProveTheSame(line: String) throws {
+    func everyEncodingOfASecretAcceptsTheSameProof(line: String) throws {
         let certificate = CertificateFingerprint(of: [])
         let secret = try #require(try Self.parse(line).first)
         let proof = try #require(try Self.parse(Self.base64).first).proof(

@@ -54,13 +54,13 @@ import VikTestSupport
         try await group.shutdownGracefully()
     }
 
-    @Test func whoKeepsAReadKeepsNoMore() async throws {
+    @Test func smallReadIsDeliveredInASmallBuffer() async throws {
         try await Self.connected { pair in
             #expect(pair.atServer.seen.capacity <= 64)
         }
     }
 
-    @Test func aLargeWriteLeavesInPieces() async throws {
+    @Test func largeWriteIsSentInBoundedPieces() async throws {
         try await Self.connected { pair in
             let text = String(repeating: "0123456789", count: 1 << 20)
             try await pair.server.writeAndFlush(ByteBuffer(string: text))
@@ -71,7 +71,7 @@ import VikTestSupport
     }
 
     /// Both ends share a loop, so the client cannot respond before `close` returns.
-    @Test func closingWaitsForNobody() async throws {
+    @Test func closeDoesNotWaitForThePeersTLSShutdown() async throws {
         try await Self.connected { pair in
             let isOpen = try await pair.server.eventLoop.submit { [server = pair.server] in
                 server.close(promise: nil)
@@ -84,7 +84,7 @@ import VikTestSupport
         }
     }
 
-    @Test func theOtherSideNeedNotSayGoodbye() async throws {
+    @Test func peerClosingWithoutTLSShutdownIsNotAnError() async throws {
         try await Self.connected { pair in
             try await pair.client.channel.eventLoop.submit { [channel = pair.client.channel] in
                 // Bypasses TLS.
@@ -95,7 +95,7 @@ import VikTestSupport
         }
     }
 
-    @Test func whatElseFailsIsTold() async throws {
+    @Test func invalidTLSRecordIsReportedAsAnError() async throws {
         try await Self.connected { pair in
             try await pair.client.channel.eventLoop.submit { [channel = pair.client.channel] in
                 // Not a TLS record.

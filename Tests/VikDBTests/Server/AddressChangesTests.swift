@@ -13,7 +13,7 @@ import VikWire
         (old: HostPort.parse("b:1"), new: HostPort.parse("b2:1")),
     ])
 
-    @Test func changesAreMadeOnce() {
+    @Test func addressChangesAreAppliedOnlyOnce() {
         let old = [Self.member(1, at: "a:1"), Self.member(2, at: "B:1"), Self.member(3, at: "c:1")]
         let new = Self.changes.applied(to: old)
         #expect(new.map(\.address) == ["a2:1", "b2:1", "c:1"])

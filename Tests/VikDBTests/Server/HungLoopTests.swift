@@ -9,7 +9,7 @@ import VikWire
 
 /// A node whose loop is blocked, in this case by a reply handler that does not return.
 @Suite(.ownThreads) struct HungLoopTests {
-    @Test func itSaysSoAnswersAndStops() throws {
+    @Test func hungNodeFailsRequestsAndProbesAndStillShutsDown() throws {
         try withTemporaryDirectory { directory in
             var settings = NodeSettings(logDirectory: directory + "/wal", tableDirectory: directory + "/tables")
             settings.apiListen = try HostPort.parse("127.0.0.1:0", forListening: true)
@@ -25,7 +25,7 @@ import VikWire
 
             let sink = HoldingSink()
             defer { sink.release() }
-            node.write(Proposal(.command, Command.put(key: [1], value: [1])), for: Caller(sink, token: 1))
+            node.write(Proposal(.command, Command.put(key: [1], value: [1])), for: sink.sink.caller(1))
             try #require(sink.isEntered.wait(milliseconds: 10_000))
             // The node has them, but replies to none.
             let reader = TestClient(port: node.api.port!)
@@ -63,7 +63,7 @@ import VikWire
         func offers(_ count: Int, bytes: Int) -> [LoopInbox.Offer] {
             let proposal = Proposal(.command, ByteBuffer(repeating: 7, count: bytes))
             return (0..<count).map { token in
-                inbox.offer(.write(proposal, Caller(sink, token: UInt64(token))), bytes: bytes)
+                inbox.offer(.write(proposal, sink.sink.caller(UInt64(token))), bytes: bytes)
             }
         }
         var taken: [NodeInput] = []
@@ -86,13 +86,15 @@ import VikWire
 }
 
 /// Blocks the thread that delivers to it until it is released.
-private final class HoldingSink: ReplySink {
+private final class HoldingSink: Sendable {
     let isEntered = OneTimeEvent()
     private let isReleased = OneTimeEvent()
 
-    func deliver(_ replies: [Reply]) {
-        isEntered.signal()
-        _ = isReleased.wait(milliseconds: 120_000)
+    var sink: AnySink {
+        AnySink { [self] _ in
+            isEntered.signal()
+            _ = isReleased.wait(milliseconds: 120_000)
+        }
     }
 
     func release() {

@@ -20,7 +20,7 @@ import VikWire
         NodeSettings.Join(members: members, port: 7_000, advertised: advertised)
     }
 
-    @Test func asksAllInTurnUntilOneKnows() async throws {
+    @Test func joiningNodeRetriesEveryMemberUntilOneKnowsIt() async throws {
         let (gone, ignorant, knowing) = (TransportNode(1), TransportNode(2), TransportNode(3))
         try await TransportNode.running([ignorant, knowing]) {
             for node in [gone, ignorant, knowing] { try await node.start() }
@@ -56,7 +56,7 @@ import VikWire
     }
 
     /// Its place is taken. It neither starts nor exits, so that a service manager does not keep restarting it.
-    @Test func aMachineThatWasReplacedWaits() async throws {
+    @Test func replacedMachineWaitsUntilItsAddressIsListedAgain() async throws {
         let node = TransportNode(1)
         try await TransportNode.running([node]) {
             try await node.start()
@@ -85,7 +85,7 @@ import VikWire
         }
     }
 
-    @Test func commandIsReadyForAShell() async throws {
+    @Test func suggestedAddCommandIsQuotedForTheShell() async throws {
         let node = TransportNode(1)
         try await TransportNode.running([node]) {
             try await node.start()
@@ -103,25 +103,23 @@ import VikWire
     }
 
     /// Even in the middle of an attempt.
-    @Test func stopsAtOnce() async throws {
-        let silent = try await RawPeer.listen { _ in }
+    @Test func stopInterruptsAJoinAttempt() async throws {
+        let isDialled = Shared(false)
+        let silent = try await RawPeer.listen { _ in isDialled.change { $0 = true } }
         let address = try HostPort(host: "127.0.0.1", port: silent.localAddress!.port!)
-        let joined = Mutex(false)
         let joining = Joining(
             Self.join([address]), JoinClientTests.request, options: Self.options(), logger: LogRecorder().logger
-        ) { _ in
-            joined.withLock { $0 = true }
-        }
-        try await Task.sleep(for: .milliseconds(50))
+        ) { _ in }
+        try await eventually("the attempt") { isDialled.value }
         let start = NIODeadline.now()
         joining.stop()
+        // The attempt would time out after a minute.
         #expect(NIODeadline.now() - start < .seconds(10))
-        #expect(!joined.withLock { $0 })
         try await silent.close()
     }
 
     /// A hung lookup delays neither the other lookups nor shutdown.
-    @Test func hungNameDelaysNobody() async throws {
+    @Test func hungDNSLookupDelaysNeitherJoiningNorShutdown() async throws {
         let hosts = StubHosts(["hung.test": .hangs, "three.test": .addresses(["127.0.0.1"])])
         defer { hosts.release() }
         let node = TransportNode(3)

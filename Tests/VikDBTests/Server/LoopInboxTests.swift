@@ -25,16 +25,16 @@ import VikTestSupport
         }.wait()
     }
 
-    @Test func whatALoopSendsInOneTurnIsOneBatch() throws {
+    @Test func inputsFromOneEventLoopTurnArriveAsOneBatch() throws {
         let sender = group.next()
         for round in 1...3 {
             try sender.submit { [inbox] in for _ in 0..<5 { inbox.post(.tick) } }.wait()
-            #expect(batches.wait(forInputs: 5 * round) == Array(repeating: 5, count: round))
+            #expect(try batches.wait(forInputs: 5 * round) == Array(repeating: 5, count: round))
         }
         try group.syncShutdownGracefully()
     }
 
-    @Test func nobodyWaitsForTheTurnOfAnotherLoop() throws {
+    @Test func busyEventLoopDoesNotDelayInputsFromOthers() throws {
         let (busy, other) = (group.next(), group.next())
         let (isBusy, mayEnd) = (OneTimeEvent(), OneTimeEvent())
         let turn = busy.submit { [inbox] in
@@ -44,20 +44,20 @@ import VikTestSupport
         }
         try #require(isBusy.wait(milliseconds: 10_000))
         try other.submit { [inbox] in inbox.post(.tick) }.wait()
-        #expect(batches.wait(forInputs: 2) == [2], "the other loop has woken it for both")
+        #expect(try batches.wait(forInputs: 2) == [2], "the other loop has woken it for both")
         // A thread that is not an event loop does not wait either.
         inbox.post(.tick)
-        #expect(batches.wait(forInputs: 3) == [2, 1])
+        #expect(try batches.wait(forInputs: 3) == [2, 1])
         mayEnd.signal()
         try turn.wait()
         // The end of the turn finds no input, and does not affect later input.
         try busy.submit { [inbox] in inbox.post(.tick) }.wait()
-        #expect(batches.wait(forInputs: 4) == [2, 1, 1])
+        #expect(try batches.wait(forInputs: 4) == [2, 1, 1])
         try group.syncShutdownGracefully()
     }
 
     /// Any of them may find the others' inputs; none is left behind.
-    @Test func nothingIsForgotten() throws {
+    @Test func noInputIsLostWithConcurrentSenders() throws {
         let (count, senders) = (20_000, [group.next(), group.next()])
         let sent = senders.map { sender in
             sender.submit { [inbox] in
@@ -66,7 +66,7 @@ import VikTestSupport
         }
         for _ in 0..<count { inbox.post(.tick) }
         for end in sent { try end.wait() }
-        #expect(batches.wait(forInputs: 3 * count).reduce(0, +) == 3 * count)
+        #expect(try batches.wait(forInputs: 3 * count).reduce(0, +) == 3 * count)
         try group.syncShutdownGracefully()
     }
 }
@@ -77,10 +77,10 @@ private final class Batches: Sendable {
 
     func add(_ size: Int) { sizes.withLock { $0.append(size) } }
 
-    /// Returns the batches once they have this many inputs, or after 10 seconds.
-    func wait(forInputs count: Int) -> [Int] {
-        let deadline = MonotonicClock.nanoseconds + 10_000_000_000
-        while sizes.withLock({ $0.reduce(0, +) }) < count, MonotonicClock.nanoseconds < deadline { usleep(1_000) }
-        return sizes.withLock { $0 }
+    /// Returns the batches once they have this many inputs.
+    func wait(forInputs count: Int) throws -> [Int] {
+        try poll(within: 10, everyMilliseconds: 1, for: "\(count) inputs") {
+            sizes.withLock { $0.reduce(0, +) >= count ? $0 : nil }
+        }
     }
 }

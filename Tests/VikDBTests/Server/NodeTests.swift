@@ -9,14 +9,14 @@ import VikWire
 @Suite(.ownThreads) struct NodeTests {
     /// A write's network traffic is counted when it completes, not at the next tick, because a measurement ends with
     /// the last response.
-    @Test func bytesOnTheWireAreCountedWithTheAnswer() throws {
+    @Test func networkBytesAreCountedByTheTimeAWriteCompletes() throws {
         let counts = try Self.bytesOnTheWire(writes: 8, valueBytes: 64 << 10)
         #expect(counts.count == 8)
         for count in counts { #expect(count >= 64 << 10, "\(counts)") }
     }
 
     /// The connection limit also covers `-admin-addr`: an operator there evicts an idle client.
-    @Test func bothListenersShareOneBudget() throws {
+    @Test func apiAndAdminListenersShareOneConnectionLimit() throws {
         var answers: [[String?]] = []
         try withTemporaryDirectory { directory in
             let adminPort = Ports.take()
@@ -54,7 +54,7 @@ import VikWire
             for token in 0...UInt64(writes) {
                 let before = leader!.wireBytes
                 let command = Command.put(key: [1], value: [UInt8](repeating: 7, count: valueBytes))
-                leader!.write(Proposal(.command, command), for: Caller(replies, token: token))
+                leader!.write(Proposal(.command, command), for: replies.sink.caller(token))
                 try wait("an answer") { replies.outcomes[token] != nil }
                 guard case .written? = replies.outcomes[token] else {
                     throw NodeTestError(description: "the write ended as \(replies.outcomes[token]!)")
@@ -92,11 +92,7 @@ import VikWire
     }
 
     private static func wait(_ what: String, until condition: () -> Bool) throws {
-        for _ in 0..<300_000 {
-            if condition() { return }
-            usleep(100)
-        }
-        throw NodeTestError(description: "\(what) did not come within 30 seconds")
+        try poll(within: 30, everyMilliseconds: 1, for: what) { condition() ? () : nil }
     }
 }
 

@@ -46,7 +46,7 @@ import VikTestSupport
     }
 
     /// As NIO does after an unknown error.
-    @Test func goesOnWhenItsChannelIsClosed() async throws {
+    @Test func listenerKeepsAcceptingAfterItsChannelIsClosed() async throws {
         try await Self.running { group in
             let listener = try Self.listener(at: [try SocketAddress(ipAddress: "127.0.0.1", port: 0)], group)
             var channel = try await listener.start().get()
@@ -68,7 +68,7 @@ import VikTestSupport
     }
 
     /// The next address is for machines that lack the first one, not for a port that is taken.
-    @Test func theFirstAddressOfThisMachine() async throws {
+    @Test func listenerSkipsNonLocalAddressesButNotAPortInUse() async throws {
         try await Self.running { group in
             let own = try SocketAddress(ipAddress: "127.0.0.1", port: 0)
             let listener = try Self.listener(at: [try SocketAddress(ipAddress: "192.0.2.1", port: 0), own], group)

@@ -9,7 +9,7 @@ import VikTestSupport
     }
 
     /// IPv4 by address, however it is written; IPv6 by /64.
-    @Test func sources() throws {
+    @Test func sourcesAreGroupedByIPv4AddressOrIPv6Prefix() throws {
         let same = [
             ("10.0.0.1", "::ffff:10.0.0.1"), ("2001:db8:0:1::1", "2001:db8:0:1:ffff::2"), ("::1", "::2"),
         ]
@@ -24,7 +24,7 @@ import VikTestSupport
     }
 
     /// One address may have everything, until another one wants some.
-    @Test func placesForNewcomers() throws {
+    @Test func newHolderEvictsTheOldestOfTheAddressWithTheLargestShare() throws {
         let (a, b, c) = (try Self.source("10.0.0.1"), try Self.source("10.0.0.2"), try Self.source("10.0.0.3"))
         var budget = Quota<Int>(limit: 4)
         for holder in 1...4 { #expect(budget.admit(holder, of: a) == nil) }
@@ -42,7 +42,7 @@ import VikTestSupport
         #expect(budget.displaced(by: c) == nil)
     }
 
-    @Test func amounts() throws {
+    @Test func takingAnAmountEvictsOnlyFromAddressesWithALargerShare() throws {
         let (a, b) = (try Self.source("10.0.0.1"), try Self.source("10.0.0.2"))
         var budget = Quota<Int>(limit: 100)
         for holder in 1...3 { #expect(budget.take(30, for: holder, of: a) == []) }
@@ -59,7 +59,7 @@ import VikTestSupport
     }
 
     /// Compared against a plain list with linear search.
-    @Test(arguments: Seeds.list(20)) func random(seed: UInt64) throws {
+    @Test(arguments: Seeds.list(20)) func randomOperationsAgreeWithAReferenceModel(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let sources = try (1...5).map { try Self.source("10.0.0.\($0)") }
         let limit = Int.random(in: 1...40, using: &random)

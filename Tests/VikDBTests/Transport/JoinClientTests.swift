@@ -3,6 +3,7 @@ import NIOPosix
 import Synchronization
 import Testing
 import VikDB
+import VikTestSupport
 import VikWire
 
 /// A node that asks a member for its own member id.
@@ -62,7 +63,7 @@ import VikWire
         }
     }
 
-    @Test func memberIsToldWhoItIs() async throws {
+    @Test func knownNodeReceivesItsMemberID() async throws {
         try await Self.member { node in
             let answer = try await Self.ask(node.port)
             #expect(answer.reply == Self.reply)
@@ -72,7 +73,7 @@ import VikWire
         }
     }
 
-    @Test func strangerIsToldSoAndLoggedOnce() async throws {
+    @Test func unknownNodeGetsAnUnknownReplyAndIsLoggedOnce() async throws {
         try await Self.member(reply: .unknown) { node in
             for _ in 0..<5 {
                 let answer = try await Self.ask(node.port)
@@ -83,7 +84,7 @@ import VikWire
     }
 
     /// The reply is sent once it is known. A client that disconnects earlier, or keeps sending, costs nothing.
-    @Test func answerMayTakeItsTime() async throws {
+    @Test func delayedReplyReachesOnlyAClientThatWaitsQuietly() async throws {
         try await Self.member { node in
             node.joinDelay.withLock { $0 = .milliseconds(500) }
             let hasty = try await RawPeer.dial(node.port)
@@ -101,7 +102,7 @@ import VikWire
         }
     }
 
-    @Test func memberThatCannotTellSaysNothing() async throws {
+    @Test func memberWithoutAMajorityClosesWithoutReplying() async throws {
         try await Self.member { node in
             node.joinReply.withLock { $0 = nil }
             #expect(await Self.failure(node.port)?.contains("its log says why") == true)
@@ -109,7 +110,7 @@ import VikWire
         }
     }
 
-    @Test func secretIsProvedFirst() async throws {
+    @Test func joinRequestRequiresTheSameClusterSecret() async throws {
         let (secret, other) = (TransportSecretTests.secret, TransportSecretTests.other)
         try await Self.member(secrets: [secret]) { node in
             let answer = try await Self.ask(node.port, secrets: [secret])
@@ -125,7 +126,7 @@ import VikWire
         }
     }
 
-    @Test func failures() async throws {
+    @Test func timeoutAndRefusedConnectionAreReportedByCause() async throws {
         let silent = try await RawPeer.listen { _ in }
         let port = try #require(silent.localAddress?.port)
         #expect(await Self.failure(port, within: .milliseconds(500)) == "the handshake took too long")
@@ -134,7 +135,7 @@ import VikWire
     }
 
     /// Giving the API port in `-join` produces an error that says so, with or without HTTPS.
-    @Test func thePortOfAnAPI() async throws {
+    @Test func joiningAtAnAPIPortFailsWithAHint() async throws {
         for credentials in [nil, Rotating(try APICredentials.test())] {
             try await GatewayHarness.run(credentials: credentials) { gateway in
                 let failure = await Self.failure(gateway.port)
@@ -143,7 +144,7 @@ import VikWire
         }
     }
 
-    @Test func wrongAnswersAreRefused() async throws {
+    @Test func malformedRepliesAreRejected() async throws {
         let answers: [ByteBuffer] = [
             ByteBuffer(string: "HTTP/1.1 400 Bad Request\r\n\r\n"),
             Hello.from(3, to: 1, .control).answered,

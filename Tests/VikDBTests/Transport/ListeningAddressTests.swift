@@ -39,7 +39,7 @@ import VikWire
 
     /// Debian's installer and cloud-init write such a line into /etc/hosts.
     @Test(arguments: [["192.0.2.7"], ["away.test"], ["late.test"], ["here.test", "away.test"], []])
-    func nameThatIsALoopbackAddressHere(peers: [String]) async throws {
+    func hostNameThatResolvesToLoopbackStaysReachableByRemotePeers(peers: [String]) async throws {
         #expect(try await Self.find("node1", ["127.0.1.1"], besides: peers) == nil)
         #expect(try await Self.find("node1", ["::1", "127.0.1.1"], besides: peers) == nil)
         // Its other address is the one that peers know it by.
@@ -52,7 +52,7 @@ import VikWire
     }
 
     /// A cluster on one laptop is not exposed to its network.
-    @Test func allMembersOnThisMachine() async throws {
+    @Test func clusterOnOneMachineListensOnlyOnLoopback() async throws {
         #expect(try await Self.find("node1", ["127.0.1.1"], besides: ["here.test", "127.0.0.1"]) == "127.0.1.1")
     }
 }

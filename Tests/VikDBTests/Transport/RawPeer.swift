@@ -3,6 +3,7 @@ import NIOPosix
 import Synchronization
 import Testing
 import VikDB
+import VikTestSupport
 import VikWire
 
 /// A raw socket that sends whatever the test specifies: dialled or accepted, encrypted or not.

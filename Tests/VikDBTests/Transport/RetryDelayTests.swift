@@ -11,7 +11,7 @@ import VikDB
         (0..<10).map { _ in delay.next().nanoseconds }
     }
 
-    @Test func growsToItsCapAndStartsOver() {
+    @Test func delayDoublesUpToItsCapUntilItIsReset() {
         var delay = Self.delay(seed: 1)
         for _ in 0..<3 {
             for (attempt, pause) in Self.pauses(&delay).enumerated() {
@@ -22,14 +22,14 @@ import VikDB
         }
     }
 
-    @Test func seedDecides() {
+    @Test func jitterIsDeterminedByTheSeed() {
         var (first, same, other) = (Self.delay(seed: 1), Self.delay(seed: 1), Self.delay(seed: 2))
         let pauses = Self.pauses(&first)
         #expect(Self.pauses(&same) == pauses)
         #expect(Self.pauses(&other) != pauses)
     }
 
-    @Test func longestIsOfTheCap() {
+    @Test func longestDelayJumpsToTheCapUntilItIsReset() {
         var delay = Self.delay(seed: 1)
         for _ in 0..<5 { #expect(delay.longest() >= .seconds(1)) }
         #expect(delay.next() >= .seconds(1))

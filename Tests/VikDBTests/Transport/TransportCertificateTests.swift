@@ -2,6 +2,7 @@ import NIOCore
 import Synchronization
 import Testing
 import VikDB
+import VikTestSupport
 import VikWire
 
 /// Nodes that authenticate with CA-signed certificates, with and without a secret, and how changing secrets or
@@ -55,7 +56,7 @@ import VikWire
     }
 
     /// How a cluster migrates from a secret to certificates: first all nodes present them, then all verify them.
-    @Test func certificatesAreIntroducedNodeByNode() async throws {
+    @Test func clusterMigratesFromASecretToCertificatesNodeByNode() async throws {
         let shown = try Self.credentials(trusting: nil, secrets: [Self.secret])
         let own = try #require(Rotating.knowing([Self.secret]))
         try await Self.pair(own, shown, Self.expectConnected)
@@ -75,25 +76,25 @@ import VikWire
         }
     }
 
-    @Test func anotherAuthoritySigned() async throws {
+    @Test func certificateFromAnotherAuthorityIsRejected() async throws {
         let stranger = try Self.credentials(signedBy: true, trusting: [Self.authority.files.certificate])
         try await Self.expectStrangers(try Self.credentials(), stranger, because: "CERTIFICATE_VERIFY_FAILED")
     }
 
-    @Test func nodeWithACertificateOfItsOwn() async throws {
+    @Test func selfSignedCertificateIsRejectedWhenAnAuthorityIsSet() async throws {
         let own = try #require(Rotating.knowing([Self.secret]))
         try await Self.expectStrangers(
             try Self.credentials(secrets: [Self.secret]), own, because: "the connection cannot be encrypted")
     }
 
     /// A certificate is not a substitute for a secret, and is valid only for the host it names.
-    @Test func certificateIsNotEnough() async throws {
+    @Test func validCertificateDoesNotReplaceTheSecret() async throws {
         try await Self.expectStrangers(
             try Self.credentials(secrets: [Self.secret]), try Self.credentials(secrets: [TransportSecretTests.other]),
             because: "does not hold this node's secret")
     }
 
-    @Test func certificateOfAnotherHost() async throws {
+    @Test func certificateForAnotherHostIsRejectedInBothDirections() async throws {
         let node = TransportNode(1)
         let other = try Self.credentials(of: ["other.example"]).current
         try await TransportNode.running([node]) {
@@ -119,7 +120,7 @@ import VikWire
 
     /// Rotating a secret as in docs/operations.md. Only the last step closes connections: those opened with the old
     /// secret, which then reconnect.
-    @Test func connectionsOfARemovedSecretEnd() async throws {
+    @Test func removingASecretClosesTheConnectionsThatUsedIt() async throws {
         let (old, new) = (Self.secret, TransportSecretTests.other)
         let credentials = [try #require(Rotating.knowing([old])), try #require(Rotating.knowing([old]))]
         try await Self.pair(credentials[0], credentials[1]) { nodes in
@@ -141,7 +142,7 @@ import VikWire
         }
     }
 
-    @Test func connectionsOfARemovedAuthorityEnd() async throws {
+    @Test func removingAnAuthorityClosesTheConnectionsThatUsedIt() async throws {
         let both = [Self.authority.files.certificate, Self.otherAuthority.files.certificate]
         let first = try Self.credentials()
         try await Self.pair(first, try Self.credentials(trusting: both)) { nodes in

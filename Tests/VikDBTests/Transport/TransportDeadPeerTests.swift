@@ -3,6 +3,7 @@ import NIOCore
 import Synchronization
 import Testing
 import VikDB
+import VikTestSupport
 import VikWire
 
 /// Connections whose peer disappears silently are detected by the node, not by the kernel.
@@ -23,7 +24,7 @@ import VikWire
         node.log.warnings.count { $0.contains("does not acknowledge what it is sent") }
     }
 
-    @Test func bytesThatAreNotAcknowledged() async throws {
+    @Test func connectionWithUnacknowledgedBytesIsClosedAndRedialled() async throws {
         try await TransportNode.dialling(Self.impatient, answer: { Hello.from(3, to: 1, $0).answered }) { node, raws in
             try await eventually("both links") { node.seen.withLock { $0.up.count } == 2 }
             for raw in raws() { try await raw.setDeaf(true) }
@@ -35,7 +36,7 @@ import VikWire
         }
     }
 
-    @Test func idleConnectionsAreProbed() async throws {
+    @Test func probesDetectADeadPeerOnIdleOutboundConnections() async throws {
         try await TransportNode.dialling(Self.probing, answer: { Hello.from(3, to: 1, $0).answered }) { node, raws in
             try await node.openSnapshotConnection(to: Self.peer)
             try await eventually("all links") { node.seen.withLock { $0.up.count } == 3 }
@@ -47,7 +48,7 @@ import VikWire
     }
 
     /// It sends nothing on an inbound connection, so only probes can detect the loss.
-    @Test func acceptedConnectionsAreProbed() async throws {
+    @Test func probesDetectADeadPeerOnInboundConnections() async throws {
         let node = TransportNode(1, logLevel: .debug)
         try await TransportNode.running([node]) {
             try await node.start(configure: Self.probing)
@@ -62,7 +63,7 @@ import VikWire
         }
     }
 
-    @Test func livingIdleConnectionsStay() async throws {
+    @Test func idleConnectionsToALivePeerStayOpen() async throws {
         try await TransportNode.dialling(Self.probing, answer: { Hello.from(3, to: 1, $0).answered }) { node, _ in
             try await eventually("both links") { node.seen.withLock { $0.up.count } == 2 }
             try await Task.sleep(for: .seconds(3))

@@ -28,7 +28,7 @@ import VikWire
         }
     }
 
-    @Test func hungNameDelaysNobodyElse() async throws {
+    @Test func hungDNSLookupDelaysNoOtherPeer() async throws {
         let hosts = StubHosts(["three.test": .addresses(["127.0.0.1"]), "four.test": .hangs, "five.test": .hangs])
         let (node, second, third) = (TransportNode(1), TransportNode(2), TransportNode(3))
         try await Self.running([node, second, third], hosts) {
@@ -64,7 +64,7 @@ import VikWire
         }
     }
 
-    @Test func nameThatComesLateIsDialled() async throws {
+    @Test func peerIsDialledOnceItsNameResolves() async throws {
         let hosts = StubHosts(["two.test": .hangs])
         let (node, peer) = (TransportNode(1), TransportNode(2))
         try await Self.running([node, peer], hosts) {
@@ -81,7 +81,7 @@ import VikWire
         }
     }
 
-    @Test func lastAddressIsKept() async throws {
+    @Test func lastKnownAddressIsUsedWhileLookupsFail() async throws {
         let hosts = StubHosts(["two.test": .addresses(["127.0.0.1"])])
         let (node, peer, again) = (TransportNode(1), TransportNode(2), TransportNode(2))
         try await Self.running([node, peer, again], hosts) {
@@ -112,7 +112,7 @@ import VikWire
         }
     }
 
-    @Test func newAddressWinsWhileThePeerIsAway() async throws {
+    @Test func reconnectingUsesTheNamesNewAddress() async throws {
         let hosts = StubHosts(["two.test": .addresses(["127.0.0.1"])])
         let (node, peer, moved) = (TransportNode(1), TransportNode(2), TransportNode(2))
         try await Self.running([node, peer, moved], hosts) {
@@ -132,7 +132,7 @@ import VikWire
     }
 
     /// Nobody at the first address, another member at the second.
-    @Test func everyAddressIsTried() async throws {
+    @Test func everyAddressOfANameIsTried() async throws {
         let hosts = StubHosts(["two.test": .addresses(["127.0.0.3", "127.0.0.2", "127.0.0.1"])])
         let (node, peer, other) = (TransportNode(1), TransportNode(2), TransportNode(5))
         try await Self.running([node, peer, other], hosts) {
@@ -162,7 +162,7 @@ import VikWire
     }
 
     /// The listening address may also be a host name.
-    @Test func ownName() async throws {
+    @Test func listeningAddressMayBeAHostNameThatResolves() async throws {
         let hosts = StubHosts(["own.test": .addresses(["127.0.0.1"]), "hung.test": .hangs])
         let (node, unknown, hung) = (TransportNode(1), TransportNode(2), TransportNode(3))
         try await Self.running([node, unknown, hung], hosts) {
@@ -183,7 +183,7 @@ import VikWire
 
     /// A lookup that hangs when a node stops: waiters are notified, and the leftover thread retains nothing of the
     /// node.
-    @Test func nothingIsLeftOfAStop() async throws {
+    @Test func stopFailsPendingLookupsAndReleasesTheResolver() async throws {
         let hosts = StubHosts(["hung.test": .hangs])
         defer { hosts.release() }
         let eventLoop = MultiThreadedEventLoopGroup.singleton.next()
@@ -207,7 +207,7 @@ import VikWire
         #expect(isTold && isGone)
     }
 
-    @Test func threadsAreBounded() async throws {
+    @Test func concurrentLookupsAreBounded() async throws {
         let names = (0..<NameResolver.maxLookUps).map { "hung\($0).test" }
         let hosts = StubHosts(Dictionary(uniqueKeysWithValues: (names + ["late.test"]).map { ($0, .hangs) }))
         defer { hosts.release() }

@@ -228,7 +228,7 @@ final class TransportNode: Sendable {
 
     /// Waits until it resumes accepting, which happens automatically.
     func startsAccepting() async throws {
-        while try await !isAccepting { try await Task.sleep(for: .milliseconds(5)) }
+        try await eventually("accepting") { try await isAccepting }
     }
 
     func closeSnapshotConnection(to member: MemberID) async throws {
@@ -291,20 +291,6 @@ final class TransportNode: Sendable {
             throw error
         }
         for node in nodes { try await node.stop() }
-    }
-}
-
-/// Waits up to a minute for `condition`, because concurrent tests may delay both sides.
-func eventually(
-    _ what: String, at location: SourceLocation = #_sourceLocation, _ condition: () throws -> Bool
-) async throws {
-    let deadline = NIODeadline.now() + .seconds(60)
-    while try !condition() {
-        guard NIODeadline.now() < deadline else {
-            Issue.record("not within 60 s: \(what)", sourceLocation: location)
-            throw CancellationError()
-        }
-        try await Task.sleep(for: .milliseconds(2))
     }
 }
 

@@ -9,7 +9,7 @@ import VikWire
 /// Peers that are added, moved and removed while a node runs, and peers with newer information.
 @Suite struct TransportPeersTests {
     /// A rejected peer loses its connections in both directions, and reconnects. Other peers are unaffected.
-    @Test func refused() async throws {
+    @Test func rejectedPeerIsDisconnectedInBothDirectionsAndReconnects() async throws {
         try await TransportNode.cluster(3) { nodes in
             let before = nodes[0].seen.withLock { $0.accepted.count { $0.member == nodes[1].member } }
             try await nodes[0].refuse(nodes[1].member)
@@ -102,7 +102,8 @@ import VikWire
 
     /// A peer that has moved dials this node, whose configuration is still out of date. Its old address is either
     /// unused or taken by another member.
-    @Test(arguments: [false, true]) func peerThatMovedIsDialledWhereItSays(isAddressTaken: Bool) async throws {
+    @Test(arguments: [false, true]) func peerThatMovedIsDialledAtItsAnnouncedAddress(isAddressTaken: Bool) async throws
+    {
         let (node, peer, other) = (TransportNode(1, logLevel: .notice), TransportNode(2), TransportNode(3))
         try await TransportNode.running([node, peer, other]) {
             let port = Ports.take()
@@ -132,7 +133,7 @@ import VikWire
         }
     }
 
-    @Test func closedTransportTakesNoPeers() async throws {
+    @Test func closedTransportDialsNoPeers() async throws {
         let nodes = [TransportNode(1), TransportNode(2)]
         try await TransportNode.running(nodes) {
             for node in nodes { try await node.start() }
@@ -153,7 +154,7 @@ import VikWire
 
     private static let clusterID = ClusterID(high: 1, low: 1)
 
-    @Test func formerMemberIsTold() async throws {
+    @Test func formerMemberLearnsThatItIsUnknownAndKeepsRetrying() async throws {
         let (node, former) = (TransportNode(1), TransportNode(3))
         try await TransportNode.running([node, former]) {
             try await node.start(clusterID: Self.clusterID, state: .entries)
@@ -190,7 +191,7 @@ import VikWire
     }
 
     /// Both sides learn that they are strangers, and a stranger learns nothing else.
-    @Test func anotherClusterIsToldNoName() async throws {
+    @Test func nodeOfAnotherClusterLearnsNoClusterOrStoreID() async throws {
         let other = ClusterID(high: 1, low: 2)
         let answer = try #require(try await Self.answer { $0.clusterID = other })
         #expect(![.zero, other, Self.clusterID].contains(answer.clusterID))
@@ -206,7 +207,7 @@ import VikWire
     ///
     /// - Parameter expected: the member it expects at the address; only a founder's id is derived from its address.
     @Test(arguments: [1, 2])
-    func emptyNodeIsToldThatItIsUnknown(expected: UInt64) async throws {
+    func emptyNodeLearnsOnlyThatItIsUnknown(expected: UInt64) async throws {
         let answer = try #require(
             try await Self.answer {
                 $0.clusterID = .zero
@@ -217,14 +218,14 @@ import VikWire
         #expect(answer.store != Hello.from(1, to: 3, .bulk).store && answer.logEnd == nil)
     }
 
-    @Test func onlyAFormerMemberIsAnswered() async throws {
+    @Test func unknownPeerGetsAReplyOnlyToAValidHelloForThisMember() async throws {
         let answer = try #require(try await Self.answer { _ in })
         #expect(answer.isPeerUnknown && answer.channel == .bulk && answer.peer == MemberID(rawValue: 3))
         #expect(try await Self.answer { $0.peer = MemberID(rawValue: 2) } == nil)
         #expect(try await Self.answer { $0.isPeerUnknown = true } == nil)
     }
 
-    @Test func answerOfAnotherClusterTellsNothing() async throws {
+    @Test func unknownPeerReplyFromAnotherClusterIsIgnored() async throws {
         for clusterID in [ClusterID.zero, ClusterID(high: 1, low: 2)] {
             try await TransportNode.dialling(
                 clusterID: Self.clusterID,

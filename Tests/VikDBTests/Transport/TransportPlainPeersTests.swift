@@ -2,6 +2,7 @@ import NIOCore
 import Synchronization
 import Testing
 import VikDB
+import VikTestSupport
 import VikWire
 
 /// `-accept-plain-peers`: a node that encrypts, among some that do not yet.
@@ -91,7 +92,9 @@ import VikWire
     }
 
     /// Only `any` accepts an unauthenticated peer, and without the flag no unencrypted peer is accepted.
-    @Test(arguments: [nil, .proved, .any] as [PlainPeers?]) func aPlainHello(plainPeers: PlainPeers?) async throws {
+    @Test(arguments: [nil, .proved, .any] as [PlainPeers?]) func unauthenticatedHelloIsAcceptedOnlyInModeAny(
+        plainPeers: PlainPeers?
+    ) async throws {
         try await Self.accepting(plainPeers) { node in
             let raw = try await RawPeer.dial(node.port)
             try await raw.send(Hello.from(3, to: 1, .control).dialled)

@@ -3,6 +3,7 @@ import NIOPosix
 import Synchronization
 import Testing
 import VikDB
+import VikTestSupport
 import VikWire
 
 /// Connections that violate the protocol are closed without affecting others.
@@ -77,7 +78,7 @@ import VikWire
     ]
 
     @Test(arguments: refusedHellos.keys.sorted())
-    func refusedHello(_ name: String) async throws {
+    func invalidHelloClosesOnlyItsOwnConnection(_ name: String) async throws {
         try await Self.pair { node, _ in
             let raw = try await RawPeer.dial(node.port)
             try await raw.send(Self.refusedHellos[name]!)
@@ -89,7 +90,7 @@ import VikWire
         }
     }
 
-    @Test func refusalIsLoggedOnceForEachCause() async throws {
+    @Test func rejectionIsLoggedOnceForEachCause() async throws {
         try await Self.pair { node, _ in
             let before = node.log.warnings.count
             // Alternating, as two nodes on one machine would.
@@ -118,7 +119,7 @@ import VikWire
     ]
 
     @Test(arguments: violations.keys.sorted())
-    func violationAfterTheHandshake(_ name: String) async throws {
+    func protocolViolationClosesTheConnectionAfterEarlierMessages(_ name: String) async throws {
         let (channel, bytes) = Self.violations[name]!
         try await Self.pair { node, _ in
             let raw = try await RawPeer.dial(node.port)
@@ -135,7 +136,7 @@ import VikWire
         }
     }
 
-    @Test func silentAndTricklingStrangersAreClosed() async throws {
+    @Test func silentAndTricklingHandshakesTimeOut() async throws {
         try await Self.pair(configure: { $0.handshakeTimeout = .milliseconds(300) }) { node, _ in
             let silent = try await RawPeer.dial(node.port)
             let trickling = try await RawPeer.dial(node.port)
@@ -148,7 +149,7 @@ import VikWire
         }
     }
 
-    @Test func tricklingPeerHoldsUpNobody() async throws {
+    @Test func tricklingPeerDoesNotBlockOtherPeers() async throws {
         try await Self.pair { node, other in
             let raw = try await RawPeer.dial(node.port)
             let message = Message.append(after: 0, count: 2, bytes: 3)
@@ -164,7 +165,7 @@ import VikWire
         }
     }
 
-    @Test func strangersAreLimited() async throws {
+    @Test func connectionsWithoutAHandshakeAreLimited() async throws {
         try await Self.pair(configure: { $0.maxStrangers = 4 }) { node, _ in
             var raws: [RawPeer] = []
             for _ in 0..<20 { raws.append(try await RawPeer.dial(node.port)) }
@@ -199,7 +200,7 @@ import VikWire
         }
     }
 
-    @Test func wrongAnswerIsRefusedAndLoggedOnce() async throws {
+    @Test func helloReplyFromTheWrongMemberIsRejectedAndLoggedOnce() async throws {
         try await TransportNode.dialling(answer: { Hello.from(4, to: 1, $0).answered }) { node, connections in
             try await eventually("several attempts") { connections().count >= 8 }
             #expect(node.seen.withLock { $0.connected.isEmpty })
@@ -207,7 +208,7 @@ import VikWire
         }
     }
 
-    @Test func closingStopsRetriesThatAreDue() async throws {
+    @Test func closingCancelsPendingRetries() async throws {
         for _ in 0..<5 {
             try await TransportNode.dialling(answer: { Hello.from(4, to: 1, $0).answered }) { node, connections in
                 try await eventually("a pause between attempts") { connections().count >= 4 }
@@ -219,7 +220,7 @@ import VikWire
         }
     }
 
-    @Test func acceptorMayNotSpeakAfterItsHello() async throws {
+    @Test func messageFromTheAcceptingSideClosesTheConnection() async throws {
         try await TransportNode.dialling(answer: { Hello.from(3, to: 1, $0).answered }) { node, connections in
             try await eventually("both links") { node.seen.withLock { $0.up.count } == 2 }
             let first = connections()

@@ -3,6 +3,7 @@ import NIOPosix
 import Synchronization
 import Testing
 import VikDB
+import VikTestSupport
 import VikWire
 
 /// Nodes with and without the cluster secret.
@@ -72,12 +73,12 @@ import VikWire
         }
     }
 
-    @Test func differentSecrets() async throws {
+    @Test func nodesWithDifferentSecretsDoNotConnectAndLogWhy() async throws {
         let texts = ["does not hold this node's secret", "may hold another"]
         try await Self.strangers([Self.secret], [Self.other], firstLogs: texts, secondLogs: texts)
     }
 
-    @Test func secretOnOneSide() async throws {
+    @Test func nodesWithAndWithoutASecretDoNotConnectAndLogWhy() async throws {
         try await Self.strangers(
             [Self.secret], [],
             firstLogs: [
@@ -126,7 +127,7 @@ import VikWire
         #expect(node.seen.withLock { $0.accepted.isEmpty && $0.joinRequests.isEmpty }, "\(what)")
     }
 
-    @Test func rightProofLetsTheHandshakeThrough() async throws {
+    @Test func validProofCompletesTheHandshake() async throws {
         try await Self.accepting { node in
             let raw = try await RawPeer.dial(node.port, as: Self.stranger)
             let acceptor = try #require(try await raw.certificate())
@@ -148,7 +149,7 @@ import VikWire
 
     /// Sent on unencrypted connections, and on encrypted ones in place of the proof.
     @Test(arguments: [nil, stranger])
-    func nothingElseIsAnswered(credentials: PeerCredentials?) async throws {
+    func anythingButAValidProofIsClosedWithoutAReply(credentials: PeerCredentials?) async throws {
         let firsts: [(String, ByteBuffer)] = [
             ("a hello", Self.hello.dialled),
             ("a join request", JoinRequest(store: StoreID(high: 1, low: 1), nodeName: "x").frame),
@@ -167,7 +168,7 @@ import VikWire
         }
     }
 
-    @Test func wrongProofs() async throws {
+    @Test func invalidProofsAreRejected() async throws {
         typealias Maker = (CertificateFingerprint) -> AuthenticationProof
         var makers: [(String, Maker)] = [
             ("a proof with another secret", { Self.proof(by: Self.other, acceptor: $0) }),
@@ -198,7 +199,7 @@ import VikWire
         }
     }
 
-    @Test func whoShowsNoCertificateIsRefused() async throws {
+    @Test func clientWithoutACertificateIsRejected() async throws {
         try await Self.accepting { node in
             let client = try await SecureConnection(port: node.port, group: MultiThreadedEventLoopGroup.singleton)
             try await eventually("the end") { client.recorder.seen.isOver }
@@ -207,7 +208,7 @@ import VikWire
     }
 
     /// The handshake timeout also covers everything before the handshake.
-    @Test func slowStrangersAreClosed() async throws {
+    @Test func handshakeTimeoutCoversTLSAndAuthentication() async throws {
         try await Self.accepting({ $0.handshakeTimeout = .milliseconds(300) }) { node in
             let silent = try await RawPeer.dial(node.port)
             let encrypted = try await RawPeer.dial(node.port, as: Self.stranger)
@@ -222,7 +223,7 @@ import VikWire
     }
 
     /// One after another, from an address that has no peer.
-    @Test func strangersEncryptOneAfterTheOther() async throws {
+    @Test func tlsHandshakesFromAnUnknownAddressAllComplete() async throws {
         try await Self.accepting { node in
             var raws: [RawPeer] = []
             for _ in 0..<8 { raws.append(try await RawPeer.dial(node.port, from: "127.0.0.9", as: Self.stranger)) }
@@ -231,7 +232,7 @@ import VikWire
         }
     }
 
-    @Test func strangersAreLimitedBeforeTheirProof() async throws {
+    @Test func unauthenticatedConnectionsAreLimited() async throws {
         try await Self.accepting({ $0.maxStrangers = 4 }) { node in
             var raws: [RawPeer] = []
             for _ in 0..<12 { raws.append(try await RawPeer.dial(node.port, as: Self.stranger)) }
@@ -270,14 +271,14 @@ import VikWire
         #expect(node.seen.withLock { $0.greeted.isEmpty })
     }
 
-    @Test func acceptorThatKnowsTheSecret() async throws {
+    @Test func diallerConnectsToAnAcceptorThatProvesTheSecret() async throws {
         try await Self.dialling(answer: { Self.answer(to: $1).frame }) { node, connections in
             try await eventually("both links") { node.seen.withLock { $0.up.count == 2 } }
         }
     }
 
     /// Each has a certificate, like a node.
-    @Test func acceptorsThatDoNot() async throws {
+    @Test func diallerSendsNoHelloToAnAcceptorWithoutTheSecret() async throws {
         let answers: [@Sendable (AuthenticationProof, CertificateFingerprint) -> ByteBuffer] = [
             { proof, _ in proof.frame },
             { Self.proof(by: Self.other, of: .acceptor, dialler: $1, acceptor: Self.stranger.fingerprint).frame },
@@ -292,7 +293,7 @@ import VikWire
         }
     }
 
-    @Test func everyChangedByteOfTheAcceptorsFrame() async throws {
+    @Test func diallerRejectsAProofWithAnyByteChanged() async throws {
         let attempts = Mutex(0)
         try await Self.dialling(answer: { _, dialler in
             let attempt = attempts.withLock { attempts in
@@ -307,7 +308,7 @@ import VikWire
     }
 
     /// A node reveals no identifying data to a listener that does not respond with TLS.
-    @Test func listenerThatDoesNotEncrypt() async throws {
+    @Test func diallerRevealsNothingToAListenerWithoutTLS() async throws {
         let accepted: @Sendable (RawPeer) async throws -> Void = { raw in
             try await eventually("something") { raw.received.readableBytes > 0 || raw.isClosed }
             try await raw.close()
@@ -323,7 +324,7 @@ import VikWire
     }
 
     /// A man in the middle between two nodes, who encrypts both sides with a separate certificate.
-    @Test func relayThatDecryptsGetsNothingThrough() async throws {
+    @Test func manInTheMiddleCannotRelayAProof() async throws {
         let far = TransportNode(3)
         let refusals = Mutex(0)
         let accepted: @Sendable (RawPeer) async throws -> Void = { near in

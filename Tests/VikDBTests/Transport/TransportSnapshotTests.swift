@@ -2,6 +2,7 @@ import NIOCore
 import Synchronization
 import Testing
 import VikDB
+import VikTestSupport
 import VikWire
 
 /// The third connection, which exists while a snapshot is being sent.
@@ -21,7 +22,7 @@ import VikWire
         node.seen.withLock { $0.up.contains(.init(member: other.member, channel: .snapshot)) }
     }
 
-    @Test func openedOnDemandAndClosed() async throws {
+    @Test func snapshotConnectionIsOpenedAndClosedOnDemand() async throws {
         try await TransportNode.cluster(2) { nodes in
             let (sender, receiver) = (nodes[0], nodes[1])
             // Not connected, so dropped.
@@ -56,7 +57,7 @@ import VikWire
         }
     }
 
-    @Test func cutAndDialledAgainUntilClosed() async throws {
+    @Test func brokenSnapshotConnectionIsRedialledUntilClosed() async throws {
         try await TransportNode.dialling(answer: { Hello.from(3, to: 1, $0).answered }) { node, connections in
             let member = MemberID(rawValue: 3)
             try await eventually("both links") { node.seen.withLock { $0.up.count == 2 } }
@@ -78,7 +79,7 @@ import VikWire
         }
     }
 
-    @Test func unknownPeerHasNone() async throws {
+    @Test func unknownPeerGetsNoSnapshotConnection() async throws {
         try await TransportNode.cluster(2) { nodes in
             try await nodes[0].openSnapshotConnection(to: MemberID(rawValue: 9))
             try await nodes[0].send([Self.offer(1)], to: MemberID(rawValue: 9))
@@ -87,7 +88,7 @@ import VikWire
         }
     }
 
-    @Test func goneWithItsPeer() async throws {
+    @Test func removingAPeerClosesItsSnapshotConnection() async throws {
         try await TransportNode.cluster(3) { nodes in
             for other in nodes[1...] { try await nodes[0].openSnapshotConnection(to: other.member) }
             try await eventually("both") { nodes[1...].allSatisfy { Self.link(nodes[0], to: $0) } }
@@ -101,7 +102,7 @@ import VikWire
         }
     }
 
-    @Test func newerReplacesTheOlder() async throws {
+    @Test func newerSnapshotConnectionReplacesTheOlder() async throws {
         let node = TransportNode(1)
         try await TransportNode.running([node]) {
             try await node.start()
@@ -120,7 +121,7 @@ import VikWire
         }
     }
 
-    @Test func queueIsBounded() async throws {
+    @Test func snapshotConnectionIsClosedWhenItsQueueIsFull() async throws {
         let limit = 1 << 20
         let size = 256 << 10
         try await TransportNode.dialling(

@@ -10,7 +10,7 @@ import VikWire
     private static let clusterID = ClusterID(high: 1, low: 1)
 
     /// Both sides log the reason once; the dialler is told, and keeps retrying.
-    @Test func refusedStoreIsTold() async throws {
+    @Test func peerWithARejectedStoreIsNotifiedAndKeepsRetrying() async throws {
         let (node, former) = (TransportNode(1), TransportNode(3))
         try await TransportNode.running([node, former]) {
             try await node.start(clusterID: Self.clusterID, state: .entries)
@@ -52,14 +52,14 @@ import VikWire
     }
 
     /// An older build would disconnect on an unknown flag.
-    @Test func onlyWhoUnderstandsIsTold() async throws {
+    @Test func storeRejectionIsSentOnlyToPeersThatSupportIt() async throws {
         let answer = try #require(try await Self.answer { $0.features = HelloFeatures.own.rawValue })
         #expect(answer.isStoreRefused && answer.channel == .bulk && answer.peer == MemberID(rawValue: 3))
         #expect(try await Self.answer { _ in } == nil)
     }
 
     /// A reply has the end of the log, and only the features that the dialler knows.
-    @Test func answerHasWhatTheDiallerUnderstands() async throws {
+    @Test func helloReplyUsesOnlyFeaturesThatTheDiallerSupports() async throws {
         let end = LogEnd(term: 3, durableIndex: 9, durableTerm: 2, commitIndex: 8, commitTerm: 2)
         for (features, isTold) in [(UInt64(0), false), (HelloFeatures.logEnd.rawValue, true), (.max, true)] {
             let (node, other) = (TransportNode(1), TransportNode(3))
@@ -80,7 +80,7 @@ import VikWire
     }
 
     /// This node's knowledge is captured at the time it sends its Hello.
-    @Test func knowledgeIsOfTheTimeOfTheHello() async throws {
+    @Test func connectionReportsTheAcknowledgedLogCapturedAtItsHello() async throws {
         try await TransportNode.cluster(2) { nodes in
             for (node, peer) in zip(nodes, nodes.reversed()) {
                 #expect(
@@ -92,7 +92,7 @@ import VikWire
     }
 
     /// A connection from another store does not displace one from the store on record, but the reverse does happen.
-    @Test func storeOnRecordDrivesOthersOut() async throws {
+    @Test func recordedStoreEvictsConnectionsOfOtherStores() async throws {
         let (node, other) = (TransportNode(1), TransportNode(3))
         try await TransportNode.running([node]) {
             try await node.start(clusterID: Self.clusterID, state: .entries)
@@ -127,7 +127,7 @@ import VikWire
     }
 
     /// The store on record dials while this node is connected to another one at that address.
-    @Test func linksToAnotherStoreEndOnceTheRecordedDials() async throws {
+    @Test func linksToAnotherStoreCloseWhenTheRecordedStoreDials() async throws {
         let (node, zombie) = (TransportNode(1), TransportNode(3))
         try await TransportNode.running([node, zombie]) {
             try await node.start(clusterID: Self.clusterID, state: .entries)

@@ -1,13 +1,14 @@
 import Synchronization
 import Testing
 import VikDB
+import VikTestSupport
 import VikWire
 
 /// Silent connections lock out neither members nor each other.
 @Suite struct TransportStrangersTests {
     /// From another machine, or from the peers' machine.
     @Test(arguments: ["127.0.0.9", "127.0.0.1"])
-    func membersFindEachOtherAmongThem(host: String) async throws {
+    func membersConnectDespiteAFloodOfSilentConnections(host: String) async throws {
         let nodes = [TransportNode(1), TransportNode(2)]
         try await TransportNode.running(nodes) {
             var strangers: [RawPeer] = []
@@ -25,7 +26,7 @@ import VikWire
         }
     }
 
-    @Test func whoHasMostMakesWay() async throws {
+    @Test func addressWithTheMostSilentConnectionsIsEvictedFirst() async throws {
         let node = TransportNode(1)
         try await TransportNode.running([node]) {
             try await node.start(configure: { $0.maxStrangers = 4 })

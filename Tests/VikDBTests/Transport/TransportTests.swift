@@ -3,11 +3,12 @@ import NIOCore
 import Synchronization
 import Testing
 import VikDB
+import VikTestSupport
 import VikWire
 
 /// Communication between transports that follow the protocol.
 @Suite struct TransportTests {
-    @Test func handshakeTellsEachSideWhoTheOtherIs() async throws {
+    @Test func handshakeIdentifiesEachSideToTheOther() async throws {
         let nodes = [TransportNode(1), TransportNode(2)]
         let clusterID = ClusterID(high: 5, low: 6)
         try await TransportNode.running(nodes) {
@@ -41,7 +42,7 @@ import VikWire
 
     /// When it runs out of descriptors or memory for a connection, the listener pauses briefly and then resumes.
     @Test(.timeLimit(.minutes(1)), arguments: [EMFILE, ENFILE, ENOBUFS, ENOMEM])
-    func whatCannotBeAcceptedWaits(code: CInt) async throws {
+    func listenerPausesAndResumesWhenResourcesRunOut(code: CInt) async throws {
         try await TransportNode.cluster(2) { nodes in
             #expect(try await !nodes[0].failAccept(code))
             #expect(nodes[0].log.warnings.contains { $0.contains("cannot accept replication connections") })
@@ -141,7 +142,7 @@ import VikWire
         }
     }
 
-    @Test func formerPeerIsLetGo() async throws {
+    @Test func removedPeerIsDisconnected() async throws {
         try await TransportNode.cluster(3) { nodes in
             try await nodes[0].setPeers([nodes[2]])
             let gone = nodes[1].member

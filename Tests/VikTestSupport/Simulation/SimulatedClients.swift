@@ -15,7 +15,7 @@ struct SimulatedRequest {
         /// A page of a range whose pages all show the state at `index`; nil for the first one.
         case page(start: String, end: String, limit: Int, Pin, index: LogIndex?)
         /// The next part of a backup, with the bytes received so far.
-        case backup(StreamStep, [UInt8], index: LogIndex?)
+        case backup(BackupStep, [UInt8], index: LogIndex?)
         /// The changes made by the entries after an index.
         case changes(after: LogIndex, ReadConsistency)
     }
@@ -34,7 +34,7 @@ struct SimulatedRequest {
         case .get(_, let consistency), .range(_, _, _, let consistency), .changes(_, let consistency):
             consistency == .linearizable
         case .page(_, _, _, let pin, _): pin == .new
-        case .backup(let step, _, _): step == .begin(.backup(isStale: false))
+        case .backup(let step, _, _): step == .begin(.linearizable)
         }
     }
 }
@@ -45,7 +45,7 @@ struct ClientState {
     var pending: [UInt64: SimulatedRequest] = [:]
     /// The process that holds each request still awaiting a response.
     var unanswered: [UInt64: Int] = [:]
-    var outcomes: [UInt64: Reply.Outcome] = [:]
+    var outcomes: [UInt64: AnyOutcome] = [:]
     /// Writes that the node reported as not applied.
     var refused: Set<UInt64> = []
     var isIssuing = false

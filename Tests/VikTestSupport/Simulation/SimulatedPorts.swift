@@ -90,10 +90,11 @@ final class SimulatedSender: PeerSender {
 }
 
 /// Collects replies to clients.
-final class SimulatedSink: ReplySink {
-    let replies = Mailbox<Reply>()
+struct SimulatedSink {
+    let replies = Mailbox<Reply<AnyOutcome>>()
+    let sink: AnySink
 
-    func deliver(_ replies: [Reply]) {
-        for reply in replies { self.replies.append(reply) }
+    init() {
+        sink = AnySink { [replies] in replies.append($0) }
     }
 }

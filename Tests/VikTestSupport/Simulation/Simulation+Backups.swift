@@ -6,8 +6,8 @@ import VikWire
 /// index.
 extension Simulation {
     /// - Returns: whether the client continues reading.
-    func readNextPart(after request: SimulatedRequest, _ outcome: Reply.Outcome?) -> Bool {
-        guard case .backup(_, let bytes, _) = request.kind, case .answered(.part(let part), let index) = outcome
+    func readNextPart(after request: SimulatedRequest, _ outcome: AnyOutcome?) -> Bool {
+        guard case .backup(_, let bytes, _) = request.kind, case .part(let part, let index) = outcome
         else {
             return false
         }

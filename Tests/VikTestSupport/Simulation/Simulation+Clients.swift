@@ -40,7 +40,7 @@ extension Simulation {
             }
             issueWrite(keys, client: client, at: node)
         case 48..<55: issueWrite([key], deletes: true, client: client, at: node)
-        case 55: issue(.backup(.begin(.backup(isStale: false)), [], index: nil), client: client, at: node)
+        case 55: issue(.backup(.begin(.linearizable), [], index: nil), client: client, at: node)
         case 56..<60: issueWatch(client: client, at: node)
         case 60..<88: issue(.get(key: key, consistency), client: client, at: node)
         default:
@@ -90,12 +90,12 @@ extension Simulation {
             clients.pending[token] = SimulatedRequest(
                 client: client, kind: kind, call: now, floor: oracle.heardIndex, node: node, process: process.number)
         }
-        let caller = Caller(clients.sinks[client % clients.sinks.count], token: token)
+        let sink = clients.sinks[client % clients.sinks.count].sink
         let mayBeForwarded = chance(30)
         func write(_ proposal: Proposal) -> NodeInput {
             var proposal = proposal
             proposal.mayBeForwarded = mayBeForwarded
-            return .write(proposal, caller)
+            return .write(proposal, sink.caller(token))
         }
         let input: NodeInput =
             switch kind {
@@ -103,23 +103,22 @@ extension Simulation {
             case .transaction(let transaction, let reads): write(Proposal(transaction, reads: reads))
             case .lease(let command): write(Proposal(command))
             case .get(let key, let consistency):
-                .read(.get(key: Array(key.utf8)), ReadOptions(consistency), caller)
+                .read(.get(key: Array(key.utf8)), ReadOptions(consistency), sink.caller(token))
             case .range(let start, let end, let limit, let consistency):
                 .read(
                     .range(start: Array(start.utf8), end: Array(end.utf8), limit: limit, maxBytes: 64 << 10),
-                    ReadOptions(consistency), caller)
-            case .backup(let step, _, let index):
-                .read(.stream(step), index == nil ? .linearizable : .stale, caller)
+                    ReadOptions(consistency), sink.caller(token))
+            case .backup(let step, _, _): .backUp(step, sink.caller(token))
             case .changes(let index, let consistency):
                 .read(
                     .changes(after: index, maxBytes: 4 << 10),
-                    ReadOptions(consistency, minIndex: consistency == .stale ? index + 1 : 0), caller)
+                    ReadOptions(consistency, minIndex: consistency == .stale ? index + 1 : 0), sink.caller(token))
             case .page(let start, let end, let limit, let pin, _):
                 .read(
                     .pinned(
                         pin,
                         RangeQuery(start: Array(start.utf8), end: Array(end.utf8), limit: limit, maxBytes: 64 << 10)),
-                    pin == .new ? .linearizable : .stale, caller)
+                    pin == .new ? .linearizable : .stale, sink.caller(token))
             }
         at(process, after: draw(20...400)) { [unowned self] in
             clients.unanswered[token] = process.number
@@ -161,11 +160,11 @@ extension Simulation {
     }
 
     /// Checks a response against the committed history immediately, whether or not it reaches its client.
-    private func judge(_ reply: Reply, to request: SimulatedRequest) {
+    private func judge(_ reply: Reply<AnyOutcome>, to request: SimulatedRequest) {
         trace.note(12, reply.token, text: "request \(reply.token): \(brief(reply.outcome))")
         switch reply.outcome {
         case .notApplied: clients.refused.insert(reply.token)
-        case .unknown, .notAnswered, .administered, .notAdministered, .told: break
+        case .unknown, .notServed, .changed, .notChanged, .report: break
         case .written(let version, let result):
             let isCommitted =
                 switch request.kind {
@@ -185,20 +184,26 @@ extension Simulation {
                 )
             }
             if version <= request.floor { fail("write \(reply.token) is older than what was known before it") }
-        case .answered(let result, let index):
-            if request.isLinearizable, index < request.floor {
-                return fail("read \(reply.token) at \(index) is older than \(request.floor), which was known before it")
-            }
-            guard index <= oracle.committedIndex else { return fail("a read was answered past what is committed") }
-            let isRight =
-                if case .changes(nil) = result { mayLackChanges(request, at: index) } else {
-                    matchesModel(result, request.kind, at: index)
+        case .served(.changes(nil), let index):
+            judge(reply, to: request, at: index) { mayLackChanges(request, at: index) }
+        case .served(let result, let index):
+            judge(reply, to: request, at: index) { matchesModel(result, request.kind, at: index) }
+        case .part(let part, let index):
+            judge(reply, to: request, at: index) {
+                guard case .backup(_, let bytes, let first) = request.kind, first ?? index == index else {
+                    return false
                 }
-            if !isRight {
-                fail(
-                    "read \(reply.token) of \(request.kind) at \(request.node.nodeName), index \(index), got \(result)")
+                return !part.isLast || isBackup(bytes + part.bytes.readableBytesView, ofModelAt: index)
             }
         }
+    }
+
+    private func judge(_ reply: Reply<AnyOutcome>, to read: SimulatedRequest, at index: LogIndex, isRight: () -> Bool) {
+        if read.isLinearizable, index < read.floor {
+            return fail("read \(reply.token) at \(index) is older than \(read.floor), which was known before it")
+        }
+        guard index <= oracle.committedIndex else { return fail("a read was answered past what is committed") }
+        if !isRight() { fail("read \(reply.token) of \(read.kind) at \(read.node.nodeName) got \(reply.outcome)") }
     }
 
     /// A node that forwarded a transaction does not know which keys it deleted.
@@ -213,11 +218,11 @@ extension Simulation {
         return result == decision
     }
 
-    private func brief(_ outcome: Reply.Outcome) -> String {
+    private func brief(_ outcome: AnyOutcome) -> String {
         switch outcome {
-        case .answered(.value(let value), let index):
+        case .served(.value(let value), let index):
             "read \(value.map { SimulatedValue.name($0.bytes) } ?? "no such key") at \(index)"
-        case .answered(.page(let page), let index): "read \(page.items.count) items at \(index)"
+        case .served(.page(let page), let index): "read \(page.items.count) items at \(index)"
         default: "\(outcome)"
         }
     }
@@ -227,9 +232,6 @@ extension Simulation {
         case (.get(let key, _), .value(let value)):
             return oracle.model.get(key, at: index) == value
         case (.page(_, _, _, _, let first?), _) where first != index: return false
-        case (.backup(_, let bytes, let first), .part(let part)):
-            guard first == nil || first == index else { return false }
-            return !part.isLast || isBackup(bytes + part.bytes.readableBytesView, ofModelAt: index)
         case (.range(let start, let end, let limit, _), .page(let page)),
             (.page(let start, let end, let limit, _, _), .page(let page)):
             let expected = oracle.model.range(from: start, to: end, at: index)
@@ -245,7 +247,7 @@ extension Simulation {
     }
 
     /// The client learns the outcome of its request, or gives up (nil), and continues.
-    private func conclude(_ token: UInt64, _ outcome: Reply.Outcome?) {
+    private func conclude(_ token: UInt64, _ outcome: AnyOutcome?) {
         let request = clients.pending.removeValue(forKey: token)!
         clients.outcomes[token] = outcome
         judging(request.node) { record(token, request, outcome) }
@@ -253,10 +255,10 @@ extension Simulation {
         if request.client < profile.clientCount { scheduleClient(request.client) }
     }
 
-    private func record(_ token: UInt64, _ request: SimulatedRequest, _ outcome: Reply.Outcome?) {
+    private func record(_ token: UInt64, _ request: SimulatedRequest, _ outcome: AnyOutcome?) {
         switch outcome {
         case .written(let index, _): oracle.heardIndex = max(oracle.heardIndex, index)
-        case .answered(_, let index) where request.isLinearizable:
+        case .served(_, let index) where request.isLinearizable, .part(_, let index) where request.isLinearizable:
             oracle.heardIndex = max(oracle.heardIndex, index)
         default: break
         }
@@ -271,9 +273,9 @@ extension Simulation {
     }
 
     /// Some clients keep paging through the state pinned by the first page, for as long as the node retains it.
-    private func readNextPage(after request: SimulatedRequest, _ outcome: Reply.Outcome?) -> Bool {
+    private func readNextPage(after request: SimulatedRequest, _ outcome: AnyOutcome?) -> Bool {
         guard clients.isIssuing, case .page(_, let end, let limit, _, _) = request.kind,
-            case .answered(.page(let page), let index) = outcome, let next = page.next, let pin = page.pin,
+            case .served(.page(let page), let index) = outcome, let next = page.next, let pin = page.pin,
             request.node.process?.number == request.process
         else { return false }
         coverage[.pagesOfOneState] += 1
@@ -285,7 +287,7 @@ extension Simulation {
 
     func record(
         _ token: UInt64, _ request: SimulatedRequest, _ items: [(key: String, value: String?)],
-        _ outcome: Reply.Outcome?
+        _ outcome: AnyOutcome?
     ) {
         let result: HistoryOperation.Outcome
         switch outcome {
@@ -316,9 +318,9 @@ extension Simulation {
         }
     }
 
-    private func recordRead(_ token: UInt64, _ request: SimulatedRequest, _ outcome: Reply.Outcome?) {
-        guard case .answered(let result, _) = outcome else {
-            if case .notAnswered = outcome { coverage[.readsRefused] += 1 }
+    private func recordRead(_ token: UInt64, _ request: SimulatedRequest, _ outcome: AnyOutcome?) {
+        guard case .served(let result, _) = outcome else {
+            if case .notServed = outcome { coverage[.readsRefused] += 1 }
             return
         }
         var reads: [(key: String, value: String?)] = []

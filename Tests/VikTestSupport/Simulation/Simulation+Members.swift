@@ -103,16 +103,16 @@ extension Simulation {
         guard let process = nodes[asked].process else { return }
         trace.note(16, UInt64(asked), text: "operator asks \(nodes[asked].nodeName): \(request)")
         let token = clients.makeToken()
-        let passesOn = chance(50)
+        let forwards = chance(50)
         at(process, after: draw(20...400)) { [unowned self] in
-            arrive(.administer(request, passesOn: passesOn, Caller(operatorSink, token: token)), at: process)
+            arrive(.administer(request, forwards: forwards, operatorSink.sink.caller(token)), at: process)
         }
     }
 
     func takeOperatorReplies() {
         for reply in operatorSink.replies.takeAll() {
             trace.note(17, reply.token, text: "operator is told \(reply.outcome)")
-            if case .notAdministered = reply.outcome { coverage[.changesRefused] += 1 }
+            if case .notChanged = reply.outcome { coverage[.changesRefused] += 1 }
         }
     }
 

@@ -62,7 +62,7 @@ extension Simulation {
             && run(within: Self.livenessBound) {
                 for node in members where isUp(node) {
                     if let token = reads[node.position] {
-                        if case .answered? = clients.outcomes[token] { continue }
+                        if case .served? = clients.outcomes[token] { continue }
                         guard clients.pending[token] == nil else { return false }
                     }
                     reads[node.position] = issue(.get(key: "majority", .linearizable), client: .max, at: node)
@@ -151,7 +151,7 @@ extension Simulation {
         run(within: Self.livenessBound) { clients.pending.isEmpty }
         guard violation == nil else { return }
         for read in reads {
-            guard case .answered? = clients.outcomes[read] else {
+            guard case .served? = clients.outcomes[read] else {
                 return fail("a calm cluster does not read: \(String(describing: clients.outcomes[read]))")
             }
         }

@@ -62,12 +62,12 @@ extension Simulation {
     }
 
     /// The outcome of a request; nil while it is pending.
-    package func outcome(of token: UInt64) -> Reply.Outcome? {
+    package func outcome(of token: UInt64) -> AnyOutcome? {
         clients.outcomes[token]
     }
 
     /// Waits for a request to complete.
-    package func awaitOutcome(of token: UInt64, within time: UInt64 = 5_000_000) -> Reply.Outcome? {
+    package func awaitOutcome(of token: UInt64, within time: UInt64 = 5_000_000) -> AnyOutcome? {
         run(within: time) { clients.pending[token] == nil }
         // Advance the clock, so that the next request starts strictly after this one ended.
         run(for: 1)

@@ -78,7 +78,7 @@ extension Simulation {
         issue(.lease(command), client: client, at: node)
     }
 
-    func record(_ command: LeaseCommand, _ request: SimulatedRequest, _ outcome: Reply.Outcome?) {
+    func record(_ command: LeaseCommand, _ request: SimulatedRequest, _ outcome: AnyOutcome?) {
         guard case .written(let version, .leased(let result)) = outcome else { return }
         clients.leaderHint = request.node.position
         switch result {
@@ -117,7 +117,7 @@ extension Simulation {
 
     /// A transaction's writes, as far as its client knows. Without a response, either branch may have taken effect.
     func effects(
-        of transaction: Transaction, _ token: UInt64, _ outcome: Reply.Outcome?
+        of transaction: Transaction, _ token: UInt64, _ outcome: AnyOutcome?
     ) -> [(key: String, value: String?)] {
         // The effects are recorded with the first attempt.
         if clients.repetitions.contains(token) {
@@ -153,7 +153,7 @@ extension Simulation {
     }
 
     /// Retrying a transaction that never ran would have effects that the client history does not record.
-    private func mayHaveRun(_ outcome: Reply.Outcome?) -> Bool {
+    private func mayHaveRun(_ outcome: AnyOutcome?) -> Bool {
         switch outcome {
         case .notApplied: false
         case .written(_, .decided(let decision, _)): ![.keyForgotten, .tooManyKeys].contains(decision.outcome)
@@ -161,7 +161,7 @@ extension Simulation {
         }
     }
 
-    private func noteRepetition(_ outcome: Reply.Outcome?) {
+    private func noteRepetition(_ outcome: AnyOutcome?) {
         guard case .written(_, .decided(let decision, _)) = outcome else { return }
         if decision.firstRun != 0 {
             coverage[.repetitionsAnswered] += 1

@@ -315,11 +315,11 @@ enum GoldenSamples {
 
     /// Added to version 2 later.
     private static let questions: [(name: String, value: GoldenValue)] = {
-        func ask(_ subject: MemberQuestion.Subject) -> GoldenValue {
-            .message(.memberQuestion(MemberQuestion(id: .max, subject)))
+        func ask(_ subject: PeerRequest.Subject) -> GoldenValue {
+            .message(.memberQuestion(PeerRequest(id: .max, subject)))
         }
-        func answer(_ outcome: MemberAnswer.Outcome) -> GoldenValue {
-            .message(.memberAnswer(MemberAnswer(id: 7, outcome)))
+        func answer(_ outcome: PeerReply.Outcome) -> GoldenValue {
+            .message(.memberAnswer(PeerReply(id: 7, outcome)))
         }
         return [
             ("ask-status", ask(.status)), ("ask-metrics", ask(.metrics)),

@@ -6,7 +6,7 @@ import VikWire
 struct ExpiryThrottle {
     struct Write {
         let proposal: Proposal
-        let caller: Caller
+        let caller: Caller<WriteOutcome>
         /// How many keys it gives a TTL.
         let keys: Int
         /// The tick at which it is rejected.

@@ -12,7 +12,7 @@ struct MembershipRequests {
         let goal: Goal
         /// The tick at which the wait ends.
         let deadline: UInt64
-        let caller: Caller
+        let caller: Caller<AdminOutcome>
     }
 
     private var pending: [Pending] = []
@@ -26,7 +26,7 @@ struct MembershipRequests {
     /// Answers each request for which `outcome` returns a result.
     ///
     /// - Returns: whether any request was answered.
-    mutating func answer(_ replies: inout ReplyBatch, _ outcome: (Pending) -> Reply.Outcome?) -> Bool {
+    mutating func answer(_ replies: inout ReplyBatch, _ outcome: (Pending) -> AdminOutcome?) -> Bool {
         let before = pending.count
         pending.removeAll { request in
             guard let outcome = outcome(request) else { return false }

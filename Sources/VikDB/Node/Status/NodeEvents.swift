@@ -35,17 +35,12 @@ final class NodeEvents {
 
     // MARK: Members
 
-    func follows(_ leader: MemberID, term: Term) {
-        logger.notice(
-            "following the leader", metadata: ["leader": "\(members.nodeName(of: leader))", "term": "\(term)"])
-    }
-
     func changesMembers(_ change: MembershipChange, at index: LogIndex) {
         logger.notice("changing the members", metadata: ["change": "\(change)", "index": "\(index)"])
     }
 
     /// Another member forwarded a client's request to change the cluster.
-    func passesOn(_ request: AdminRequest, from member: MemberID) {
+    func receivedForwarded(_ request: AdminRequest, from member: MemberID) {
         logger.notice(
             "a member forwarded a cluster change",
             metadata: ["change": "\(request)", "by": "\(members.nodeName(of: member))"])
@@ -60,7 +55,7 @@ final class NodeEvents {
     func recordsNewAddresses() {
         guard !areNewAddressesNoted else { return }
         areNewAddressesNoted = true
-        logger.notice("the new addresses are recorded here: -new-addresses can go")
+        logger.notice("the new addresses are recorded: -new-addresses can be removed")
     }
 
     func sharesAddress(_ hello: Hello, with other: String) {
@@ -104,7 +99,7 @@ final class NodeEvents {
         if case .secondLeader(_, let leader) = violation { metadata["leader"] = "\(members.nodeName(of: leader))" }
         logger.log(
             level: violation.isProofOfLoss ? .critical : .error,
-            "a member broke Raft's rules and is refused: \(violation)", metadata: metadata)
+            "disconnected a member for a Raft protocol violation: \(violation)", metadata: metadata)
     }
 
     /// Logs what the first start waits for, which may last forever; nil once it is over.
@@ -160,21 +155,21 @@ final class NodeEvents {
 
     func snapshotGivenUp(by member: MemberID) {
         logger.warning(
-            "the snapshot was given up by its receiver", metadata: ["by": "\(members.nodeName(of: member))"])
+            "snapshot aborted by its receiver", metadata: ["by": "\(members.nodeName(of: member))"])
     }
 
     func snapshotUnanswered(by member: MemberID) {
         logger.warning(
-            "the receiver of a snapshot does not answer", metadata: ["member": "\(members.nodeName(of: member))"])
+            "the receiver of a snapshot is not responding", metadata: ["member": "\(members.nodeName(of: member))"])
     }
 
     func beginsBackup(at index: LogIndex) {
-        logger.notice("a client reads a backup", metadata: ["index": "\(index)"])
+        logger.notice("streaming a backup", metadata: ["index": "\(index)"])
     }
 
     func dropsBackup(at index: LogIndex, isDiskFull: Bool) {
         logger.warning(
-            "gave up a backup: \(isDiskFull ? "the disk is full" : "the client stopped reading it")",
+            "backup aborted: \(isDiskFull ? "the disk is full" : "the client stopped reading it")",
             metadata: ["index": "\(index)"])
     }
 
@@ -194,12 +189,12 @@ final class NodeEvents {
 
     func refusesSnapshot(_ offer: SnapshotOffer, freeBytes: UInt64) {
         logger.warning(
-            "a snapshot is refused: the disk has no room for it",
+            "snapshot rejected: not enough disk space",
             metadata: ["bytes": "\(offer.estimatedBytes)", "free_bytes": "\(freeBytes)"])
     }
 
     func givesUpSnapshot(_ reason: String) {
-        logger.warning("the snapshot is given up: \(reason)")
+        logger.warning("snapshot aborted: \(reason)")
     }
 
     func installed(_ offer: SnapshotOffer) {
@@ -255,8 +250,8 @@ final class NodeEvents {
         case .began:
             logger.warning(
                 """
-                a write to the log has not come back: its disk is slow or hangs; meanwhile this node acknowledges and \
-                applies nothing
+                a log write is stalled: the disk is slow or hung; this node acknowledges and applies nothing until it \
+                completes
                 """, metadata: ["out_ms": "\(milliseconds(ticksOut))"])
         case .ended(let longest):
             logger.warning("the log's disk has recovered", metadata: ["longest_ms": "\(milliseconds(longest))"])

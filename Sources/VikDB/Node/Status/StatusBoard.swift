@@ -92,11 +92,10 @@ struct StatusReporter {
     }
 
     /// - Parameter isKnown: whether the leader's name is known. Until then the change is not reported.
-    /// - Returns: the leader, if it is a new one.
-    mutating func takeNewLeader(_ leader: MemberID?, isKnown: Bool) -> MemberID? {
-        guard leader != lastLeader, isKnown, let leader else { return nil }
+    mutating func isNewLeader(_ leader: MemberID?, isKnown: Bool) -> Bool {
+        guard leader != lastLeader, isKnown, leader != nil else { return false }
         lastLeader = leader
-        return leader
+        return true
     }
 
     mutating func noteGroup(entries: Int) {

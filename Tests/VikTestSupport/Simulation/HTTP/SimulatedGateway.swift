@@ -131,45 +131,33 @@ private final class SimulatedService: KeyValueService {
         self.board = board
     }
 
-    func write(_ proposal: Proposal, for caller: Caller) { inputs.append(.write(proposal, caller)) }
+    func write(_ proposal: Proposal, for caller: Caller<WriteOutcome>) { inputs.append(.write(proposal, caller)) }
 
-    func read(_ query: Query, _ options: ReadOptions, for caller: Caller) {
+    /// Also checks that only the last entry of a batch takes its changes beyond the requested size.
+    func read(_ query: Query, _ options: ReadOptions, for caller: Caller<ReadOutcome>) {
         guard case .changes(_, let maxBytes) = query else { return inputs.append(.read(query, options, caller)) }
-        let sink = BatchSizeCheck(maxBytes: maxBytes, next: caller.sink, violations: violations)
+        let sink = ReplySink<ReadOutcome> { [violations] replies in
+            for case .served(.changes(let batch?), _) in replies.map(\.outcome) {
+                let bytes = batch.entries.dropLast().flatMap(\.changes).reduce(0) { $0 + $1.bytes }
+                if bytes > maxBytes { violations.append("gets \(bytes) bytes of changes after asking for \(maxBytes)") }
+            }
+            caller.sink.deliver(replies)
+        }
         inputs.append(.read(query, options, Caller(sink, token: caller.token)))
     }
 
-    func administer(_ request: AdminRequest, passesOn: Bool, for caller: Caller) {
-        inputs.append(.administer(request, passesOn: passesOn, caller))
+    func administer(_ request: AdminRequest, forwards: Bool, for caller: Caller<AdminOutcome>) {
+        inputs.append(.administer(request, forwards: forwards, caller))
     }
 
-    func ask(_ subject: MemberQuestion.Subject, of nodeName: String, for caller: Caller) {
-        inputs.append(.ask(subject, of: nodeName, caller))
+    func report(_ subject: PeerRequest.Subject, of nodeName: String, for caller: Caller<ReportOutcome>) {
+        inputs.append(.report(subject, of: nodeName, caller))
     }
 
+    func backUp(_ step: BackupStep, for caller: Caller<BackupOutcome>) { inputs.append(.backUp(step, caller)) }
+    func abandonBackup(_ id: UInt64) { inputs.append(.abandonBackup(id)) }
     func observeAnswers(_ count: Int, nanoseconds: UInt64) {}
     var status: NodeStatus { board.status }
     var counters: NodeCounters { board.counters }
     var metrics: NodeMetrics { board.metrics }
-}
-
-/// Checks that only the last entry of a batch takes its changes beyond the requested size.
-private final class BatchSizeCheck: ReplySink {
-    private let maxBytes: Int
-    private let next: any ReplySink
-    private let violations: Mailbox<String>
-
-    init(maxBytes: Int, next: any ReplySink, violations: Mailbox<String>) {
-        self.maxBytes = maxBytes
-        self.next = next
-        self.violations = violations
-    }
-
-    func deliver(_ replies: [Reply]) {
-        for case .answered(.changes(let batch?), _) in replies.map(\.outcome) {
-            let bytes = batch.entries.dropLast().flatMap(\.changes).reduce(0) { $0 + $1.bytes }
-            if bytes > maxBytes { violations.append("gets \(bytes) bytes of changes after asking for \(maxBytes)") }
-        }
-        next.deliver(replies)
-    }
 }

@@ -1,0 +1,71 @@
+import VikWire
+
+extension HTTPFailure {
+    static func stateHashForbidden(_ access: AdminAccess, knowsLeader: Bool) -> HTTPFailure {
+        HTTPFailure(
+            .forbidden,
+            access == .nobody
+                ? "the state is hashed at the node's -admin-addr, not here"
+                : "only callers on the node's own machine, or at its -admin-addr, may request the state hash")
+    }
+
+    static func backupForbidden(_ access: AdminAccess, knowsLeader: Bool) -> HTTPFailure {
+        HTTPFailure(
+            .forbidden,
+            access == .nobody
+                ? "backups are read at the node's -admin-addr, not here"
+                : "only callers on the node's own machine, or at its -admin-addr, may read a backup")
+    }
+
+    static func maintenanceForbidden(_ access: AdminAccess, knowsLeader: Bool) -> HTTPFailure {
+        HTTPFailure(
+            .forbidden,
+            access == .nobody
+                ? "tables are merged at the node's -admin-addr, not here"
+                : "only callers on the node's own machine, or at its -admin-addr, may merge tables")
+    }
+
+    static func adminForbidden(_ access: AdminAccess, knowsLeader: Bool) -> HTTPFailure {
+        HTTPFailure(
+            .forbidden,
+            (access == .nobody
+                ? "members and leader are changed at a node's -admin-addr, not here"
+                : "members and leader are changed by a caller on a node's own machine, or at its -admin-addr")
+                + (knowsLeader ? "" : "; this node knows no leader at the moment, and without one nothing is changed"))
+    }
+
+    static func admin(
+        refused refusal: AdminRefusal, at access: AdminAccess, redirect: (_ leader: APIAddress?) -> HTTPFailure
+    ) -> HTTPFailure {
+        switch refusal {
+        case .notLeader(let leader?) where access == .everyone:
+            // Nodes announce where they serve clients, not their -admin-addr.
+            return HTTPFailure(
+                .leaderUnreachable,
+                "not the leader, which serves clients at \(leader.authority): ask it at its -admin-addr")
+        case .notLeader(let leader):
+            var failure = redirect(leader)
+            failure.outcome = nil
+            return failure
+        case .noSuchMember(let nodeName): return HTTPFailure(.memberNotFound, "no member is named \(nodeName)")
+        case .busy(let why): return .tryAgain(.busy, why)
+        case .impossible(let why): return HTTPFailure(.conflict, why)
+        case .notReady(let why): return .tryAgain(.notReady, "the node is not ready: \(why)")
+        }
+    }
+
+    /// The response when another member did not report its status or metrics.
+    static func silentMember(_ refusal: AdminRefusal) -> HTTPFailure {
+        switch refusal {
+        case .noSuchMember(let nodeName): HTTPFailure(.memberNotFound, "no member is named \(nodeName)")
+        case .notReady(let why), .busy(let why), .impossible(let why): HTTPFailure(.notReady, why)
+        case .notLeader: HTTPFailure(.notReady, "the member is not responding")
+        }
+    }
+
+    static func admin(unknown reason: UnknownReason) -> HTTPFailure {
+        var failure = HTTPFailure.write(unknown: reason)
+        failure.message = "the change has not been committed yet; it may still take effect: see /cluster/members"
+        return failure
+    }
+}

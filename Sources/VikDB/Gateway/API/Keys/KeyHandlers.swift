@@ -1,0 +1,175 @@
+import NIOCore
+import VikWire
+
+/// `PUT /kv/:key` and `PUT /raw/:key`.
+struct PutHandler: RequestHandler {
+    let key: [UInt8]
+    /// Whether the body is the value itself.
+    let isRaw: Bool
+    /// The lifetime given in the query of a raw PUT. Other PUTs give it in the body.
+    private var lifetime = Lifetime.unlimited
+
+    init(key: [UInt8]) {
+        self.key = key
+        isRaw = false
+    }
+
+    /// Creates a handler for a raw value.
+    init(key: [UInt8], query: Span<UInt8>) throws(HTTPFailure) {
+        self.key = key
+        isRaw = true
+        guard !query.isEmpty else { return }
+        var fields = LifetimeFields()
+        var parameters = QueryParameters(LifetimeFields.names + [RequestTarget.forward])
+        while let parameter = try parameters.next(in: query) {
+            if parameter.name != RequestTarget.forward { try fields.note(parameter) }
+        }
+        lifetime = try fields.lifetime()
+    }
+
+    var subject: AuditRecord.Subject? { .key(key) }
+
+    func refusal(_ limits: GatewayLimits) -> HTTPFailure? {
+        key.count > limits.maxKeyBytes ? .tooLarge("the key is \(key.count) bytes", limits.key) : nil
+    }
+
+    func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
+        let (command, lifetime) = try command(body, context)
+        return .write(try context.proposal(command, to: key, lifetime)) {
+            [isRaw] written, context throws(HTTPFailure) in
+            let version = try context.preconditions.version(of: written)
+            return .respond(
+                .putDone(version: version, hint: isRaw ? nil : RequestTarget.hint(on: context.origin.target)))
+        }
+    }
+
+    private func command(
+        _ body: ByteBuffer, _ context: RequestContext
+    ) throws(HTTPFailure) -> (command: ByteBuffer, lifetime: Lifetime) {
+        if isRaw { return (Command.put(key: key.span.bytes, value: body.readableBytesUInt8Span.bytes), lifetime) }
+        do throws(HTTPFailure) {
+            return try RequestBody.put(key: key, body, context.limits)
+        } catch {
+            var failure = error
+            failure.hint = RequestTarget.hint(on: context.origin.target)
+            throw failure
+        }
+    }
+}
+
+/// `DELETE /kv/:key` and `DELETE /raw/:key`.
+struct DeleteHandler: RequestHandler {
+    let key: [UInt8]
+
+    var subject: AuditRecord.Subject? { .key(key) }
+
+    func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
+        .write(try context.proposal(Command.delete(key: key), to: key)) { written, context throws(HTTPFailure) in
+            .respond(.deleteDone(version: try context.preconditions.version(of: written)))
+        }
+    }
+}
+
+/// `GET /kv/:key` and `GET /raw/:key`.
+struct GetHandler: RequestHandler {
+    let key: [UInt8]
+    private var parameters = ReadParameters()
+    /// Whether the response is the value itself.
+    let isRaw: Bool
+    /// How many seconds the client waits for the value to change.
+    private var wait: UInt16 = 0
+
+    init(key: [UInt8], query: Span<UInt8>, isRaw: Bool) throws(HTTPFailure) {
+        self.key = key
+        self.isRaw = isRaw
+        guard !query.isEmpty else { return }
+        var names = QueryParameters(ReadParameters.names + ["wait"])
+        while let parameter = try names.next(in: query) {
+            if parameter.name == "wait" {
+                wait = UInt16(try WatchRequest.seconds(parameter))
+            } else {
+                try parameters.note(parameter)
+            }
+        }
+    }
+
+    var subject: AuditRecord.Subject? { .key(key) }
+
+    func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
+        .read(.get(key), context.readOptions(parameters), then: respond)
+    }
+
+    /// The key was written or the wait timed out. Either way, the result of this read is final.
+    private func readAgain(after changes: WatchResult, _ context: RequestContext) -> RequestStep {
+        var last = self
+        last.wait = 0
+        // Many clients may want the value at the same moment.
+        return .read(.get(key, isLarge: true), ReadOptions(.stale, minIndex: changes.id), then: last.respond)
+    }
+
+    private func respond(to read: Served<StoredValue?>, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
+        let (found, index) = (read.value, read.index)
+        guard let found else {
+            var failure = HTTPFailure(.keyNotFound, "key not found")
+            failure.hint = RequestTarget.hint(on: context.origin.target)
+            throw failure
+        }
+        switch context.preconditions.answer(for: found.version) {
+        case .whole: return .respond(isRaw ? .raw(found, index: index) : .value(found, index: index))
+        case .notModified where wait > 0:
+            var request = WatchRequest()
+            (request.filter, request.isKeysOnly, request.format) = (WatchFilter(keys: [key]), true, .elements)
+            (request.since, request.wait, request.isHint) = (index, Int(wait), true)
+            return .watch(request, head: nil, then: readAgain)
+        case .notModified: return .respond(.notModified(found, isRaw ? .bytes(index) : .json))
+        case .failed: throw context.preconditions.failure(at: found.version)
+        }
+    }
+}
+
+extension RequestContext {
+    /// The command, wrapped in a transaction if the request has preconditions or sets a lifetime.
+    fileprivate func proposal(
+        _ command: ByteBuffer, to key: [UInt8], _ lifetime: Lifetime = .unlimited
+    ) throws(HTTPFailure) -> Proposal {
+        guard !preconditions.isEmpty || lifetime != .unlimited else { return try prepare(Proposal(.command, command)) }
+        let conditions = try preconditions.conditions(on: key)
+        return try prepare(Proposal(.transaction, Transaction.encoded(if: conditions, command, lifetime)))
+    }
+}
+
+extension Preconditions {
+    /// The version produced by a single-key write.
+    ///
+    /// - Throws: a 412 if the precondition did not hold.
+    fileprivate func version(of written: Written) throws(HTTPFailure) -> LogIndex {
+        guard case .decided(let decision, _) = written.result, decision.outcome != .then else { return written.version }
+        if let refusal = HTTPFailure.refusal(decision) { throw refusal }
+        var failure = failure(at: decision.found)
+        failure.lease = decision.lease == 0 ? nil : decision.lease
+        throw failure
+    }
+}
+
+/// `POST /kv/batch`.
+struct BatchHandler: RequestHandler {
+    /// Set once the body has been read, and only if writes are audited.
+    private(set) var subject: AuditRecord.Subject?
+
+    mutating func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
+        let batch = try RequestBody.batch(body, context.limits)
+        if context.host.auditLog?.includesWrites == true { subject = AuditRecord.Subject(batch.command) }
+        var proposal = Proposal(.command, batch.command)
+        if batch.lifetime != .unlimited {
+            let transaction = Transaction.encoded(if: [], batch.command, batch.lifetime)
+            guard transaction.readableBytes <= WireLimits.maxEntryPayloadBytes else {
+                throw .tooLarge("with \"ttl\" the batch is too large", context.limits.batch)
+            }
+            proposal = Proposal(.transaction, transaction)
+        }
+        return .write(try context.prepare(proposal)) { [count = batch.count] written, _ throws(HTTPFailure) in
+            if case .decided = written.result { _ = try written.transaction() }
+            return .respond(.batchDone(count: count, version: written.version))
+        }
+    }
+}

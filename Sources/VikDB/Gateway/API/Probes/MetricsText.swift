@@ -1,0 +1,287 @@
+import VikWire
+
+/// The `/metrics` response, in the Prometheus text format (version 0.0.4). Names follow OpenMetrics: they end in their
+/// unit, and counters in `_total`.
+struct MetricsText {
+    private(set) var text = ""
+
+    /// - Parameter droppedAuditLines: nil without an audit log.
+    init(_ status: NodeStatus, _ counters: NodeCounters, _ metrics: NodeMetrics, droppedAuditLines: Int?) {
+        raft(status, metrics)
+        histogram(
+            "vikdb_commit_latency_seconds", "Time from proposing a write to applying it.", metrics.commitLatency)
+        histogram("vikdb_read_latency_seconds", "Time from a read's arrival to its reply.", metrics.readLatency)
+        stages(metrics)
+        histogram(
+            "vikdb_log_sync_seconds", "Time to write and fdatasync one group of log entries.", metrics.syncLatency)
+        gauge(
+            "vikdb_log_write_out_seconds", "Age of the log write in progress; 0 if there is none.",
+            milliseconds: metrics.logWriteOutMilliseconds)
+        gauge(
+            "vikdb_apply_behind_seconds", "Lower bound on how long committed entries have waited for the engine.",
+            milliseconds: metrics.applyBehindMilliseconds)
+        histogram("vikdb_log_group_entries", "Entries that shared one fdatasync.", metrics.batchEntries, isTime: false)
+        counter("vikdb_log_synced_entries_total", "Entries written to the log.", UInt64(counters.syncedEntries))
+        gauge("vikdb_log_size_bytes", "Size of the log's segments.", status.logBytes)
+        gauge("vikdb_waiting_writes", "Writes waiting for their entry to be applied.", UInt64(metrics.waitingWrites))
+        gauge("vikdb_waiting_reads", "Reads waiting for their index.", UInt64(metrics.waitingReads))
+        gauge("vikdb_watchers", "Active watchers.", UInt64(max(0, metrics.watchers)))
+        counter(
+            "vikdb_watchers_cut_off_total", "Watchers disconnected for not reading.",
+            metrics.lostWatchers)
+        transactions(metrics)
+        counter(
+            "vikdb_ended_keys_total", "Keys that expired or whose lease ended.", metrics.work.endedKeys)
+        counter(
+            "vikdb_stale_records_removed_total", "Expiry records removed after their keys were deleted or overwritten.",
+            metrics.work.staleRecords)
+        counter(
+            "vikdb_throttled_writes_total", "Writes with a TTL that were delayed because expiry was overdue.",
+            metrics.throttledWrites)
+        gauge(
+            "vikdb_end_delay_seconds", "How late this leader detected the most recently expired keys and leases.",
+            milliseconds: metrics.endsLateMilliseconds)
+        counter(
+            "vikdb_clock_standstill_seconds_total",
+            "Time not counted against leases and TTLs because this leader could not accept renewals.",
+            milliseconds: metrics.clockStandstillNanoseconds / 1_000_000)
+        counter("vikdb_peer_sent_bytes_total", "Bytes sent to other nodes.", counters.wireBytes)
+        counter(
+            "vikdb_peer_violations_total", "Invalid messages from members; their connections were closed.",
+            UInt64(counters.peerViolations))
+        snapshots(status, counters)
+        engine(status, metrics)
+        pressure(metrics.pressure)
+        work(metrics)
+        // `.max` means that free space has not been measured yet.
+        if metrics.freeBytes < .max {
+            gauge("vikdb_disk_free_bytes", "Free space on the log's or the tables' disk.", metrics.freeBytes)
+        }
+        gauge(
+            "vikdb_plain_peers", "Peers that are connected without encryption, although this node would encrypt.",
+            UInt64(status.plainPeers.count))
+        expiries(
+            "vikdb_certificate_expiry_timestamp_seconds", "When a certificate expires, in seconds since 1970.",
+            [("api", metrics.apiCertificateExpiry), ("peer", metrics.peerCertificateExpiry)])
+        expiries(
+            "vikdb_authority_expiry_timestamp_seconds",
+            "When the first CA certificate expires, in seconds since 1970.",
+            [("api", metrics.apiAuthorityExpiry), ("peer", metrics.peerAuthorityExpiry)])
+        gauge("vikdb_disk_full", "Whether writes are refused because the disk is full.", status.isDiskFull ? 1 : 0)
+        if let droppedAuditLines {
+            counter("vikdb_audit_lines_dropped_total", "Lines dropped from the audit log.", UInt64(droppedAuditLines))
+        }
+    }
+
+    private mutating func transactions(_ metrics: NodeMetrics) {
+        let name = "vikdb_transactions_total"
+        header(name, "Transactions and conditional writes from this node's clients, by outcome.", "counter")
+        let outcomes: [(label: String, outcomes: [Decision.Outcome])] = [
+            ("then", [.then]), ("else", [.otherwise]),
+            ("refused", [.refused, .leaseOver, .leaseFull, .keyReused, .keyForgotten, .tooManyKeys]),
+        ]
+        for (label, outcomes) in outcomes {
+            let count = outcomes.reduce(0) { $0 + (metrics.transactions[$1] ?? 0) }
+            text += "\(name){outcome=\"\(label)\"} \(count)\n"
+        }
+        text += "\(name){outcome=\"replayed\"} \(metrics.repeatedTransactions)\n"
+        counter("vikdb_forwarded_writes_total", "Writes forwarded to the leader.", metrics.forwardedWrites)
+        gauge("vikdb_idempotency_keys", "Idempotency keys that the cluster remembers.", metrics.idempotencyKeys)
+        gauge(
+            "vikdb_idempotency_key_age_seconds", "Age of the oldest idempotency key, by the cluster's clock.",
+            milliseconds: metrics.idempotencyMilliseconds)
+        gauge(
+            "vikdb_pinned_states", "States pinned for ranges with snapshot=true.", UInt64(metrics.pinnedStates))
+    }
+
+    private mutating func stages(_ metrics: NodeMetrics) {
+        let name = "vikdb_write_stage_seconds"
+        header(name, "Time that writes spent in each stage on the leader.", "histogram")
+        for (stage, histogram) in [
+            ("queue", metrics.queueTime), ("log", metrics.logTime), ("replicate", metrics.replicationTime),
+            ("apply", metrics.applyTime), ("answer", metrics.answerTime),
+        ] {
+            lines(name, histogram, scale: 1e9, label: "stage=\"\(stage)\"")
+        }
+    }
+
+    private mutating func expiries(_ name: String, _ help: String, _ certificates: [(use: String, time: Int?)]) {
+        let known = certificates.filter { $0.time != nil }
+        guard !known.isEmpty else { return }
+        header(name, help, "gauge")
+        for (use, time) in known { text += "\(name){use=\"\(use)\"} \(time!)\n" }
+    }
+
+    private mutating func raft(_ status: NodeStatus, _ metrics: NodeMetrics) {
+        gauge(
+            "vikdb_loop_silence_seconds", "Time since the node's loop last ran.", milliseconds: status.ageMilliseconds)
+        gauge("vikdb_is_leader", "Whether this node leads.", status.role == .leader ? 1 : 0)
+        gauge("vikdb_has_leader", "Whether this node knows a leader.", status.leaderID == nil ? 0 : 1)
+        gauge("vikdb_term", "Current Raft term.", status.term)
+        gauge("vikdb_commit_index", "Last entry known to be committed.", status.commitIndex)
+        gauge("vikdb_applied_index", "Last entry applied.", status.appliedIndex)
+        gauge("vikdb_last_index", "Last entry of the log.", status.lastIndex)
+        gauge("vikdb_first_index", "First entry that the log still has.", status.firstLogIndex)
+        counter("vikdb_campaigns_total", "Elections in which this node was a candidate.", metrics.campaigns)
+        counter("vikdb_elections_won_total", "Elections that this node won.", metrics.electionsWon)
+        gauge("vikdb_members", "Members of the cluster.", UInt64(status.members.count))
+        let followers = status.members.filter { $0.match != nil }
+        guard !followers.isEmpty else { return }
+        gauges("vikdb_follower_lag_entries", "Entries that a follower lacks.", followers) { "\($0.lag ?? 0)" }
+        gauges("vikdb_follower_last_contact_seconds", "Time since the last message from a follower.", followers) {
+            "\(Double($0.silentMilliseconds ?? 0) / 1_000)"
+        }
+        gauges("vikdb_follower_is_voter", "Whether a follower is a voter.", followers) {
+            $0.role == .voter ? "1" : "0"
+        }
+    }
+
+    private mutating func snapshots(_ status: NodeStatus, _ counters: NodeCounters) {
+        counter(
+            "vikdb_snapshots_sent_total", "Snapshots sent to and installed by followers.",
+            UInt64(counters.snapshotsSent))
+        counter("vikdb_snapshots_installed_total", "Snapshots installed here.", UInt64(counters.snapshotsInstalled))
+        counter(
+            "vikdb_snapshots_repeated_total", "Snapshots resent because the log had moved past the previous one.",
+            UInt64(counters.snapshotsRepeated))
+        counter("vikdb_snapshot_raw_bytes_total", "Snapshot bytes sent, before compression.", counters.snapshotRawBytes)
+        counter(
+            "vikdb_snapshot_sent_bytes_total", "Snapshot bytes sent, after compression.", counters.snapshotWireBytes)
+    }
+
+    private mutating func engine(_ status: NodeStatus, _ metrics: NodeMetrics) {
+        gauge("vikdb_unapplied_entries", "Committed entries waiting for the engine.", metrics.unappliedEntries)
+        gauge("vikdb_memtable_size_bytes", "Memory used by the memtables.", UInt64(status.memtableBytes))
+        gauge("vikdb_sealed_memtables", "Memtables waiting to be flushed.", UInt64(metrics.sealedMemtables))
+        gauge("vikdb_block_cache_size_bytes", "Memory used by cached blocks.", UInt64(metrics.blockCache.bytes))
+        counter("vikdb_block_cache_hits_total", "Data blocks that were read from the cache.", metrics.blockCache.hits)
+        counter("vikdb_block_cache_misses_total", "Data blocks that were not in the cache.", metrics.blockCache.misses)
+        gauge("vikdb_open_tables", "Tables that are open.", UInt64(metrics.openTables.tables))
+        gauge(
+            "vikdb_open_tables_size_bytes", "Memory used by the open tables' filters and indexes.",
+            UInt64(metrics.openTables.bytes))
+        gauges("vikdb_tables", "Tables in each level.", byLevel: metrics.tables)
+        gauges("vikdb_tables_size_bytes", "Size of a level's tables.", byLevel: metrics.tableBytes)
+        gauges(
+            "vikdb_table_entries", "Keys in a level's tables, including deleted keys.", byLevel: metrics.tableEntries)
+        gauges("vikdb_table_tombstones", "Tombstones in each level's tables.", byLevel: metrics.tableTombstones)
+        gauge(
+            "vikdb_sweep_in_progress", "Whether all tables are being merged, on request or to free disk space.",
+            metrics.isSweeping ? 1 : 0)
+    }
+
+    private mutating func pressure(_ record: PressureRecord) {
+        gauge(
+            "vikdb_write_pressure", "Backpressure from flushes and merges: 1 if writes are slowed, 2 if stalled.",
+            UInt64(record.current.rawValue))
+        counter("vikdb_write_slowdowns_total", "Times that writes were slowed down.", record.slowdowns.count)
+        counter(
+            "vikdb_write_slowdown_seconds_total", "Time during which writes were slowed down.",
+            milliseconds: record.slowdowns.milliseconds)
+        counter("vikdb_write_stalls_total", "Times that writes were stalled.", record.stalls.count)
+        counter(
+            "vikdb_write_stall_seconds_total", "Time during which writes were stalled.",
+            milliseconds: record.stalls.milliseconds)
+    }
+
+    /// Totals since startup.
+    private mutating func work(_ metrics: NodeMetrics) {
+        let work = metrics.work
+        counter("vikdb_applied_bytes_total", "Bytes of keys and values in applied entries.", work.appliedBytes)
+        counter("vikdb_log_written_bytes_total", "Bytes of records written to the log.", metrics.logWrittenBytes)
+        counter("vikdb_flushes_total", "Memtables flushed to level 0.", work.flushes)
+        counter("vikdb_flush_written_bytes_total", "Size of tables that flushes wrote.", work.flushWrittenBytes)
+        counter("vikdb_merges_total", "Completed merges.", work.merges)
+        header("vikdb_merges_by_cause_total", "Completed merges, by cause.", "counter")
+        for (cause, count) in metrics.mergesByCause {
+            text += "vikdb_merges_by_cause_total{cause=\"\(cause)\"} \(count)\n"
+        }
+        counter("vikdb_merge_read_bytes_total", "Size of tables that merges replaced.", work.mergeReadBytes)
+        counter("vikdb_merge_written_bytes_total", "Size of tables that merges wrote.", work.mergeWrittenBytes)
+        counter("vikdb_table_moves_total", "Moves of tables between levels without rewriting.", work.moves)
+        if let amplification = metrics.writeAmplification {
+            gauge(
+                "vikdb_write_amplification",
+                "Bytes written by the log, flushes and merges per byte of keys and values applied, since startup.",
+                ratio: amplification)
+        }
+        if let amplification = metrics.spaceAmplification {
+            gauge(
+                "vikdb_space_amplification",
+                "Total table size divided by the lowest non-empty level's: an upper estimate, ignoring deleted keys.",
+                ratio: amplification)
+        }
+    }
+
+    // MARK: Lines
+
+    private mutating func header(_ name: String, _ help: String, _ type: String) {
+        text += "# HELP \(name) \(help)\n# TYPE \(name) \(type)\n"
+    }
+
+    private mutating func gauge(_ name: String, _ help: String, _ value: UInt64) {
+        header(name, help, "gauge")
+        text += "\(name) \(value)\n"
+    }
+
+    private mutating func gauge(_ name: String, _ help: String, ratio: Double) {
+        header(name, help, "gauge")
+        text += "\(name) \(ratio)\n"
+    }
+
+    private mutating func gauge(_ name: String, _ help: String, milliseconds: UInt64) {
+        gauge(name, help, ratio: Double(milliseconds) / 1_000)
+    }
+
+    private mutating func counter(_ name: String, _ help: String, _ value: UInt64) {
+        header(name, help, "counter")
+        text += "\(name) \(value)\n"
+    }
+
+    private mutating func counter(_ name: String, _ help: String, milliseconds: UInt64) {
+        header(name, help, "counter")
+        text += "\(name) \(Double(milliseconds) / 1_000)\n"
+    }
+
+    /// One line for each member.
+    private mutating func gauges(
+        _ name: String, _ help: String, _ members: [MemberStatus], value: (MemberStatus) -> String
+    ) {
+        header(name, help, "gauge")
+        for member in members { text += "\(name){node_id=\"\(escaped(member.nodeName))\"} \(value(member))\n" }
+    }
+
+    /// One line for each level of the engine.
+    private mutating func gauges(_ name: String, _ help: String, byLevel values: [some BinaryInteger]) {
+        header(name, help, "gauge")
+        for (level, value) in values.enumerated() { text += "\(name){level=\"\(level)\"} \(value)\n" }
+    }
+
+    private mutating func histogram(_ name: String, _ help: String, _ histogram: Histogram, isTime: Bool = true) {
+        header(name, help, "histogram")
+        lines(name, histogram, scale: isTime ? 1e9 : 1)
+    }
+
+    private mutating func lines(_ name: String, _ histogram: Histogram, scale: Double, label: String? = nil) {
+        let (first, alone) = (label.map { $0 + "," } ?? "", label.map { "{\($0)}" } ?? "")
+        var total: UInt64 = 0
+        for (bound, count) in zip(histogram.bounds, histogram.counts) {
+            total += count
+            text += "\(name)_bucket{\(first)le=\"\(Double(bound) / scale)\"} \(total)\n"
+        }
+        text += "\(name)_bucket{\(first)le=\"+Inf\"} \(histogram.count)\n"
+        text += "\(name)_sum\(alone) \(Double(histogram.sum) / scale)\n\(name)_count\(alone) \(histogram.count)\n"
+    }
+
+    private func escaped(_ label: String) -> String {
+        label.replacing("\\", with: "\\\\").replacing("\"", with: "\\\"")
+    }
+}
+
+extension Response {
+    static func metrics(of host: any RequestHost) -> Response {
+        let metrics = MetricsText(
+            host.status, host.service.counters, host.service.metrics, droppedAuditLines: host.auditLog?.droppedLines)
+        return .lines(metrics.text)
+    }
+}

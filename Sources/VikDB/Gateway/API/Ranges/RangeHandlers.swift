@@ -1,0 +1,98 @@
+import NIOCore
+import VikWire
+
+/// `GET /kv/range` and `POST /kv/range`.
+struct RangeHandler: RequestHandler {
+    /// If the bounds are in the body, they are unset until it has been read.
+    private(set) var range: RangeRequest
+    private let isInBody: Bool
+
+    /// - Parameter range: the range parsed from the target.
+    init(_ range: RangeRequest) {
+        self.range = range
+        isInBody = false
+    }
+
+    /// - Parameter parameters: the parameters parsed from the target. The range is in the body.
+    init(inBody parameters: ReadParameters) {
+        range = RangeRequest()
+        range.parameters = parameters
+        isInBody = true
+    }
+
+    var pin: PinToken? { range.pin }
+
+    mutating func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
+        if isInBody { range = try RequestBody.range(body, context.limits, range.parameters) }
+        // Reading a pinned state does not need a majority.
+        let options = range.pin == nil ? context.readOptions(range.parameters) : .stale
+        return .read(range.query(context.limits), options) { [range] read, context in
+            var range = range
+            range.pin = read.value.pin.map { PinToken(member: context.host.service.status.memberID, id: $0) }
+            return .respond(.page(read.value, of: range, index: read.index))
+        }
+    }
+}
+
+/// `DELETE /kv/range`.
+struct RangeDeletionHandler: RequestHandler {
+    private let range: RangeRequest
+
+    init(_ range: RangeRequest) {
+        self.range = range
+    }
+
+    var subject: AuditRecord.Subject? { .range(KeyRange(start: range.start, end: range.end)) }
+
+    /// This node first finds where the keys to delete end, so that no node has to scan further when it applies the
+    /// entry. The scan may be stale, because the entry limits the number of keys to delete.
+    func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
+        let keys = RangeQuery(
+            start: range.start, end: range.end, limit: range.deletionLimit, maxBytes: .max, content: .keys)
+        return .read(.page(keys), .stale, then: delete)
+    }
+
+    private func delete(after scan: Served<RangePage>, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
+        func deletion(before end: [UInt8]) -> Transaction {
+            Transaction(then: [.deleteRange(start: range.start, end: end, limit: range.deletionLimit)])
+        }
+        let found = FoundKeys(scan.value, limit: range.deletionLimit)
+        let proposal = try context.prepare(
+            Proposal(deletion(before: found.rest ?? range.end)), partOf: (deletion(before: range.end), found.rest ?? [])
+        )
+        return .write(proposal) { [range] written, _ throws(HTTPFailure) in
+            let decision = try written.transaction().decision
+            guard let deletion = decision.deletions.first else { throw .tooManyDeletedKeys }
+            let next = deletion.next ?? found.continuation(after: deletion, of: decision)
+            return .respond(.rangeDeleted(count: deletion.count, next: next, of: range, version: written.version))
+        }
+    }
+}
+
+/// What the scan before a range delete has found.
+private struct FoundKeys {
+    /// The start of the keys left for a later request.
+    let rest: [UInt8]?
+    /// The first key currently in the range.
+    private let first: [UInt8]?
+    private let limit: Int
+    /// Whether the scan ended early, among too many deleted keys.
+    private let isScanCut: Bool
+    private let oldestVersion: LogIndex
+
+    init(_ page: RangePage, limit: Int) {
+        rest = page.next
+        first = page.items.first?.key ?? page.next
+        self.limit = limit
+        isScanCut = page.next != nil && page.count < limit
+        oldestVersion = page.items.lazy.map(\.version).min() ?? .max
+    }
+
+    /// Where the range continues if the entry deleted every key that it covered.
+    func continuation(after deletion: Decision.Deletion, of decision: Decision) -> [UInt8]? {
+        guard decision.firstRun != 0 else { return rest }
+        // Below level 5 the original's end is not recorded. If it may have stopped early, resume at the first key.
+        let mayHaveStopped = deletion.count == limit || isScanCut || oldestVersion < decision.firstRun
+        return mayHaveStopped && !decision.isExactReplay ? first : nil
+    }
+}

@@ -1,0 +1,277 @@
+import NIOCore
+import VikWire
+
+/// The range that a client requested, kept so that the response can link to the next page.
+package struct RangeRequest: Equatable {
+    package var start: [UInt8] = []
+    /// Exclusive; empty: to the last key.
+    package var end: [UInt8] = []
+    /// Items per page, if the client specified a limit.
+    package var limit: Int?
+    package var parameters = ReadParameters()
+    package var isDescending = false
+    package var content = RangeQuery.Content.keysAndValues
+    /// All pages read the same state as the first.
+    var isSnapshot = false
+    /// Identifies that state on subsequent pages.
+    var pin: PinToken?
+    /// For a delete: the client's `forward` parameter, carried over to the next request.
+    var forwards: Bool?
+    /// For a delete: the client has confirmed that the range is unbounded.
+    package var isAll = false
+
+    /// All keys.
+    init() {}
+
+    /// The parameters common to all range requests, then those specific to each method.
+    private static let common = ["start", "end", "prefix", "limit", "encoding"]
+    private static let ofGet = ReadParameters.names + ["order", "keys_only", "count_only", "snapshot", "pin"]
+    private static let ofDelete = ["all", "forward"]
+
+    /// Reads the query of `GET /kv/range` or `DELETE /kv/range`.
+    ///
+    /// - Throws: a 400 for a parameter that is malformed, unknown or ambiguous, a 413 for one that exceeds a limit.
+    package init(query: Span<UInt8>, deletes: Bool = false, _ limits: GatewayLimits) throws(HTTPFailure) {
+        var parameters = QueryParameters(Self.common + (deletes ? Self.ofDelete : Self.ofGet))
+        var bounds: [String: [UInt8]] = [:]
+        var isBase64 = false
+        var ambiguous: String?
+        while let parameter = try parameters.next(in: query) {
+            let value = parameter.value
+            switch parameter.name {
+            case "start", "end", "prefix":
+                bounds[parameter.name] = value
+                if parameter.hasBarePlus { ambiguous = parameter.name }
+            case "order":
+                guard value.span.isEqual(to: "asc") || value.span.isEqual(to: "desc") else {
+                    throw .malformed("parameter \"order\" is unknown, expected asc or desc")
+                }
+                isDescending = value.span.isEqual(to: "desc")
+            case "keys_only": if try Self.flag(parameter) { try show(.keys) }
+            case "count_only": if try Self.flag(parameter) { try show(.count) }
+            case "snapshot": isSnapshot = try Self.flag(parameter)
+            case "pin": pin = try PinToken(parameter: value)
+            // See ``RequestTarget/asksToForward(_:)``.
+            case "forward": forwards = try Self.flag(parameter)
+            case "all": isAll = try Self.flag(parameter)
+            case "limit":
+                guard !value.isEmpty, value.allSatisfy((UInt8(ascii: "0")...UInt8(ascii: "9")).contains) else {
+                    throw .malformed("parameter \"limit\" is not a number, expected 1 to \(limits.maxRangeLimit)")
+                }
+                // Digits fail to parse only if the number is too large.
+                limit = try Self.checkedLimit(Int(String(decoding: value, as: UTF8.self)) ?? .max, limits)
+            case "encoding":
+                guard value.span.isEqual(to: "base64") else {
+                    throw .malformed("parameter \"encoding\" is unknown, expected \"base64\"")
+                }
+                isBase64 = true
+            default:
+                try self.parameters.note(parameter)
+            }
+        }
+        if !isBase64, let ambiguous {
+            throw .malformed(
+                "parameter \"\(ambiguous)\" has a bare \"+\", which some clients write for a space, expected %2B for a "
+                    + "plus or %20 for a space (or encoding=base64)")
+        }
+        for (name, value) in bounds.sorted(by: { $0.key < $1.key }) {
+            let key = isBase64 ? try Self.decoded(name, value) : value
+            try Self.check(name, key)
+            bounds[name] = key
+        }
+        try setBounds(start: bounds["start"], end: bounds["end"], prefix: bounds["prefix"])
+    }
+
+    /// Reads the query of `DELETE /kv/range`.
+    ///
+    /// - Throws: the same errors, and a 400 for an unbounded range without `all=true`.
+    init(ofDeletion query: Span<UInt8>, _ limits: GatewayLimits) throws(HTTPFailure) {
+        try self.init(query: query, deletes: true, limits)
+        try KeyRange(start: start, end: end).checkDeletion(isAll: isAll)
+        guard limit ?? 0 <= WireLimits.maxOperationsPerCommand else {
+            throw .tooLarge(
+                "\"limit\" asks for more keys than one request may delete",
+                GatewayLimits.Limit(WireLimits.maxOperationsPerCommand, "fixed"))
+        }
+    }
+
+    /// - Throws: a 400 if the client has asked for something else already.
+    mutating func show(_ content: RangeQuery.Content) throws(HTTPFailure) {
+        guard self.content == .keysAndValues else {
+            throw .malformed("\"keys_only\" and \"count_only\" are both true, expected one of them")
+        }
+        self.content = content
+    }
+
+    /// - Throws: a 400 if a prefix is combined with another bound.
+    mutating func setBounds(start: [UInt8]?, end: [UInt8]?, prefix: [UInt8]?) throws(HTTPFailure) {
+        let range = try KeyRange(start: start, end: end, prefix: prefix)
+        self.start = range.start
+        self.end = range.end
+    }
+
+    private static func flag(_ parameter: QueryParameters.Parameter) throws(HTTPFailure) -> Bool {
+        if parameter.value.span.isEqual(to: "true") { return true }
+        if parameter.value.span.isEqual(to: "false") { return false }
+        throw .malformed("parameter \"\(parameter.name)\" is neither true nor false")
+    }
+
+    /// The maximum number of keys that one request deletes.
+    var deletionLimit: Int { limit ?? WireLimits.maxOperationsPerCommand }
+
+    func query(_ limits: GatewayLimits) -> TypedQuery<RangePage> {
+        let range = RangeQuery(
+            start: start, end: end,
+            limit: content == .count ? Self.maxCount : limit ?? min(limits.defaultRangeLimit, limits.maxRangeLimit),
+            maxBytes: limits.maxRangeBytes, isDescending: isDescending, content: content)
+        return .page(range, pin: pin.map { .kept($0.id) } ?? (isSnapshot ? .new : nil))
+    }
+
+    /// The maximum number of keys counted in one `count_only` response.
+    private static let maxCount = 100_000
+
+    /// Appends the relative URL of the page after this one, with all other parameters as they were given.
+    ///
+    /// - Parameter next: the next page's start key or, in descending order, its exclusive end key.
+    func writeNextPath(_ next: [UInt8], into buffer: inout ByteBuffer) {
+        let (start, end) = isDescending ? (start, next) : (next, end)
+        buffer.writeStaticString("/kv/range?start=")
+        Base64.encodeForURL(start.span, into: &buffer)
+        if !end.isEmpty {
+            buffer.writeStaticString("&end=")
+            Base64.encodeForURL(end.span, into: &buffer)
+        }
+        if isDescending { buffer.writeStaticString("&order=desc") }
+        switch content {
+        case .keysAndValues: break
+        case .keys: buffer.writeStaticString("&keys_only=true")
+        case .count: buffer.writeStaticString("&count_only=true")
+        }
+        if let limit {
+            buffer.writeStaticString("&limit=")
+            buffer.writeString(String(limit))
+        }
+        if let forwards {
+            buffer.writeStaticString("&forward=")
+            buffer.writeString("\(forwards)")
+        }
+        if let pin {
+            buffer.writeStaticString("&pin=")
+            buffer.writeString(pin.text)
+        } else {
+            parameters.write(into: &buffer)
+        }
+        buffer.writeStaticString("&encoding=base64")
+    }
+
+    static func checkedLimit(_ limit: Int, _ limits: GatewayLimits) throws(HTTPFailure) -> Int {
+        guard limit >= 1 else {
+            throw .malformed("\"limit\" is \(limit), expected 1 to \(limits.maxRangeLimit)")
+        }
+        guard limit <= limits.maxRangeLimit else {
+            throw .tooLarge("\"limit\" asks for more items than a range may have", limits.range)
+        }
+        return limit
+    }
+
+    private static func decoded(_ name: String, _ text: [UInt8]) throws(HTTPFailure) -> [UInt8] {
+        do {
+            return try Base64.decode(text.span, .either)
+        } catch {
+            throw .malformed("parameter \"\(name)\" is not Base64, as encoding=base64 says: \(error.sentence)")
+        }
+    }
+
+    private static func check(_ name: String, _ key: [UInt8]) throws(HTTPFailure) {
+        guard key.count <= GatewayLimits.readKey.value else {
+            throw .tooLarge("parameter \"\(name)\" is \(key.count) bytes", GatewayLimits.readKey)
+        }
+    }
+}
+
+extension KeyRange {
+    /// - Parameter name: the range's name in error messages.
+    /// - Throws: a 400 if a prefix is combined with another bound.
+    init(start: [UInt8]?, end: [UInt8]?, prefix: [UInt8]?, _ name: String = "the range") throws(HTTPFailure) {
+        guard let prefix else {
+            self.init(start: start ?? [], end: end ?? [])
+            return
+        }
+        guard start == nil, end == nil else {
+            throw .malformed("\(name) has a prefix and another bound, expected one or the other")
+        }
+        self.init(prefix: prefix)
+    }
+
+    /// - Throws: a 400 if the range to delete is unbounded, unless `isAll` confirms that this is intended.
+    func checkDeletion(isAll: Bool, _ name: String = "the range") throws(HTTPFailure) {
+        guard start.isEmpty, end.isEmpty, !isAll else { return }
+        throw .malformed("\(name) has no bounds, so every key would be deleted: set bounds, or confirm with \"all\"")
+    }
+}
+
+/// Identifies a pinned state in a `next_path`: the node that holds it, and its id on that node.
+struct PinToken: Equatable {
+    var member: MemberID
+    var id: UInt64
+
+    var text: String { "\(String(member.rawValue, radix: 16))-\(String(id, radix: 16))" }
+
+    init(member: MemberID, id: UInt64) {
+        self.member = member
+        self.id = id
+    }
+
+    /// - Throws: a 400 if the value cannot have come from a `next_path`.
+    init(parameter value: [UInt8]) throws(HTTPFailure) {
+        let parts = String(decoding: value, as: UTF8.self).split(separator: "-", omittingEmptySubsequences: false)
+        let isPlain = value.allSatisfy { $0 == UInt8(ascii: "-") || PercentDecoding.hexValue($0) != nil }
+        guard isPlain, parts.count == 2, let member = UInt64(parts[0], radix: 16), let id = UInt64(parts[1], radix: 16)
+        else {
+            throw .malformed("parameter \"pin\" does not come from a next_path")
+        }
+        self.init(member: MemberID(rawValue: member), id: id)
+    }
+}
+
+extension RequestBody {
+    /// Parses `{"start_key": "<base64>", "end_key": "<base64>", "limit": N}` and the other range fields, all of which
+    /// are optional.
+    package static func range(
+        _ body: ByteBuffer, _ limits: GatewayLimits, _ parameters: ReadParameters = ReadParameters()
+    ) throws(HTTPFailure) -> RangeRequest {
+        let bytes = body.readableBytesUInt8Span
+        try refuseEmpty(bytes, expected: #"{"start_key": "<base64>", "end_key": "<base64>"}"#)
+        var reader = JSONReader()
+        var seen: UInt8 = 0
+        var range = RangeRequest()
+        range.parameters = parameters
+        let names: [StaticString] = [
+            "start_key", "end_key", "prefix", "limit", "order", "keys_only", "count_only", "snapshot",
+        ]
+        var bounds = [[UInt8]?](repeating: nil, count: 3)
+        try reader.beginObject(bytes)
+        while let field = try reader.nextField(of: names, seen: &seen, in: bytes) {
+            switch field {
+            case 0...2:
+                var bound = ByteStrings()
+                let token = try reader.readString(bytes)
+                try bound.append(token, reader, bytes, GatewayLimits.readKey, name: "\"\(names[field])\"")
+                bounds[field] = bound.bytes
+            case 3: range.limit = try RangeRequest.checkedLimit(reader.readNumber(bytes), limits)
+            case 4:
+                let order = try reader.readText(bytes)
+                guard order == "asc" || order == "desc" else {
+                    throw .malformed("\"order\" is unknown, expected \"asc\" or \"desc\"")
+                }
+                range.isDescending = order == "desc"
+            case 5: if try reader.readBoolean(bytes) { try range.show(.keys) }
+            case 6: if try reader.readBoolean(bytes) { try range.show(.count) }
+            default: range.isSnapshot = try reader.readBoolean(bytes)
+            }
+        }
+        try reader.end(bytes)
+        try range.setBounds(start: bounds[0], end: bounds[1], prefix: bounds[2])
+        return range
+    }
+}

@@ -1,0 +1,84 @@
+import NIOCore
+import VikWire
+
+/// A ``Watcher`` with its connection, and what it is waiting for. Bound to the connection's loop.
+final class Subscription {
+    enum Wait {
+        /// For a reply from the node, or for its turn to be served.
+        case service
+        /// For the kernel to take a part of this many bytes.
+        case socket(Int)
+        /// For a new entry that matches its filter.
+        case changes
+        case over
+    }
+
+    var watcher: Watcher
+    let connection: any WatcherConnection
+    /// The connection's slot.
+    let slot: Int
+    var wait = Wait.service
+    /// Its id in the ``FilterIndex``, once it is there.
+    var indexID: UInt64?
+    /// The tick of its last part, or of its start.
+    var activeAt: UInt64
+    /// The tick at which a long poll times out.
+    var deadline: UInt64
+
+    init(_ request: WatchRequest, _ connection: any WatcherConnection, slot: Int, now: UInt64) {
+        watcher = Watcher(request)
+        self.connection = connection
+        self.slot = slot
+        activeAt = now
+        deadline = request.wait.map { now + UInt64($0) * 10 } ?? .max
+    }
+
+    var isIdle: Bool { if case .changes = wait { true } else { false } }
+    var isOver: Bool { if case .over = wait { true } else { false } }
+}
+
+/// A watcher's connection.
+protocol WatcherConnection: AnyObject {
+    /// Sends a part of a stream. ``ChangeFeed/partWasSent(_:)`` follows once the kernel has taken it.
+    func send(_ part: ByteBuffer, isLast: Bool)
+    /// Ends a long poll, or a stream that has not begun.
+    func end(_ outcome: Result<WatchResult, HTTPFailure>)
+    func close()
+    /// Whether the client has stopped waiting.
+    var hasGivenUp: Bool { get }
+}
+
+/// Divides `-max-answer-memory` among the watchers of one loop: a quarter for cached changes, and half for parts that
+/// clients have not read yet. No watcher ever waits for memory, so one that hangs holds up no other.
+struct WatchMemory {
+    /// Parts stay below the size from which responses count against the limit and can be evicted.
+    private static let largeParts = GatewayOptions.countedAnswerBytes - 8 << 10
+    private static let minPartBytes = 256
+
+    private let quarter: Int
+    private let smallParts: Int
+    var unsentBytes = 0
+
+    init(limit: Int, maxWatchers: Int) {
+        quarter = limit / 4
+        smallParts = min(max(quarter / maxWatchers, Self.minPartBytes), Self.largeParts)
+    }
+
+    var cacheBytes: Int { quarter }
+    /// The size of one read of the log.
+    var windowBytes: Int { min(256 << 10, quarter / 8) }
+
+    /// Once large parts have used their quarter, the other suffices for a small part for every watcher.
+    var partBytes: Int { unsentBytes + Self.largeParts <= quarter ? Self.largeParts : smallParts }
+}
+
+/// What a ``ChangeFeed`` holds and has done.
+package struct FeedUsage: Sendable {
+    package var watchers = 0
+    /// Cached changes and unsent parts.
+    package var bytes = 0
+    /// Keys and prefixes in the index, and queued work.
+    package var items = 0
+    /// The most work done without yielding to the loop, in estimated nanoseconds.
+    package var longestTurn = 0
+}

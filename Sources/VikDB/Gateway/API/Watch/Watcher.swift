@@ -1,0 +1,233 @@
+import NIOCore
+import VikWire
+
+/// One client's watch, as a state machine without sockets, node or clock. It says what it needs next, is given that,
+/// and returns what to do with the client's connection.
+///
+///     starting ──┬──────────────────────────► following
+///                └──► listing ──last page───────┘
+///
+/// It holds a position, never data. A line may span many parts, so each part is small however large the entry.
+package struct Watcher {
+    package enum Need: Equatable {
+        /// A linearizable check that the node has this position, or its current one if nil.
+        case start(LogIndex?)
+        case page(ListingQuery)
+        /// A ``ChangeWindow`` that continues after this index.
+        case changes(after: LogIndex)
+    }
+
+    package enum Action: Equatable {
+        case none
+        /// Send this part of the stream, and wait until the kernel has taken it.
+        case send(ByteBuffer)
+        /// Send the last part of the stream.
+        case finish(ByteBuffer)
+        /// Respond to a long poll.
+        case respond(WatchResult)
+        /// Respond with an error, since no stream has begun.
+        case reject(HTTPFailure)
+        /// Close the connection, since the stream cannot end in the middle of a line.
+        case abort
+    }
+
+    private enum Phase {
+        case starting
+        /// The initial state is being sent, and continues here; nil before its first page.
+        case listing(ListingPosition?)
+        /// Everything up to `position` has been sent, and possibly the beginning of the next entry's line.
+        case following(position: LogIndex, OpenLine?)
+    }
+
+    /// Where a line continues: at this change of its entry and, if that has begun, at this byte of its value.
+    private struct OpenLine {
+        var change: Int
+        var valueOffset: Int?
+    }
+
+    /// A long poll's response ends with the line that takes it to this size.
+    private static let pollBytes = 256 << 10
+
+    let request: WatchRequest
+    private var phase = Phase.starting
+    private var cluster: UInt64 = 0
+    /// Whether any part of the stream has been sent.
+    private var hasBegun = false
+
+    package init(_ request: WatchRequest) {
+        self.request = request
+    }
+
+    var isPoll: Bool { request.wait != nil }
+
+    /// Whether it has sent only whole lines.
+    var isBetweenLines: Bool {
+        switch phase {
+        case .starting: true
+        case .listing(let position): position?.valueOffset ?? 0 == 0
+        case .following(_, let line): line == nil
+        }
+    }
+
+    /// - Parameter partBytes: roughly the size of the next part.
+    package func need(partBytes: Int) -> Need {
+        switch phase {
+        case .starting: .start(request.since)
+        case .listing(let position):
+            .page(
+                ListingQuery(
+                    ranges: request.filter.ranges, isKeysOnly: request.isKeysOnly, position: position,
+                    maxBytes: partBytes / 4 * 3))
+        case .following(let position, _): .changes(after: position)
+        }
+    }
+
+    // MARK: Inputs
+
+    /// - Parameter position: the result of ``Need/start(_:)``; nil if the node does not have the position.
+    package mutating func start(at position: LogIndex?, inCluster cluster: UInt64) -> Action {
+        self.cluster = cluster
+        let position = request.cluster ?? cluster == cluster ? position : nil
+        if request.wantsState, position == nil || request.since == nil {
+            phase = .listing(nil)
+            return .none
+        }
+        guard let position else { return end(.gone, pause: 0) }
+        phase = .following(position: position, nil)
+        guard !isPoll else { return .none }
+        var encoder = makeEncoder()
+        encoder.created(at: position, isResumable: true)
+        return send(encoder)
+    }
+
+    /// - Parameter index: the index of the listed state.
+    package mutating func render(_ page: ListingPage, at index: LogIndex) -> Action {
+        guard case .listing(let position) = phase else { return .none }
+        var encoder = makeEncoder()
+        if position == nil {
+            encoder.created(at: index, isResumable: false)
+            encoder.reset()
+        }
+        for (place, item) in page.items.enumerated() {
+            if place > 0 || isBetweenLines { encoder.beginItem(item.key.span, hasValue: !request.isKeysOnly) }
+            encoder.value(item.value.span)
+            let isCut = place == page.items.count - 1 && page.next?.valueOffset ?? 0 > 0
+            if !isCut { encoder.finishItem(version: item.version) }
+        }
+        if page.next == nil { encoder.synced(at: index) }
+        phase = page.next.map { .listing($0) } ?? .following(position: index, nil)
+        return send(encoder)
+    }
+
+    /// Renders the next part of the changes in `window`.
+    ///
+    /// - Parameters:
+    ///   - partBytes: the part exceeds this by at most one key.
+    ///   - comparisons: incremented by an estimate of the work of matching.
+    package mutating func render(_ window: ChangeWindow, partBytes: Int, comparisons: inout Int) -> Action {
+        guard case .following(let position, let line) = phase, window.continues(position) else { return .none }
+        let first = window.firstChange(after: position) + (line?.change ?? 0)
+        let matches = window.matches(request.filter, from: first, comparisons: &comparisons)
+        var encoder = makeEncoder()
+        phase = write(matches, of: window, continuing: line, partBytes: partBytes, to: &encoder)
+        guard isPoll, encoder.count > 0, case .following(let id, _) = phase else { return send(encoder) }
+        return .respond(WatchResult(id: id, lines: encoder.bytes))
+    }
+
+    /// - Returns: the phase after the part.
+    private func write(
+        _ matches: [Int], of window: ChangeWindow, continuing line: OpenLine?, partBytes: Int,
+        to encoder: inout WatchEncoder
+    ) -> Phase {
+        // Most parts end between lines, where a stream can end properly.
+        let (wanted, limit) = isPoll ? (Self.pollBytes, Int.max / 2) : (partBytes / 4 * 3, partBytes)
+        var open = line == nil ? nil : matches.first.map { window.indexes[$0] }
+        var valueOffset = line?.valueOffset
+        for match in matches {
+            let (change, index) = (window.changes[match], window.indexes[match])
+            func inLine(valueOffset: Int?) -> Phase {
+                let change = match - window.firstChange(after: index - 1)
+                return .following(position: index - 1, OpenLine(change: change, valueOffset: valueOffset))
+            }
+            let isFirst = open != index
+            if isFirst {
+                if open != nil { encoder.finishEntry() }
+                guard encoder.count < wanted else { return .following(position: index - 1, nil) }
+                encoder.beginEntry(index)
+                open = index
+            } else if encoder.count >= limit {
+                return inLine(valueOffset: nil)
+            }
+            let value = request.isKeysOnly ? nil : change.value
+            if valueOffset == nil { encoder.beginChange(change, isFirst: isFirst, hasValue: value != nil) }
+            if let value {
+                let start = valueOffset ?? 0
+                let end = min(value.readableBytes, start + (max(0, limit - encoder.count) / 4 + 1) * 3)
+                encoder.value(value.readableBytesUInt8Span.extracting(start..<end))
+                guard end == value.readableBytes else { return inLine(valueOffset: end) }
+            }
+            valueOffset = nil
+            encoder.finishChange(change)
+        }
+        if open != nil { encoder.finishEntry() }
+        return .following(position: window.through, nil)
+    }
+
+    /// No entry up to `index` has changes that this watcher lacks.
+    package mutating func skip(through index: LogIndex) {
+        if case .following(let position, nil) = phase { phase = .following(position: max(position, index), nil) }
+    }
+
+    /// Tells the client that nothing has changed: a stream with a progress line, a long poll with an empty response.
+    package mutating func reportProgress() -> Action {
+        guard case .following(let position, nil) = phase else { return isPoll ? end(.unavailable, pause: 0) : .none }
+        guard !isPoll else { return .respond(WatchResult(id: position, lines: ByteBuffer())) }
+        var encoder = makeEncoder()
+        encoder.progress(at: position)
+        return send(encoder)
+    }
+
+    /// - Parameters:
+    ///   - pause: milliseconds that the client should wait before it reconnects.
+    ///   - failure: the response if no stream has begun.
+    package func end(_ reason: WatchEnd, pause: Int, failure: HTTPFailure? = nil) -> Action {
+        // A browser would never reconnect after an error response.
+        guard hasBegun || request.format == .events && reason != .gone else {
+            if reason == .gone {
+                return request.isHint ? .respond(WatchResult(id: 0, lines: ByteBuffer())) : .reject(.changesGone)
+            }
+            let why = reason == .closing ? "the node is stopping" : "the node cannot tell what has changed"
+            return .reject(failure ?? .tryAgain(.notReady, why))
+        }
+        guard isBetweenLines else { return .abort }
+        // A client must not resume in the middle of the initial state.
+        let position: LogIndex? = if case .following(let position, _) = phase { position } else { nil }
+        var encoder = makeEncoder()
+        encoder.end(reason, at: position, pause: pause)
+        return .finish(encoder.bytes)
+    }
+
+    private func makeEncoder() -> WatchEncoder { WatchEncoder(request.format, cluster: cluster) }
+
+    private mutating func send(_ encoder: WatchEncoder) -> Action {
+        guard encoder.count > 0 else { return .none }
+        hasBegun = true
+        return .send(encoder.bytes)
+    }
+}
+
+/// The response to a long poll.
+package struct WatchResult: Equatable {
+    /// The response covers all entries up to this index.
+    package var id: LogIndex
+    /// Elements of an array; empty if nothing changed before the timeout.
+    package var lines: ByteBuffer
+}
+
+extension HTTPFailure {
+    /// The error response for a client whose position is no longer in the log.
+    static let changesGone = HTTPFailure(
+        .gone,
+        "cannot resume from this id: it is older than the node's log, or from another cluster or a state that was "
+            + "replaced; read the state again, or add initial=true")
+}

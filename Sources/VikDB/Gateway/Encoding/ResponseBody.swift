@@ -1,0 +1,85 @@
+import NIOCore
+import VikWire
+
+/// The parts that JSON bodies share. They are written straight into the response buffer.
+extension Response {
+    static func lines(_ text: String, isGood: Bool = true) -> Response {
+        var response = Response(isGood ? .ok : .serviceUnavailable, bodyCapacity: text.utf8.count)
+        response.content = .text
+        response.body.writeString(text)
+        return response
+    }
+
+    static func document(_ document: Document) -> Response {
+        var response = Response(.ok, bodyCapacity: document.bytes.count)
+        response.content = .document(document)
+        response.body.writeBytes(document.bytes)
+        return response
+    }
+
+    static func failed(_ failure: HTTPFailure) -> Response {
+        var response = Response(failure.status, bodyCapacity: 256, location: failure.location)
+        response.allow = failure.allow
+        response.retriesSoon = failure.retriesSoon
+        response.write(#"{"success":false,"error":"#)
+        response.writeQuoted(failure.message)
+        response.write(#","code":"#)
+        response.writeQuoted(failure.code.rawValue)
+        response.writeHint(failure.hint)
+        if let version = failure.version {
+            response.write(#","version":"#)
+            if version == 0 { response.write("null") } else { response.write(version) }
+            response.version = version == 0 ? nil : version
+        }
+        if let lease = failure.lease {
+            response.write(#","lease":"#)
+            response.write(lease)
+        }
+        if let outcome = failure.outcome {
+            response.write(#","outcome":"#)
+            response.writeQuoted(outcome.rawValue)
+        }
+        response.write("}")
+        if failure.isReplay { response.markAsReplay() }
+        return response
+    }
+
+    /// Marks the response as a replay of an earlier request's result. The body must be a complete JSON object.
+    mutating func markAsReplay() {
+        body.moveWriterIndex(to: body.writerIndex - 1)
+        write(#","replayed":true}"#)
+    }
+
+    mutating func writeHint(_ hint: String?) {
+        guard let hint else { return }
+        write(#","hint":"#)
+        writeQuoted(hint)
+    }
+
+    mutating func write(_ text: StaticString) {
+        body.writeStaticString(text)
+    }
+
+    mutating func write(_ number: UInt64) {
+        body.writeString(String(number))
+    }
+
+    mutating func writeQuoted(_ text: String?) {
+        guard let text else { return write("null") }
+        body.writeQuoted(text)
+    }
+
+    /// Appends the key's expiry or lease as a JSON field with a leading comma.
+    mutating func writeEnding(_ ending: Ending?) {
+        switch ending {
+        case .after(let milliseconds):
+            write(#","expires_in":"#)
+            write(Seconds.roundedUp(milliseconds: milliseconds))
+        case .withLease(let lease):
+            write(#","lease":"#)
+            write(lease)
+        case .at: preconditionFailure("clients do not know the clock")
+        case nil: break
+        }
+    }
+}

@@ -1,0 +1,182 @@
+import NIOCore
+import VikWire
+
+/// A connection's output: turns the node's replies into responses, and writes them.
+extension HTTPConnection {
+    // MARK: Replies to the request in progress
+
+    func complete(_ reply: Reply<WriteOutcome>) {
+        guard let slot else { return }
+        timer?.stages = reply.stages
+        // Scheduling may evict other clients' bodies, but never calls back into this connection.
+        advance { [loop] request throws(HTTPFailure) in
+            try request.step(after: reply.outcome) { loop.schedule($0, slot: slot) }
+        }
+    }
+
+    func complete(_ outcome: ReadOutcome) {
+        advance { request throws(HTTPFailure) in try request.step(after: outcome) }
+    }
+
+    func complete(_ outcome: AdminOutcome) {
+        advance { request throws(HTTPFailure) in try request.step(after: outcome) }
+    }
+
+    func complete(_ outcome: ReportOutcome) {
+        advance { request throws(HTTPFailure) in try request.step(after: outcome) }
+    }
+
+    func complete(_ outcome: BackupOutcome) {
+        guard let slot, let request else { return }
+        switch outcome {
+        case .part(let part, let index):
+            send(part.bytes, isLast: part.isLast, from: .backup(part.id), at: index, slot: slot)
+        case .notServed(let refusal): answer(request.failure(ofRead: refusal))
+        }
+        resume()
+    }
+
+    /// Takes the request's next step, if it has one, and then continues with queued input.
+    private func advance(_ next: (inout ClientRequest) throws(HTTPFailure) -> RequestStep?) {
+        do throws(HTTPFailure) {
+            if request != nil, let step = try next(&request!) { try take(step) }
+        } catch {
+            answer(error)
+        }
+        resume()
+    }
+
+    func take(_ step: RequestStep) throws(HTTPFailure) {
+        if case .respond(let response, let withoutValues) = step {
+            answer(response, withoutValues: withoutValues)
+        } else if let slot {
+            try loop.submit(step, slot: slot)
+        }
+    }
+
+    // MARK: Responses
+
+    func answer(_ failure: HTTPFailure) {
+        var failure = failure
+        if failure.outcome == nil, request?.endpoint.isWrite ?? isRefusedWrite { failure.outcome = .notApplied }
+        if request?.hasOpenAttempt == true { failure.outcome = .unknown }
+        answer(.failed(failure), closes: failure.closes, because: failure.message)
+    }
+
+    private func answer(
+        _ response: Response, withoutValues: (() -> Response)? = nil, closes: Bool = false,
+        because reason: String? = nil
+    ) {
+        guard source == nil, case .respond(let framing) = report(.answer(closes: closes)) else { return close() }
+        if let client { request?.audit(by: client, response.status, because: reason) }
+        if let timer, let request { loop.note(timer, request.method, request.endpoint, response.status) }
+        var bytes = response.encoded(framing, loop.commonFields, allowing: allowedOrigin)
+        guard let slot else { return close() }
+        if !hold(bytes, slot: slot) {
+            let shorter = withoutValues?() ?? .failed(.tooManyAnswers)
+            bytes = shorter.encoded(framing, loop.commonFields, allowing: allowedOrigin)
+        }
+        write(bytes)
+        if framing.connection == .close { return linger() }
+        request = nil
+        isRefusedWrite = false
+        allowedOrigin = nil
+        _ = takeBody()
+    }
+
+    /// Sends part of a response, and requests the next part once the kernel has accepted this one.
+    private func send(_ part: ByteBuffer, isLast: Bool, from next: PartSource, at index: LogIndex, slot: Int) {
+        let isFirst = source == nil
+        source = isLast ? nil : next
+        let isEnd = isLast || exchange.omitsBody
+        switch report(isEnd ? .answer(closes: true) : .part) {
+        case .respond, .none: break
+        default: return close()
+        }
+        if isFirst, var head = request?.head(at: index) {
+            head.extent = isHTTP10 ? .untilClose : .chunked
+            write(head.encoded(ResponseFraming(.close), loop.commonFields, allowing: allowedOrigin))
+        }
+        if !exchange.omitsBody {
+            let bytes = isHTTP10 ? part : part.asChunk(isLast: isLast)
+            guard hold(bytes, slot: slot) else { return close() }
+            write(bytes, isPart: !isEnd)
+        }
+        guard isEnd else { return }
+        if let client { request?.audit(by: client, .ok, because: nil) }
+        if case .backup(let id)? = source { loop.service.abandonBackup(id) }
+        source = nil
+        linger()
+    }
+
+    /// Reserves memory for a response until the client has read it. Returns false if there is no room.
+    private func hold(_ bytes: ByteBuffer, slot: Int) -> Bool {
+        let count = bytes.readableBytes
+        return count < GatewayOptions.countedAnswerBytes || loop.holdAnswer(count, slot: slot)
+    }
+
+    /// - Parameter isPart: whether there is more to send once the kernel has taken the bytes.
+    func write(_ bytes: ByteBuffer, isPart: Bool = false) {
+        guard let context else { return }
+        var written: EventLoopPromise<Void>?
+        let count = bytes.readableBytes
+        let isCounted = count >= GatewayOptions.countedAnswerBytes
+        if isCounted || isPart {
+            let promise = loop.eventLoop.makePromise(of: Void.self)
+            promise.futureResult.assumeIsolated().whenComplete { [self] _ in
+                if isCounted, let slot { loop.releaseAnswer(count, slot: slot) }
+                if isPart { perform(report(.partTaken)) }
+            }
+            written = promise
+        }
+        writtenBytes += count
+        needsFlush = true
+        context.write(wrapOutboundOut(bytes), promise: written)
+        // TLS writes a large response in pieces, and the writability reported meanwhile covers only the first ones.
+        if written != nil, !context.channel.isWritable { perform(report(.writable(false))) }
+    }
+
+    func flush() {
+        guard needsFlush else { return }
+        needsFlush = false
+        context?.flush()
+    }
+
+    /// Response bytes that the kernel has not accepted yet, because the client reads slowly.
+    var untakenBytes: Int {
+        (try? context?.channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0
+    }
+
+    var takenBytes: Int { writtenBytes - untakenBytes }
+
+    /// After the last response, drops unhandled input and waits until all output is flushed to the kernel.
+    func linger() {
+        request = nil
+        queue.removeAll()
+        if exchange.ignoresInput { decoder.ignoreRest() }
+        _ = takeBody()
+        guard let context else { return }
+        needsFlush = false
+        hasHadTurn = false
+        let flushed = loop.eventLoop.makePromise(of: Void.self)
+        flushed.futureResult.assumeIsolated().whenComplete { [self] _ in
+            // Deferred, because during a flush TLS could not send its close_notify before the connection closes.
+            loop.eventLoop.assumeIsolated().execute { [self] in perform(report(.flushed)) }
+        }
+        context.writeAndFlush(wrapOutboundOut(ByteBuffer()), promise: flushed)
+    }
+}
+
+extension HTTPConnection: WatcherConnection {
+    func send(_ lines: ByteBuffer, isLast: Bool) {
+        guard let slot, request != nil else { return }
+        send(lines, isLast: isLast, from: .feed, at: 0, slot: slot)
+        resume()
+    }
+
+    func end(_ outcome: Result<WatchResult, HTTPFailure>) {
+        guard let slot, request != nil else { return }
+        loop.feed.remove(slot)
+        advance { request throws(HTTPFailure) in try request.step(after: outcome.get()) }
+    }
+}

@@ -1,0 +1,406 @@
+import NIOCore
+import NIOHTTP1
+import VikWire
+
+/// One client connection. It reports events to ``HTTPExchange`` and performs the resulting actions. Bound to its event
+/// loop. Only this type and ``RequestDecoder`` depend on the HTTP server.
+///
+/// The node handles one request of a connection at a time. Parts of later requests wait in a queue, and nothing more is
+/// read or parsed until it is empty. Each request starts in its own turn, so that a pipelining client does not delay
+/// others. A response is written as one buffer, so the pipeline has no encoder.
+final class HTTPConnection: ChannelDuplexHandler {
+    typealias InboundIn = HTTPServerRequestPart
+    typealias OutboundIn = ByteBuffer
+    typealias OutboundOut = ByteBuffer
+
+    let loop: GatewayLoop
+    let decoder: RequestDecoder
+    var context: ChannelHandlerContext?
+    /// Nil: the connection was not admitted, or is closed.
+    var slot: Int?
+    /// The connection is in the reserve, which is for probes and operators.
+    private var isReserved = false
+    /// The client's identity in the audit log; nil if there is no audit log.
+    var client: AuditRecord.Client?
+
+    var exchange: HTTPExchange
+    /// The request in progress. Nil until its method and target are known to be valid.
+    var request: ClientRequest?
+    /// Its body so far, counted by ``GatewayLoop/collect(_:slot:)`` once it is large.
+    private var body: ByteBuffer?
+    /// The number of pieces in the body, less one per read, and their total size.
+    private var pieces = (count: 0, bytes: 0)
+    /// The request's origin, if that origin may read the response.
+    var allowedOrigin: String?
+    /// The request in progress is a write whose header fields were rejected.
+    var isRefusedWrite = false
+    var isHTTP10 = false
+    /// Times the request in progress; nil without `-slow-request`.
+    var timer: RequestTimer?
+    /// The source of the response being streamed. While it is set, no other response can be sent.
+    var source: PartSource?
+
+    enum PartSource {
+        case backup(UInt64)
+        case feed
+    }
+
+    /// Starts small, because few clients pipeline requests.
+    var queue = CircularBuffer<HTTPServerRequestPart>(initialCapacity: 1)
+    /// Why the parser rejected the remaining input.
+    private var malformation: HTTPFailure?
+    /// How the incoming request's `Upgrade` field affects the parser.
+    private var upgrade = UpgradeEffect.none
+    private var readIsHeld = false
+    /// A request has begun in this turn, so the next one waits for another.
+    var hasHadTurn = false
+    /// The loop will call ``takeTurn()``.
+    private var awaitsTurn = false
+    var needsFlush = false
+    /// The total size of all responses.
+    var writtenBytes = 0
+
+    init(loop: GatewayLoop, decoder: RequestDecoder) {
+        self.loop = loop
+        self.decoder = decoder
+        exchange = HTTPExchange(loop.times, isReserved: false, at: loop.now)
+    }
+
+    // MARK: Called by the loop
+
+    /// Marks the request as waiting for other clients' writes, so that it does not count as slow.
+    func waitsForOthers() {
+        timer = nil
+        perform(report(.longWait))
+    }
+
+    func checkDeadline() {
+        let action = report(.tick)
+        guard action != .none else { return }
+        if action == .close, untakenBytes > 0, !loop.isStopping {
+            loop.warn(ofSlowReaderAt: context?.remoteAddress)
+            if let slot, loop.feed.has(slot) { loop.service.observeLostWatcher() }
+        }
+        perform(action)
+        resume()
+    }
+
+    func takeTurn() {
+        awaitsTurn = false
+        if slot != nil { resume() }
+    }
+
+    /// Evicts this connection to make room for another.
+    func evict() {
+        perform(report(.displaced))
+    }
+
+    /// Drops this request's body to make room for another client's.
+    func evictBody() {
+        // The request may be waiting to be forwarded again.
+        if let slot { loop.voidToken(slot: slot) }
+        refuseBody()
+        // Continue in a later turn: the next request may need room too, and the other client's is still being handled.
+        guard !awaitsTurn else { return }
+        awaitsTurn = true
+        loop.awaitTurn(self)
+    }
+
+    /// Closes the connection after the next response, or shortly if it is idle.
+    func stop() {
+        perform(report(.stop))
+        resume()
+    }
+
+    /// Closes the connection if the client's machine no longer acknowledges responses, even if it still sends data.
+    func checkAcknowledgements() {
+        guard let context else { return }
+        ClientSocket.ifUnacknowledged(context.channel, repeated: loop.options.maxRepetitions) { [self] in close() }
+    }
+
+    func close() {
+        guard let context else { return }
+        ClientSocket.letKernelGiveUp(context.channel)
+        context.close(promise: nil)
+    }
+
+    // MARK: Channel events
+
+    func handlerAdded(context: ChannelHandlerContext) {
+        self.context = context
+        if loop.auditLog != nil {
+            client = AuditRecord.Client(address: context.channel.remoteAddress?.ipAddress ?? "")
+        }
+        guard let admission = loop.admit(self, from: SourceAddress(context.channel.remoteAddress)) else { return }
+        slot = admission.slot
+        isReserved = admission.isReserved
+        exchange = HTTPExchange(loop.times, isReserved: isReserved, at: loop.now)
+    }
+
+    func channelActive(context: ChannelHandlerContext) {
+        if slot == nil { close() }
+    }
+
+    func handlerRemoved(context: ChannelHandlerContext) {
+        if let client {
+            switch exchange.state {
+            // The node executes the request anyway.
+            case .waiting, .sending:
+                request?.audit(by: client, nil, because: "the connection ended before the answer")
+            case .idle, .receiving, .discarding, .lingering: break
+            }
+        }
+        if case .backup(let id)? = source { loop.service.abandonBackup(id) }
+        _ = takeBody()
+        if let slot { loop.remove(slot: slot) }
+        slot = nil
+        self.context = nil
+    }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        let part = unwrapInboundIn(data)
+        // The parser should have stopped, so it may interpret these bytes differently than the client intended.
+        guard !decoder.isRestartDue else { return close() }
+        if case .head(let head) = part { upgrade = UpgradeEffect(head.headers) }
+        if case .end = part {
+            switch upgrade {
+            case .none: break
+            case .stopsParser: decoder.restart()
+            // The connection closes after the response.
+            case .unclear: decoder.ignoreRest()
+            }
+        }
+        if queue.isEmpty, mayHandle(part) {
+            handle(part)
+        } else {
+            queue.append(part)
+            decoder.pause()
+        }
+    }
+
+    func channelReadComplete(context: ChannelHandlerContext) {
+        // The end of a read also ends a piece, regardless of the client's chunk sizes.
+        if pieces.count > 0 { pieces.count -= 1 }
+        flush()
+        endTurn()
+    }
+
+    /// Reading continues while the node handles a request, and pauses only if the client sends more before the
+    /// response. A client that does not pipeline therefore causes no selector updates.
+    func read(context: ChannelHandlerContext) {
+        if queue.isEmpty {
+            context.read()
+        } else {
+            readIsHeld = true
+        }
+    }
+
+    func channelWritabilityChanged(context: ChannelHandlerContext) {
+        let isWritable = context.channel.isWritable
+        perform(report(.writable(isWritable)))
+        if isWritable { resume() }
+    }
+
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        switch event {
+        case ChannelEvent.inputClosed:
+            perform(report(.inputClosed))
+            resume()
+        case let opened as SecureChannel.Opened where client != nil:
+            client?.certificate = opened.certificate.subject
+            client?.fingerprint = opened.certificate.shortFingerprint
+        default: break
+        }
+    }
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        switch error {
+        case let error as HTTPParserError: malformation = .unparsable(error)
+        case let error as SecureChannelError:
+            if let client { loop.auditLog?.write(AuditRecord(client: client, reason: error.description)) }
+            return close()
+        default: return close()
+        }
+        perform(report(.malformed))
+        resume()
+    }
+
+    // MARK: The exchange
+
+    func report(_ event: HTTPExchange.Event) -> HTTPExchange.Action {
+        exchange.handle(event, at: loop.now, taken: takenBytes)
+    }
+
+    func perform(_ action: HTTPExchange.Action) {
+        switch action {
+        case .none: break
+        case .sendContinue: write(ByteBuffer(staticString: "HTTP/1.1 100 Continue\r\n\r\n"))
+        case .serve: serve()
+        case .askForPart:
+            guard let slot, let source else { return close() }
+            switch source {
+            case .backup(let id): loop.backUp(.next(id), slot: slot)
+            case .feed: loop.feed.partWasSent(slot)
+            }
+        case .refuse(let reason): refuse(reason)
+        case .linger: linger()
+        case .closeOutput: context?.close(mode: .output, promise: nil)
+        case .close: close()
+        case .route, .keepBody, .respond: preconditionFailure("done by whoever reported the head, body or answer")
+        }
+    }
+
+    /// Processes queued input: the rest of the current request, and the next one.
+    func resume() {
+        while let part = queue.first, mayHandle(part) {
+            queue.removeFirst()
+            handle(part)
+        }
+        if queue.isEmpty { decoder.resume() }
+        if queue.isEmpty { perform(report(.drained)) }
+        flush()
+        endTurn()
+        if readIsHeld, queue.isEmpty {
+            readIsHeld = false
+            context?.read()
+        }
+    }
+
+    private func mayHandle(_ part: HTTPServerRequestPart) -> Bool {
+        if hasHadTurn, case .head = part { return false }
+        return exchange.takesInput
+    }
+
+    private func endTurn() {
+        hasHadTurn = false
+        guard !queue.isEmpty, exchange.takesInput, !awaitsTurn else { return }
+        awaitsTurn = true
+        loop.awaitTurn(self)
+    }
+
+    private func handle(_ part: HTTPServerRequestPart) {
+        switch part {
+        case .head(let head): begin(head)
+        case .body(let bytes):
+            decoder.dueBodyBytes -= bytes.readableBytes
+            pieces.count += 1
+            pieces.bytes += bytes.readableBytes
+            // Parsing one piece costs as much as parsing a contiguous kilobyte.
+            let most = GatewayOptions.maxSmallPieces + pieces.bytes / GatewayOptions.leastPieceBytes
+            let areTooSmall = pieces.count > most
+            switch report(.body(bytes.readableBytes)) {
+            case .keepBody where areTooSmall:
+                answer(.badFraming("the body comes in chunks of a few bytes: send larger ones"))
+            case .keepBody: keep(bytes)
+            case _ where areTooSmall: close()
+            case let action: perform(action)
+            }
+        case .end:
+            perform(report(.end))
+            if exchange.ignoresInput { decoder.ignoreRest() }
+        }
+    }
+
+    /// Makes every decision that needs only the head: redirects, rejections, and the response to `Expect`.
+    private func begin(_ head: HTTPRequestHead) {
+        isHTTP10 = head.version.minor == 0
+        pieces = (0, 0)
+        var framing = ResponseFraming(omitsBody: head.method == .HEAD)
+        framing.connection = head.isKeepAlive ? (isHTTP10 ? .keepAlive : .keep) : .close
+        if isReserved, let slot {
+            // The connection may stay if there is room again.
+            isReserved = !loop.settle(slot: slot)
+            if isReserved { framing.connection = .close }
+        }
+        if loop.options.slowNanoseconds != nil {
+            timer = RequestTimer(traceparent: head.headers.first(name: "traceparent"))
+        }
+        let fields = Result { () throws(HTTPFailure) in try RequestFields(head.headers, isHTTP10: isHTTP10) }
+        var awaitsContinue = false
+        if case .success(let fields) = fields {
+            decoder.dueBodyBytes = fields.contentLength ?? 0
+            // No tunnel is opened, but the client may send tunnel data without waiting for the response.
+            if head.method == .CONNECT || fields.asksUpgrade && UpgradeEffect(head.headers) == .unclear {
+                framing.connection = .close
+            }
+            awaitsContinue = fields.expectsContinue && fields.hasBody
+            allowedOrigin = loop.options.browserRules.allowedOrigin(of: fields.source)
+        }
+        if case .failure = fields {
+            let target = try? RequestTarget.originForm(head.uri).target
+            isRefusedWrite = target.map { EndpointTable.isWrite(RequestMethod(head.method), $0) } ?? false
+        }
+        let action = report(.head(framing, awaitsContinue: awaitsContinue))
+        guard action == .route else { return perform(action) }
+        hasHadTurn = true
+        do throws(HTTPFailure) {
+            let fields = try fields.get()
+            let request = try ClientRequest(RequestMethod(head.method), head.uri, fields, loop)
+            self.request = request
+            let terms = try request.terms(fields, isReserved: isReserved, isLocal: isLocal)
+            perform(report(.accepted(terms)))
+        } catch {
+            answer(error)
+        }
+    }
+
+    private func keep(_ bytes: ByteBuffer) {
+        let before = body?.readableBytes ?? 0
+        let count = before + bytes.readableBytes
+        if count >= GatewayOptions.countedBodyBytes {
+            let uncounted = before < GatewayOptions.countedBodyBytes ? count : bytes.readableBytes
+            guard let slot, loop.collect(uncounted, slot: slot) else { return refuseBody() }
+        }
+        if body == nil {
+            body = bytes
+        } else {
+            body?.writeImmutableBuffer(bytes)
+        }
+    }
+
+    func takeBody() -> ByteBuffer {
+        guard let body else { return ByteBuffer() }
+        self.body = nil
+        if let slot, body.readableBytes >= GatewayOptions.countedBodyBytes { loop.releaseBody(slot: slot) }
+        return body
+    }
+
+    private func refuseBody() {
+        answer(.tryAgain(.overloaded, "the node is receiving too many request bodies, try again"))
+    }
+
+    /// Responds to a complete request, or hands it to the node.
+    private func serve() {
+        guard slot != nil else { return close() }
+        timer?.start = MonotonicClock.nanoseconds
+        do throws(HTTPFailure) {
+            if request?.isForLeader == true, hasGivenUp { throw .givenUp }
+            let body = takeBody()
+            if let step = try request?.serve(body) { try take(step) }
+        } catch {
+            answer(error)
+        }
+    }
+
+    private func refuse(_ reason: HTTPExchange.Reason) {
+        switch reason {
+        case .malformed:
+            guard let malformation else { return close() }
+            answer(malformation)
+        case .bodyTooLarge: answer(request?.bodyFailure ?? .bodyWithoutUse)
+        case .bodyTooSlow: answer(.bodyTooSlow)
+        case .noReply:
+            guard let slot, let request else { return close() }
+            loop.voidToken(slot: slot)
+            answer(.unanswered(request.endpoint))
+        case .noRequest: answer(.tooManyConnections(loop.budget.maxConnections))
+        }
+    }
+
+    /// Whether the client has stopped waiting for the response.
+    var hasGivenUp: Bool { context.map { ClientSocket.hasGivenUp($0.channel) } ?? true }
+
+    /// Whether the client is on this machine. NIO asked the system for the address when it accepted the connection.
+    private var isLocal: Bool { context?.channel.remoteAddress?.isLoopback ?? false }
+
+}

@@ -1,0 +1,265 @@
+import NIOCore
+import VikWire
+
+/// A client request, from its head to its response. Decides whether this node serves it and translates the node's
+/// refusals; its ``RequestHandler`` does the rest. Bound to its connection's loop.
+struct ClientRequest {
+    /// How the request continues once the node has replied to its last ``RequestStep``.
+    private enum Pending {
+        case write(RequestStep.Continuation<Written>)
+        case read(RequestStep.Continuation<Served<QueryResult>>)
+        case change(RequestStep.Continuation<AdminOutcome>)
+        case report(RequestStep.Continuation<ReportOutcome>)
+        case watch(head: Response?, RequestStep.Continuation<WatchResult>)
+        case backup(head: (LogIndex) -> Response)
+    }
+
+    let endpoint: Endpoint
+    let method: RequestMethod
+    private var handler: any RequestHandler
+    private let context: RequestContext
+    private var pending: Pending?
+    /// Set once a write is proposed that may be sent again.
+    private var retries: WriteRetries?
+    /// The body is chunked, as it is when a client streams its input.
+    private let isStream: Bool
+
+    /// - Throws: an error response if the path is unknown or does not support the method.
+    init(
+        _ method: RequestMethod, _ target: String, _ fields: RequestFields, _ host: any RequestHost
+    ) throws(HTTPFailure) {
+        let (target, authority) = try RequestTarget.originForm(target)
+        if method == .other, fields.source.isPreflight, fields.source.origin != nil {
+            endpoint = EndpointTable.preflight
+            handler = try endpoint.parse(Span(), Span(), host.options.limits)
+        } else {
+            (endpoint, handler) = try EndpointTable.find(method, target, host.options.limits)
+        }
+        self.method = method
+        isStream = fields.isChunked
+        context = RequestContext(
+            LeaderRedirect.Request(target: target, host: authority ?? fields.host), fields,
+            mayBeForwarded: try Self.mayBeForwarded(endpoint, target, host.options),
+            isNeverRedirected: endpoint.traits.contains(.isNeverRedirected)
+                || endpoint.body?(host.options.limits).isJSON == false, host: host)
+    }
+
+    private static func mayBeForwarded(
+        _ endpoint: Endpoint, _ target: String, _ options: GatewayOptions
+    ) throws(HTTPFailure) -> Bool {
+        guard endpoint.mayBeForwarded else { return false }
+        if endpoint.traits.contains(.isNeverRedirected) { return true }
+        do throws(HTTPFailure) {
+            return try RequestTarget.asksToForward(target)
+                ?? (endpoint.traits.contains(.isForwarded) || options.forwardsWrites)
+        } catch {
+            throw error.ofWrite(unless: !endpoint.isWrite)
+        }
+    }
+
+    /// What the request needs, decided from its head alone.
+    ///
+    /// - Parameters:
+    ///   - isReserved: whether the connection is in the reserve, which is for operators and probes.
+    ///   - isLocal: whether the client is on this machine. Evaluated only for operator requests.
+    /// - Throws: a redirect or an error response if this node does not serve the request.
+    func terms(
+        _ fields: RequestFields, isReserved: Bool, isLocal: @autoclosure () -> Bool
+    ) throws(HTTPFailure) -> HTTPExchange.Terms {
+        let options = context.host.options
+        guard !isReserved || options.adminAccess == .everyone || endpoint.isProbe else {
+            throw .tooManyConnections(options.maxConnections)
+        }
+        if let objection = options.browserRules.objection(
+            to: fields.source, at: context.origin.host, for: try purpose(isLocal: isLocal()))
+        {
+            throw HTTPFailure(.forbidden, objection.rawValue)
+        }
+        if endpoint.isWrite { try context.redirectIfFollower(mayOnlyRead: endpoint.traits.contains(.mayOnlyRead)) }
+        if let failure = handler.refusal(options.limits) { throw failure }
+        if let pin = handler.pin { try context.redirect(to: pin) }
+        try checkPreconditions()
+        let limit = endpoint.body?(options.limits)
+        // Pages can send text and forms cross-origin without a preflight. Operator requests must therefore be JSON,
+        // even if the body is ignored.
+        let mustBeJSON = limit?.isJSON ?? (endpoint.isForOperators && fields.hasBody)
+        guard limit == nil || !fields.isEncoded else {
+            throw HTTPFailure(
+                .unsupportedMediaType, "the header says that the body is compressed, expected no \"Content-Encoding\"")
+        }
+        // A partial body mistaken for the whole value would overwrite the rest (RFC 9110, 14.4).
+        guard limit == nil || !fields.isPartial else {
+            throw .malformed("the header says that the body is partial, expected no \"Content-Range\"")
+        }
+        guard !mustBeJSON || !fields.isNotJSON else {
+            throw HTTPFailure(
+                .unsupportedMediaType,
+                "the header does not say that the body is plain JSON, expected \"Content-Type: application/json\"")
+        }
+        guard let limit else {
+            guard fields.contentLength ?? 0 <= GatewayOptions.maxDiscardedBytes else { throw .bodyWithoutUse }
+            return HTTPExchange.Terms(
+                maxBody: GatewayOptions.maxDiscardedBytes, keepsBody: false,
+                takesLong: endpoint.traits.contains(.readsEverything))
+        }
+        guard fields.contentLength ?? 0 <= limit.bytes else { throw limit.failure }
+        return HTTPExchange.Terms(maxBody: limit.bytes, keepsBody: true)
+    }
+
+    /// - Throws: a 400 if the preconditions are malformed, or if the request is not for a single key.
+    private func checkPreconditions() throws(HTTPFailure) {
+        let preconditions = context.preconditions
+        guard !preconditions.isEmpty else { return }
+        switch endpoint.preconditions {
+        case .ofOneKey:
+            if let malformation = preconditions.malformation { throw malformation }
+            if endpoint.isWrite { _ = try preconditions.conditions(on: []) }
+        case .refused: throw .malformed("\"If-Match\" and \"If-None-Match\" are for single keys, expected neither here")
+        case .ignored: break
+        }
+    }
+
+    /// - Throws: an error response if this client may not send the request.
+    private func purpose(isLocal: @autoclosure () -> Bool) throws(HTTPFailure) -> BrowserRules.Purpose {
+        guard let refusal = endpoint.refusalOfOthers else {
+            return method == .get || method == .head ? .read : .write
+        }
+        let access = context.host.options.adminAccess
+        switch access {
+        case .everyone: return .admin
+        case .loopback where isLocal(): return .localAdmin
+        case .loopback, .nobody: throw refusal(access, context.host.status.leaderID != nil)
+        }
+    }
+
+    /// Whether this node may forward the request to the leader, where it could arrive after later requests that its
+    /// client sent elsewhere. Even a leader forwards pending requests if it resumes after another node was elected.
+    var isForLeader: Bool { context.mayBeForwarded }
+
+    /// Whether the write was sent again although an earlier attempt may still take effect.
+    var hasOpenAttempt: Bool { retries?.lost != nil }
+
+    /// The response to a body that is larger than ``terms(_:isReserved:isLocal:)`` allows.
+    var bodyFailure: HTTPFailure { endpoint.body?(context.limits).failure ?? .bodyWithoutUse }
+
+    /// The first step, once the request is complete.
+    ///
+    /// - Throws: an error response if the body is invalid for the endpoint.
+    mutating func serve(_ body: ByteBuffer) throws(HTTPFailure) -> RequestStep {
+        if isStream, body.readableBytes == 0, endpoint.isWrite, endpoint.body?(context.limits).isJSON == true {
+            throw .malformed(
+                "the body is an empty stream: after a redirect the client may have had nothing left to "
+                    + "send; add forward=true, which avoids the redirect")
+        }
+        return begin(try handler.serve(body, context))
+    }
+
+    private mutating func begin(_ step: RequestStep) -> RequestStep {
+        switch step {
+        case .respond: pending = nil
+        case .write(let proposal, let then):
+            pending = .write(then)
+            if context.mayBeForwarded || context.isIdempotent { retries = WriteRetries(proposal, at: context.host.now) }
+        case .query(_, _, _, let then): pending = .read(then)
+        case .administer(_, _, let then): pending = .change(then)
+        case .report(_, _, let then): pending = .report(then)
+        case .watch(_, let head, let then): pending = .watch(head: head, then)
+        case .backUp(_, let head): pending = .backup(head: head)
+        }
+        return step
+    }
+
+    // MARK: The node's replies. Each method returns the next step, or throws a response that is not a 200.
+
+    /// - Parameter schedule: schedules another attempt, if it can.
+    /// - Returns: nil if it did.
+    mutating func step(
+        after outcome: WriteOutcome, retry schedule: (WriteRetries.Retry) -> Bool
+    ) throws(HTTPFailure) -> RequestStep? {
+        guard case .write(let then) = pending else { throw .unexpectedResult }
+        let host = context.host
+        if retries?.retry(after: outcome, isLeader: host.service.status.role == .leader, schedule) == true {
+            return nil
+        }
+        switch outcome {
+        case .notApplied(let refusal):
+            let failure = HTTPFailure.write(refused: refusal, redirect: context.redirection)
+            guard let lost = retries?.lost, failure.location == nil else { throw failure }
+            throw .write(unknown: lost)
+        case .unknown(let reason): throw .write(unknown: reason)
+        case .written(let version, let result):
+            if case .decided(let decision, _) = result {
+                try retries?.accept(decision)
+                if decision.firstRun != 0 {
+                    return try replay(Written(version: decision.firstRun, result: result), then)
+                }
+            }
+            return begin(try then(Written(version: version, result: result), context))
+        }
+    }
+
+    private mutating func replay(_ original: Written, _ then: RequestStep.Continuation<Written>) throws(HTTPFailure)
+        -> RequestStep
+    {
+        do throws(HTTPFailure) {
+            let step = begin(try then(original, context))
+            guard case .respond(var response, let withoutValues) = step else { return step }
+            response.markAsReplay()
+            return .respond(response, withoutValues: withoutValues)
+        } catch {
+            var failure = error
+            failure.isReplay = true
+            throw failure
+        }
+    }
+
+    mutating func step(after outcome: ReadOutcome) throws(HTTPFailure) -> RequestStep {
+        guard case .read(let then) = pending else { throw .unexpectedResult }
+        switch outcome {
+        case .served(let result, let index): return begin(try then(Served(value: result, index: index), context))
+        case .notServed(let refusal): throw failure(ofRead: refusal)
+        }
+    }
+
+    mutating func step(after outcome: AdminOutcome) throws(HTTPFailure) -> RequestStep {
+        guard case .change(let then) = pending else { throw .unexpectedResult }
+        return begin(try then(outcome, context))
+    }
+
+    mutating func step(after outcome: ReportOutcome) throws(HTTPFailure) -> RequestStep {
+        guard case .report(let then) = pending else { throw .unexpectedResult }
+        return begin(try then(outcome, context))
+    }
+
+    /// The awaited change has occurred, or the wait has timed out.
+    mutating func step(after changes: WatchResult) throws(HTTPFailure) -> RequestStep {
+        guard case .watch(_, let then) = pending else { throw .unexpectedResult }
+        return begin(try then(changes, context))
+    }
+
+    func failure(ofRead refusal: Refusal) -> HTTPFailure {
+        .read(refused: refusal, mayBeStale: endpoint.traits.contains(.takesConsistency))
+    }
+
+    /// The head of a streamed response for the state at `index`.
+    func head(at index: LogIndex) -> Response? {
+        switch pending {
+        case .watch(let head, _): head
+        case .backup(let head): head(index)
+        default: nil
+        }
+    }
+
+    /// Records the request's outcome in the audit log, if it is subject to auditing.
+    func audit(by client: AuditRecord.Client, _ status: HTTPStatus?, because reason: String?) {
+        guard let log = context.host.auditLog else { return }
+        let isIncluded =
+            status == .forbidden || endpoint.isForOperators || endpoint.traits.contains(.isAudited)
+            || log.includesWrites && endpoint.isWrite
+        guard isIncluded else { return }
+        log.write(
+            AuditRecord(
+                client: client, method: method, path: endpoint.path, subject: handler.subject, status: status,
+                reason: reason))
+    }
+}

@@ -1,0 +1,221 @@
+import VikWire
+
+/// All endpoints that VikDB serves. A new endpoint needs a row here and a ``RequestHandler``.
+enum EndpointTable {
+    private static let reading: [RequestMethod] = [.get, .head]
+
+    /// Literal paths come first, because `:key` matches anything.
+    private static let keys = [
+        Endpoint("/kv/range", reading, .read, .takesConsistency, preconditions: .refused) {
+            _, query, limits throws(HTTPFailure) in RangeHandler(try RangeRequest(query: query, limits))
+        },
+        Endpoint(
+            "/kv/range", [.post], .read, .takesConsistency, preconditions: .refused,
+            body: { BodyLimit(bytes: $0.maxRangeBodyBytes, cause: GatewayLimits.readKey) }
+        ) { _, query, _ throws(HTTPFailure) in RangeHandler(inBody: try ReadParameters(query)) },
+        Endpoint("/kv/range", [.delete], .write, .hasParameters, preconditions: .refused) {
+            _, query, limits throws(HTTPFailure) in RangeDeletionHandler(try RangeRequest(ofDeletion: query, limits))
+        },
+        Endpoint("/kv/watch", reading, .read, preconditions: .refused) { _, query, _ throws(HTTPFailure) in
+            WatchHandler(try WatchRequest(query: query))
+        },
+        Endpoint(
+            "/kv/batch", [.post], .write, preconditions: .refused,
+            body: { BodyLimit(bytes: $0.maxBatchBodyBytes, cause: $0.batch) }
+        ) { _, _, _ in BatchHandler() },
+        Endpoint(
+            "/kv/txn", [.post], .write, .mayOnlyRead, preconditions: .refused,
+            body: { BodyLimit(bytes: $0.maxTransactionBodyBytes, cause: $0.batch) }
+        ) { _, _, _ in TransactionHandler() },
+        Endpoint(
+            "/kv/:key", [.put], .write, preconditions: .ofOneKey,
+            body: { BodyLimit(bytes: $0.maxPutBodyBytes, cause: $0.value) }
+        ) { name, _, _ throws(HTTPFailure) in
+            PutHandler(key: try RequestTarget.key(inBase64: name))
+        },
+        Endpoint("/kv/:key", reading, .read, .takesConsistency, preconditions: .ofOneKey) {
+            name, query, _ throws(HTTPFailure) in
+            try GetHandler(key: try RequestTarget.key(inBase64: name), query: query, isRaw: false)
+        },
+        Endpoint("/kv/:key", [.delete], .write, preconditions: .ofOneKey) { name, _, _ throws(HTTPFailure) in
+            DeleteHandler(key: try RequestTarget.key(inBase64: name))
+        },
+        Endpoint(
+            "/raw/:key", [.put], .write, [.isForwarded, .hasParameters], preconditions: .ofOneKey,
+            body: { BodyLimit(bytes: $0.maxValueBytes, cause: $0.value, isJSON: false) }
+        ) { name, query, _ throws(HTTPFailure) in
+            try PutHandler(key: try RequestTarget.key(asItIs: name), query: query)
+        },
+        Endpoint("/raw/:key", reading, .read, .takesConsistency, preconditions: .ofOneKey) {
+            name, query, _ throws(HTTPFailure) in
+            try GetHandler(key: try RequestTarget.key(asItIs: name), query: query, isRaw: true)
+        },
+        Endpoint("/raw/:key", [.delete], .write, .isForwarded, preconditions: .ofOneKey) {
+            name, _, _ throws(HTTPFailure) in DeleteHandler(key: try RequestTarget.key(asItIs: name))
+        },
+    ]
+
+    private static let leases = [
+        Endpoint("/lease", [.post], .write, .isNeverRedirected, body: leaseBody) { _, _, _ in LeaseHandler(.grant) },
+        Endpoint("/lease", reading, .read, .takesConsistency) { _, query, _ throws(HTTPFailure) in
+            try LeaseListHandler(query: query)
+        },
+        Endpoint("/lease/renew", [.post], .write, .isNeverRedirected, body: leaseBody) { _, _, _ in LeaseHandler(.renew)
+        },
+        Endpoint("/lease/:id", reading, .read, .takesConsistency) { name, query, _ throws(HTTPFailure) in
+            LeaseStateHandler(lease: try RequestTarget.lease(name), parameters: try ReadParameters(query))
+        },
+        Endpoint("/lease/:id", [.delete], .write, .isNeverRedirected) { name, _, _ throws(HTTPFailure) in
+            LeaseHandler(.end(try RequestTarget.lease(name)))
+        },
+    ]
+
+    private static let leaseBody: Endpoint.BodyRule = { _ in
+        BodyLimit(bytes: GatewayLimits.leaseBody.value, cause: GatewayLimits.leaseBody)
+    }
+
+    private static let node =
+        [
+            Endpoint("/health", reading, .probe) { _, _, _ in StatusHandler { .health($0.status) } },
+            // Uses the status exactly as published, because the probe checks its age.
+            Endpoint("/livez", reading, .probe) { _, _, _ in StatusHandler { .live($0.service.status) } },
+            Endpoint("/readyz", reading, .probe) { _, _, _ in StatusHandler { .ready($0.status) } },
+            Endpoint("/metrics", reading, .probe) { _, _, _ in StatusHandler { .metrics(of: $0) } },
+        ]
+        + Document.all.map { document in
+            Endpoint(document.path, reading) { _, _, _ in StatusHandler { _ in .document(document) } }
+        }
+
+    private static let cluster = [
+        Endpoint("/cluster/status", reading) { _, _, _ in StatusHandler { .clusterStatus($0.status) } },
+        Endpoint("/cluster/members", reading) { _, _, _ in StatusHandler { .members($0.status) } },
+        Endpoint(
+            "/cluster/members", [.post], .administration, onlyOperators: HTTPFailure.adminForbidden, body: adminBody
+        ) { _, _, _ in AdministrationHandler(.setMember) },
+        Endpoint("/cluster/members/:id", [.delete], .administration, onlyOperators: HTTPFailure.adminForbidden) {
+            name, _, _ throws(HTTPFailure) in
+            AdministrationHandler(.remove(nodeName: try RequestTarget.nodeName(name)))
+        },
+        Endpoint("/cluster/members/:id/promote", [.post], .administration, onlyOperators: HTTPFailure.adminForbidden) {
+            name, _, _ throws(HTTPFailure) in
+            AdministrationHandler(.promote(nodeName: try RequestTarget.nodeName(name)))
+        },
+        Endpoint("/cluster/members/:id/status", reading) { name, _, _ throws(HTTPFailure) in
+            MemberReportHandler(topic: .status, nodeName: try RequestTarget.nodeName(name))
+        },
+        Endpoint("/cluster/members/:id/metrics", reading) { name, _, _ throws(HTTPFailure) in
+            MemberReportHandler(topic: .metrics, nodeName: try RequestTarget.nodeName(name))
+        },
+        Endpoint(
+            "/cluster/leader", [.post], .administration, onlyOperators: HTTPFailure.adminForbidden, body: adminBody
+        ) { _, _, _ in AdministrationHandler(.transferLeadership) },
+        Endpoint(
+            "/cluster/state-hash", reading, .read, [.takesConsistency, .readsEverything],
+            onlyOperators: HTTPFailure.stateHashForbidden
+        ) { _, query, _ throws(HTTPFailure) in StateHashHandler(parameters: try ReadParameters(query)) },
+        Endpoint(
+            "/cluster/backup", reading, .read, [.takesConsistency, .readsEverything, .isAudited],
+            onlyOperators: HTTPFailure.backupForbidden
+        ) { _, query, _ throws(HTTPFailure) in BackupHandler(parameters: try ReadParameters(query)) },
+        Endpoint("/maintenance/merge", [.post], .maintenance, onlyOperators: HTTPFailure.maintenanceForbidden) {
+            _, _, _ in AdministrationHandler(.mergeTables)
+        },
+    ]
+
+    private static let adminBody: Endpoint.BodyRule = { _ in
+        BodyLimit(bytes: GatewayLimits.adminBody.value, cause: GatewayLimits.adminBody)
+    }
+
+    /// A CORS preflight, in which a browser asks whether a cross-origin page may send a request. Valid for any path.
+    static let preflight = Endpoint("*", [.other]) { _, _, _ in StatusHandler { _ in Response(.noContent) } }
+
+    /// Each path with its endpoints. The first match wins.
+    private static let resources: [Resource] = {
+        let all = keys + leases + node + cluster
+        let paths = all.map(\.path).reduce(into: [String]()) { if !$0.contains($1) { $0.append($1) } }
+        return paths.map { path in Resource(path, all.filter { $0.path == path }) }
+    }()
+
+    /// Finds the endpoint for a request and has it parse the target.
+    ///
+    /// - Parameter target: in origin form, `/path?query`.
+    /// - Throws: a 404 for an unknown path, a 405 for an unsupported method, or any error from ``Endpoint/parse``.
+    static func find(
+        _ method: RequestMethod, _ target: String, _ limits: GatewayLimits
+    ) throws(HTTPFailure) -> (endpoint: Endpoint, handler: any RequestHandler) {
+        let bytes = target.utf8.span
+        let mark = bytes.firstOffset(of: UInt8(ascii: "?")) ?? bytes.count
+        let path = bytes.extracting(..<mark)
+        for resource in resources {
+            guard let name = resource.match(path) else { continue }
+            guard let endpoint = resource.endpoints.first(where: { $0.methods.contains(method) }) else {
+                throw resource.refusal(of: method)
+            }
+            do throws(HTTPFailure) {
+                let query = bytes.extracting(min(mark + 1, bytes.count)..<bytes.count)
+                let handler = try endpoint.parse(path.extracting(name), query, limits)
+                try check(query, for: endpoint)
+                return (endpoint, handler)
+            } catch {
+                throw error.ofWrite(unless: !endpoint.isWrite)
+            }
+        }
+        let paths = resources.map(\.path).filter { !$0.contains(":id") && !$0.hasPrefix("/ui/") }
+        throw HTTPFailure(
+            .pathNotFound,
+            "no such path, expected \(paths.dropLast().joined(separator: ", ")) or \(paths[paths.count - 1])")
+    }
+
+    /// An unknown parameter on a write may be a condition that a later version supports, so it is never ignored.
+    private static func check(_ query: Span<UInt8>, for endpoint: Endpoint) throws(HTTPFailure) {
+        let changes = endpoint.isWrite || endpoint.isForOperators
+        guard !query.isEmpty, changes, !endpoint.traits.contains(.hasParameters) else { return }
+        var parameters = QueryParameters(endpoint.mayBeForwarded ? [RequestTarget.forward] : [])
+        while try parameters.next(in: query) != nil {}
+    }
+
+    /// Whether such a request would write, whatever else is wrong with it.
+    static func isWrite(_ method: RequestMethod, _ target: String) -> Bool {
+        let path = target.utf8.span.extracting(
+            ..<(target.utf8.span.firstOffset(of: UInt8(ascii: "?")) ?? target.utf8.count))
+        let resource = resources.first { $0.match(path) != nil }
+        return resource?.endpoints.first { $0.methods.contains(method) }?.isWrite ?? false
+    }
+}
+
+/// The endpoints that share a path.
+private struct Resource {
+    let path: String
+    let endpoints: [Endpoint]
+    /// The text before and after the variable part. For a literal path, `start` is the whole path.
+    private let start: [UInt8]
+    private let end: [UInt8]
+    private let isVariable: Bool
+    /// `:id` matches one segment rather than the rest of the path.
+    private let isPart: Bool
+
+    init(_ path: String, _ endpoints: [Endpoint]) {
+        self.path = path
+        self.endpoints = endpoints
+        let parts = path.split(separator: ":", maxSplits: 1)
+        start = Array(parts[0].utf8)
+        end = parts.count == 2 ? Array(parts[1].drop { $0 != "/" }.utf8) : []
+        isVariable = parts.count == 2
+        isPart = isVariable && parts[1].prefix { $0 != "/" } == "id"
+    }
+
+    /// The range of the variable part in `path`, or nil if the path does not match.
+    func match(_ path: Span<UInt8>) -> Range<Int>? {
+        let length = start.count + end.count
+        guard isVariable ? path.count >= length : path.count == length, path.hasPrefix(start) else { return nil }
+        let name = start.count..<path.count - end.count
+        guard path.extracting(name.upperBound..<path.count).hasPrefix(end) else { return nil }
+        return isPart && path.extracting(name).firstOffset(of: UInt8(ascii: "/")) != nil ? nil : name
+    }
+
+    func refusal(of method: RequestMethod) -> HTTPFailure {
+        let allowed = RequestMethod.allCases.filter { known in endpoints.contains { $0.methods.contains(known) } }
+        let isRead = method == .get || method == .head || !endpoints.contains(where: \.isWrite)
+        return .methodNotAllowed(allowed).ofWrite(unless: isRead)
+    }
+}

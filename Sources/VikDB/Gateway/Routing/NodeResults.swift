@@ -1,0 +1,74 @@
+import VikWire
+
+/// A write that was applied.
+struct Written {
+    /// The index of its entry or, for a replay, of the original's.
+    let version: LogIndex
+    let result: CommandResult
+
+    /// The result of a write that was proposed as a transaction.
+    ///
+    /// - Throws: the response if it was rejected as a whole.
+    func transaction() throws(HTTPFailure) -> (decision: Decision, reads: [ReadAlong]) {
+        guard case .decided(let decision, let reads) = result else { throw .unexpectedResult }
+        if let refusal = HTTPFailure.refusal(decision) { throw refusal }
+        return (decision, reads)
+    }
+}
+
+/// The result of a read.
+struct Served<Value> {
+    let value: Value
+    /// The applied index at which it was read.
+    let index: LogIndex
+}
+
+/// A ``/VikWire/Query`` together with the type of its result.
+struct TypedQuery<Value> {
+    let query: Query
+    /// Whether the result may take megabytes, so that the read must wait in the ``PageQueue``.
+    var isLarge = true
+    let value: (QueryResult) -> Value?
+}
+
+extension TypedQuery<StoredValue?> {
+    static func get(_ key: [UInt8], isLarge: Bool = false) -> Self {
+        Self(query: .get(key: key), isLarge: isLarge) { if case .value(let value) = $0 { .some(value) } else { nil } }
+    }
+}
+
+extension TypedQuery<RangePage> {
+    static func page(_ range: RangeQuery, pin: Pin? = nil) -> Self {
+        Self(query: pin.map { .pinned($0, range) } ?? .range(range)) {
+            if case .page(let page) = $0 { page } else { nil }
+        }
+    }
+}
+
+extension TypedQuery<(decision: Decision, reads: [ReadAlong])> {
+    static func transaction(_ transaction: Transaction, _ reads: TransactionReads) -> Self {
+        Self(query: .decide(transaction, reads)) {
+            if case .decided(let decision, let reads) = $0 { (decision, reads) } else { nil }
+        }
+    }
+}
+
+extension TypedQuery<LeaseState?> {
+    static func lease(_ id: LogIndex) -> Self {
+        Self(query: .lease(id)) { if case .lease(let state) = $0 { .some(state) } else { nil } }
+    }
+}
+
+extension TypedQuery<(leases: [LeaseState], next: LogIndex?)> {
+    static func leases(from first: LogIndex, limit: Int) -> Self {
+        Self(query: .leases(from: first, limit: limit)) {
+            if case .leases(let leases, let next) = $0 { (leases, next) } else { nil }
+        }
+    }
+}
+
+extension TypedQuery<UInt64> {
+    static var stateHash: Self {
+        Self(query: .stateHash, isLarge: false) { if case .stateHash(let hash) = $0 { hash } else { nil } }
+    }
+}

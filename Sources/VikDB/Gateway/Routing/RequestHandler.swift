@@ -1,0 +1,178 @@
+import NIOCore
+import VikWire
+
+/// The logic of one request. A handler is created from the target. Given the body, it returns the first ``RequestStep``.
+///
+/// Handlers do no I/O and no access control: ``Endpoint`` defines the rules, and ``ClientRequest`` enforces them.
+protocol RequestHandler {
+    /// The request's subject in the audit log.
+    var subject: AuditRecord.Subject? { get }
+    /// Identifies the node that holds the pinned state to read; nil if any node can serve the request.
+    var pin: PinToken? { get }
+
+    /// Returns an error if the request exceeds this node's limits. Not called before a redirect, because the leader may
+    /// have different limits.
+    func refusal(_ limits: GatewayLimits) -> HTTPFailure?
+
+    /// - Throws: an error response if the body is invalid for the endpoint.
+    mutating func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep
+}
+
+extension RequestHandler {
+    var subject: AuditRecord.Subject? { nil }
+    var pin: PinToken? { nil }
+
+    func refusal(_ limits: GatewayLimits) -> HTTPFailure? { nil }
+}
+
+/// What a request does next: respond, or ask the node and continue with a result of the matching type.
+enum RequestStep {
+    typealias Continuation<Result> = (Result, RequestContext) throws(HTTPFailure) -> RequestStep
+
+    /// - Parameter withoutValues: a shorter response, in case a write has taken effect but there is no room for the
+    ///   values that it read.
+    case respond(Response, withoutValues: (() -> Response)? = nil)
+    /// Continues only if the write was applied.
+    case write(Proposal, then: Continuation<Written>)
+    /// Continues only if the read was served.
+    case query(Query, ReadOptions, isLarge: Bool, then: Continuation<Served<QueryResult>>)
+    case administer(AdminRequest, forwards: Bool, then: Continuation<AdminOutcome>)
+    case report(PeerRequest.Subject, of: String, then: Continuation<ReportOutcome>)
+    /// Streams changes after `head`, or continues once a long poll has ended.
+    case watch(WatchRequest, head: Response?, then: Continuation<WatchResult>)
+    /// Streams a backup after the head for its index.
+    case backUp(ReadOptions, head: (LogIndex) -> Response)
+
+    static func read<Value>(
+        _ query: TypedQuery<Value>, _ options: ReadOptions, then: @escaping Continuation<Served<Value>>
+    ) -> RequestStep {
+        .query(query.query, options, isLarge: query.isLarge) {
+            [extract = query.value] served, context throws(HTTPFailure) in
+            guard let value = extract(served.value) else { throw .unexpectedResult }
+            return try then(Served(value: value, index: served.index), context)
+        }
+    }
+}
+
+/// Handles requests that need only the node's published status.
+struct StatusHandler: RequestHandler {
+    private let response: @Sendable (any RequestHost) -> Response
+
+    init(_ response: @escaping @Sendable (any RequestHost) -> Response) {
+        self.response = response
+    }
+
+    func serve(_ body: ByteBuffer, _ context: RequestContext) -> RequestStep { .respond(response(context.host)) }
+}
+
+/// What a request can know about the event loop that serves it.
+protocol RequestHost: AnyObject {
+    var service: any KeyValueService { get }
+    /// The node's status as it may be reported to clients (invariant 36).
+    var status: NodeStatus { get }
+    var options: GatewayOptions { get }
+    var redirect: LeaderRedirect { get }
+    var auditLog: AuditLog? { get }
+    /// The current time, in ticks.
+    var now: UInt64 { get }
+
+    func warn(ofLeaderAt address: String)
+}
+
+/// A request's details other than target and body. Bound to the connection's loop.
+struct RequestContext {
+    let host: any RequestHost
+    let origin: LeaderRedirect.Request
+    let preconditions: Preconditions
+    /// Whether the client can retry the write without it being applied twice.
+    var isIdempotent: Bool { !idempotency.isEmpty }
+    private let idempotency: IdempotencyFields
+    /// See ``RequestFields``.
+    let acceptsEvents: Bool
+    let lastEventID: String?
+    /// The node may forward the request to the leader instead of redirecting the client.
+    let mayBeForwarded: Bool
+    /// Set if the body is a raw value, which the client may be unable to resend, or if the endpoint never redirects.
+    private let isNeverRedirected: Bool
+
+    init(
+        _ origin: LeaderRedirect.Request, _ fields: RequestFields, mayBeForwarded: Bool, isNeverRedirected: Bool,
+        host: any RequestHost
+    ) {
+        self.host = host
+        self.isNeverRedirected = isNeverRedirected
+        self.origin = origin
+        preconditions = fields.preconditions
+        idempotency = fields.idempotency
+        acceptsEvents = fields.acceptsEvents
+        lastEventID = fields.lastEventID
+        self.mayBeForwarded = mayBeForwarded
+    }
+
+    var limits: GatewayLimits { host.options.limits }
+
+    /// The client's wishes, with the node's default consistency.
+    func readOptions(_ parameters: ReadParameters) -> ReadOptions {
+        ReadOptions(parameters.consistency ?? host.options.readConsistency, minIndex: parameters.minIndex)
+    }
+
+    /// Adds the request's idempotency key and its permission to forward.
+    ///
+    /// - Parameter whole: the client's request and where it continues, if the proposal covers only its beginning.
+    /// - Throws: an error response if the idempotency key is malformed or makes the entry too large.
+    func prepare(
+        _ proposal: Proposal, partOf whole: (request: Transaction, continuation: [UInt8])? = nil
+    ) throws(HTTPFailure) -> Proposal {
+        var proposal = proposal
+        if proposal.renewsLeases {
+            // Every renewal must take effect, so it ignores an idempotency key. Twice is harmless.
+            proposal.mayBeResent = true
+        } else if isIdempotent {
+            proposal = try idempotency.marking(proposal, partOf: whole, limits)
+            proposal.mayBeResent = proposal.kind != .lease || host.service.status.level >= .cleanup
+        }
+        proposal.mayBeForwarded = mayBeForwarded
+        return proposal
+    }
+
+    // MARK: Redirecting the client
+
+    /// - Throws: the response to a write if this node hangs, or if another node is the leader and the write cannot be
+    ///   forwarded.
+    func redirectIfFollower(mayOnlyRead: Bool = false) throws(HTTPFailure) {
+        let status = host.service.status
+        let isForwarded = mayBeForwarded || mayOnlyRead
+        guard let failure = host.redirect.failure(status: status, isForwarded: isForwarded, origin) else { return }
+        warn(of: failure, leader: status.leaderAPIAddress)
+        throw failure
+    }
+
+    /// - Throws: a redirect if another node holds the pinned state, or an error response if none does.
+    func redirect(to pin: PinToken) throws(HTTPFailure) {
+        let status = host.service.status
+        guard pin.member != status.memberID else { return }
+        guard let node = status.members.first(where: { $0.id == pin.member })?.apiAddress,
+            let location = host.redirect.location(at: node, origin)
+        else { throw .gone }
+        var failure = HTTPFailure(.otherNode, "another node holds the snapshot for this range, redirecting to it")
+        failure.location = location
+        throw failure
+    }
+
+    /// The response to a write that must go to `leader`.
+    func redirection(to leader: APIAddress?) -> HTTPFailure {
+        if isNeverRedirected, mayBeForwarded, leader != nil {
+            return .tryAgain(
+                .noLeader,
+                "this node could not forward the request, because the leader changed or a member runs an older vikdb; "
+                    + "try again, or send a value with forward=false to be redirected")
+        }
+        let failure = host.redirect.failure(leader: leader, named: host.service.status.leaderID, origin)
+        warn(of: failure, leader: leader)
+        return failure
+    }
+
+    private func warn(of failure: HTTPFailure, leader: APIAddress?) {
+        if let leader, failure.location == nil { host.warn(ofLeaderAt: leader.authority) }
+    }
+}

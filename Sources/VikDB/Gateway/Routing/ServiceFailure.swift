@@ -1,0 +1,154 @@
+import VikWire
+
+/// The node's refusals, as clients see them.
+extension HTTPFailure {
+    /// The response to a write that was certainly not applied.
+    ///
+    /// - Parameter redirect: builds the response from the leader's API address if this node is not the leader.
+    static func write(refused refusal: Refusal, redirect: (_ leader: APIAddress?) -> HTTPFailure) -> HTTPFailure {
+        var failure =
+            switch refusal {
+            case .notLeader(let leader): redirect(leader)
+            case .noQuorum:
+                tryAgain(.noLeader, "a majority of the cluster is unreachable, so nothing can be written now")
+            default: common(refusal)
+            }
+        failure.outcome = .notApplied
+        return failure
+    }
+
+    /// The response to a write that may still take effect. It has no `Retry-After`: whether to retry is for the client
+    /// to decide.
+    static func write(unknown reason: UnknownReason) -> HTTPFailure {
+        let why =
+            switch reason {
+            case .leadershipLost: "leadership was lost before the write was committed"
+            case .timedOut: "the write was not committed within the request timeout"
+            case .stopping: "the node stopped before the write was committed"
+            case .connectionLost: "the connection to the leader broke before its reply"
+            }
+        return HTTPFailure(.outcomeUnknown, why + "; it may still take effect", outcome: .unknown)
+    }
+
+    /// The response to a request that the node has not replied to within ``GatewayOptions/answerTimeout``.
+    static func unanswered(_ endpoint: Endpoint) -> HTTPFailure {
+        let hangs = "the node did not respond within the request timeout"
+        switch endpoint.kind {
+        // Merging twice does no harm.
+        case .maintenance: return tryAgain(.timedOut, hangs + "; the tables may still be merged")
+        case .administration: return admin(unknown: .timedOut)
+        case .write:
+            return HTTPFailure(
+                .outcomeUnknown, hangs + "; the write may still take effect", outcome: .unknown)
+        case .read, .probe: return tryAgain(.timedOut, hangs)
+        }
+    }
+
+    /// - Parameter mayBeStale: whether the client could request a stale read instead.
+    static func read(refused refusal: Refusal, mayBeStale: Bool) -> HTTPFailure {
+        let advice = mayBeStale ? "; consistency=stale reads what this node has" : ""
+        return switch refusal {
+        case .notLeader, .noQuorum:
+            .tryAgain(
+                .noLeader,
+                "a majority of the cluster is unreachable, so this read cannot be linearizable now" + advice)
+        case .behind:
+            .tryAgain(
+                .behind,
+                "this node is behind: it has not yet applied what this read must see, and the read "
+                    + "timed out"
+                    + (mayBeStale ? "; without min_index, consistency=stale reads what this node has" : ""))
+        default: .common(refusal)
+        }
+    }
+
+    /// The response to a transaction that deletes more than one entry may.
+    static var tooManyDeletedKeys: HTTPFailure {
+        HTTPFailure(
+            .tooLarge,
+            "the transaction would delete more than \(WireLimits.maxOperationsPerCommand) keys by their range, so it "
+                + "changed nothing; delete them in parts with DELETE /kv/range",
+            outcome: .notApplied)
+    }
+
+    static var idempotencyKeyReused: HTTPFailure {
+        HTTPFailure(
+            .idempotencyKeyReused,
+            "the \"Idempotency-Key\" belongs to another request, so nothing was changed; use a new key for each "
+                + "request that is not a retry",
+            outcome: .notApplied)
+    }
+
+    static func leaseNotFound(_ lease: LogIndex) -> HTTPFailure {
+        HTTPFailure(
+            .leaseNotFound, "there is no lease \(lease), or it has ended, so nothing was changed", outcome: .notApplied)
+    }
+
+    /// The response to a transaction that was rejected as a whole, or nil if it was not rejected.
+    static func refusal(_ decision: Decision) -> HTTPFailure? {
+        switch decision.outcome {
+        case .then, .otherwise: nil
+        case .refused: tooManyDeletedKeys
+        case .leaseOver: leaseNotFound(decision.lease)
+        case .leaseFull:
+            HTTPFailure(
+                .tooLarge,
+                "lease \(decision.lease) cannot hold more keys, the limit is \(WireLimits.maxOperationsPerCommand) "
+                    + "(fixed); use another lease",
+                outcome: .notApplied)
+        case .keyReused: idempotencyKeyReused
+        case .keyForgotten:
+            HTTPFailure(
+                .idempotencyKeyForgotten,
+                "the cluster no longer remembers all keys since the version in \"Idempotency-Since\", so the request "
+                    + "may already have been applied; this attempt changed nothing",
+                outcome: .unknown)
+        case .tooManyKeys:
+            HTTPFailure(
+                .tooManyIdempotencyKeys,
+                "the cluster has reached its limit of idempotency keys (-max-idempotency-keys), and all of them are "
+                    + "less than 10 minutes old",
+                outcome: .notApplied)
+        }
+    }
+
+    /// The response to a transaction that would make every node skip a large number of tombstones.
+    static var manyDeletedKeys: HTTPFailure {
+        .tryAgain(
+            .overloaded,
+            "a range that the transaction deletes has too many recently deleted keys; try again "
+                + "later, or delete it in parts with DELETE /kv/range")
+    }
+
+    /// The node gives each query its own kind of result, so this would be a bug. It must not crash the node.
+    static var unexpectedResult: HTTPFailure {
+        assertionFailure("a result does not fit its request")
+        return HTTPFailure(.nodeFailed, "internal error: the result does not fit the request", outcome: .unknown)
+    }
+
+    private static func common(_ refusal: Refusal) -> HTTPFailure {
+        switch refusal {
+        case .overloaded: .tryAgain(.overloaded, "the node has too many pending requests, try again")
+        case .engineBehind:
+            .tryAgain(.overloaded, "flushes and merges are behind, so the write would wait too long, try again")
+        case .notReady(let why): .tryAgain(.notReady, "the node is not ready: \(why)")
+        case .diskFull: HTTPFailure(.diskFull, "the node's disk is full, nothing can be written")
+        case .gone: .gone
+        case .backupUnderWay:
+            .tryAgain(
+                .busy, "another client is reading a backup from this node; try again later, or ask another node")
+        case .tooManyPins:
+            .tryAgain(
+                .overloaded,
+                "the node has reached its limit for snapshot=true, or is low on memory or disk space; read without "
+                    + "it, or try again")
+        case .notEnabled:
+            HTTPFailure(
+                .notEnabled,
+                "not every member of the cluster runs a vikdb that supports this request yet, so it is disabled")
+        case .failed(let why): HTTPFailure(.nodeFailed, "the node has failed: \(why)")
+        case .notLeader, .noQuorum: preconditionFailure("a write and a read each say this in their own way")
+        case .behind: preconditionFailure("a write does not wait for the engine")
+        }
+    }
+}

@@ -1,0 +1,67 @@
+import NIOCore
+import VikWire
+
+/// Decides when the gateway itself sends a write again: after the leader has changed, or when there was no room to
+/// forward it.
+struct WriteRetries {
+    /// One more attempt.
+    struct Retry {
+        let proposal: Proposal
+        let pause: TimeAmount
+        /// The tick of the first attempt, whose deadline applies.
+        let firstSentAt: UInt64
+    }
+
+    private static let maxRetries = 5
+    private static let firstPause = TimeAmount.milliseconds(50)
+
+    private let proposal: Proposal
+    private let firstSentAt: UInt64
+    private var retries = 0
+    /// Why the outcome of an earlier attempt is unknown. That attempt may still take effect, so from then on no
+    /// rejection may be reported as `not_applied`.
+    private(set) var lost: UnknownReason?
+
+    init(_ proposal: Proposal, at now: UInt64) {
+        self.proposal = proposal
+        firstSentAt = now
+    }
+
+    /// Retries if that is safe and may help.
+    ///
+    /// - Parameter schedule: returns false if there is no time or room for the retry.
+    /// - Returns: whether a retry is scheduled.
+    mutating func retry(after outcome: WriteOutcome, isLeader: @autoclosure () -> Bool, _ schedule: (Retry) -> Bool)
+        -> Bool
+    {
+        let isWorthwhile =
+            switch outcome {
+            case .notApplied(.notLeader): proposal.mayBeForwarded
+            case .notApplied(.overloaded):
+                proposal.mayBeForwarded && proposal.bytes >= GatewayOptions.countedBodyBytes && !isLeader()
+            // Only renewals and writes with an idempotency key.
+            case .unknown(.leadershipLost), .unknown(.connectionLost): proposal.mayBeResent
+            case .notApplied, .unknown, .written: false
+            }
+        guard isWorthwhile, retries < Self.maxRetries else { return false }
+        defer { retries += 1 }
+        guard schedule(Retry(proposal: proposal, pause: Self.firstPause * (1 << retries), firstSentAt: firstSentAt))
+        else { return false }
+        if case .unknown(let reason) = outcome { lost = reason }
+        return true
+    }
+
+    /// Checks the result of the write.
+    ///
+    /// - Throws: a 422 if it is a replay that this request cannot have produced. Without fingerprints, the cluster can
+    ///   mistake one request for another.
+    mutating func accept(_ decision: Decision) throws(HTTPFailure) {
+        if decision.firstRun != 0, let transaction = try? Transaction(from: proposal.payload),
+            !decision.fits(transaction)
+        {
+            throw .idempotencyKeyReused
+        }
+        // The result is stored now, so an earlier attempt that is still on its way can only replay it.
+        if !decision.outcome.rejectsKey { lost = nil }
+    }
+}

@@ -1,0 +1,81 @@
+import VikWire
+
+/// The leader's side of the cluster's clock: expiry, and the removal of stale records.
+extension NodeShell {
+    private static let renewal = Proposal(LeaseCommand.renew([1]))
+
+    /// Called at each tick and whenever a scan or its entry has finished, after all renewals received so far have been
+    /// proposed.
+    func keepTime() {
+        guard core.isLeader, level >= .lifetimes else { return cleanup.interrupt() }
+        let acceptsRenewals = !core.isTransferringLeadership && refusalOfWrite(Self.renewal) == nil
+        countTime(isServing: core.leadsMajority && acceptsRenewals)
+        // Earlier leaders' clock entries must be applied first.
+        guard phase == .running, core.termOfEntry(at: applied) == core.term else { return }
+        expire()
+        // A cleanup entry needs no more space in the log than a renewal.
+        if level >= .cleanup, acceptsRenewals { cleanUp() }
+    }
+
+    private func expire() {
+        switch time.step(applied: applied, firstNew: lanes.engine.takeFirstNewDeadline()) {
+        case .scan(let start):
+            let (served, term, limit) = (time.served, core.term, options.maxRecordsPerEntry)
+            lanes.run(.read) { [engine = lanes.engine] () throws(StorageError) in
+                .deadlines(
+                    try DeadlineScan(engine.view(), from: start, after: served, in: term, limit: limit), in: term)
+            }
+        case .propose(let due): proposeClockEntry(expiring: due)
+        case nil: break
+        }
+    }
+
+    func finish(_ scan: DeadlineScan, in term: Term) {
+        guard time.finish(scan, in: term) else { return }
+        if !scan.due.isEmpty { status.metrics.endsLateMilliseconds = scan.lateness }
+        isTimeDue = true
+    }
+
+    /// Proposes a clock entry with the current time. Lifetimes in later entries count from that time.
+    func proposeClockEntry(expiring due: [Deadline] = []) {
+        countTime(isServing: nil)
+        guard let (index, _) = core.propose([Proposal(ClockEntry(served: time.served, due: due))]) else { return }
+        time.proposed(at: index, expires: !due.isEmpty)
+        if !due.isEmpty { writes.noteExpiry(of: due.count) }
+    }
+
+    /// Begins a leadership transfer. The successor continues from the last clock entry, so one is proposed first.
+    ///
+    /// - Returns: false if the core refuses the transfer.
+    func beginTransfer(to target: MemberID? = nil) -> Bool {
+        let hasSpace = disk.hasRoomForDeletes(isEngineStalled: false)
+        if core.isLeader, hasSpace, time.hasUnloggedTime(in: core.term) { proposeClockEntry() }
+        return core.transferLeadership(to: target)
+    }
+
+    /// - Parameter isServing: nil if unchanged.
+    private func countTime(isServing: Bool?) {
+        let lost = time.count(to: clock(), in: core.term, isServing: isServing)
+        status.metrics.clockStandstillNanoseconds += lost
+    }
+
+    // MARK: Stale records
+
+    private func cleanUp() {
+        let writes = lanes.engine.clientWriteCount
+        switch cleanup.step(applied: applied, writes: writes, isDiskFull: disk.isFull, now: now) {
+        case .scan(let position):
+            lanes.run(.read) { [engine = lanes.engine, limit = options.maxRecordsPerEntry] () throws(StorageError) in
+                .staleRecords(try StaleRecordScan(engine.view(), from: position, limit: limit))
+            }
+        case .propose(let entry):
+            if let (index, _) = core.propose([Proposal(entry)]) { cleanup.proposed(at: index) }
+        case nil: break
+        }
+    }
+
+    func finish(_ scan: StaleRecordScan) {
+        cleanup.finish(scan, isDiskFull: disk.isFull, now: now)
+        isTimeDue = true
+    }
+}

@@ -1,0 +1,71 @@
+import VikWire
+
+/// Relays client requests to another member, when the client cannot reach that member or has contacted the wrong one.
+extension NodeShell {
+    // MARK: At the relaying member
+
+    /// Requests the status or metrics of the named member.
+    func requestReport(_ subject: PeerRequest.Subject, of nodeName: String, _ caller: Caller<ReportOutcome>) {
+        guard let member = core.configuration?.members.first(where: { $0.nodeName == nodeName })?.id else {
+            return replies.append(.noReport(.noSuchMember(nodeName)), to: caller)
+        }
+        if let obstacle = obstacle(toAsking: member) { return replies.append(.noReport(obstacle), to: caller) }
+        let deadline = now + UInt64(min(options.requestWaitTicks, options.memberAnswerTicks))
+        if let request = peerRequests.add(subject, to: member, deadline: deadline, caller) {
+            peers.send(.memberQuestion(request), to: member)
+        }
+    }
+
+    /// Forwards a change to the leader.
+    ///
+    /// - Returns: whether there is a leader that can accept it.
+    func forward(_ change: AdminRequest, _ caller: Caller<AdminOutcome>) -> Bool {
+        guard let leader = core.leader, leader != identity.member.id, openLinks.contains(leader),
+            members.understands(.questions, leader)
+        else { return false }
+        if let obstacle = obstacle(toAsking: leader) {
+            replies.append(.notChanged(obstacle), to: caller)
+        } else {
+            let deadline = now + UInt64(options.requestWaitTicks)
+            peers.send(.memberQuestion(peerRequests.add(change, to: leader, deadline: deadline, caller)), to: leader)
+        }
+        return true
+    }
+
+    private func obstacle(toAsking member: MemberID) -> AdminRefusal? {
+        if phase != .running { return .notReady(Refusal.stoppingReason) }
+        if !openLinks.contains(member) { return .notReady("the member is not connected") }
+        if !members.understands(.questions, member) {
+            return .notReady("the member runs an older version that cannot be queried through this node")
+        }
+        return peerRequests.hasRoom ? nil : .notReady("too many requests are waiting for other members")
+    }
+
+    func receive(_ reply: PeerReply, from member: MemberID) {
+        if let violation = peerRequests.finish(reply, from: member, &replies) { refuse(member, violation) }
+    }
+
+    // MARK: At the target member
+
+    /// Only changes arrive here. ``NodeLoop`` serves reports, which do not need the shell.
+    func receive(_ request: PeerRequest, from member: MemberID) {
+        guard case .change(let change) = request.subject else { return }
+        events.receivedForwarded(change, from: member)
+        let sink = ReplySink<AdminOutcome> { [lanes] in lanes.post(.forwardedChangesEnded(member, $0)) }
+        administer(change, forwards: false, Caller(sink, token: request.id))
+    }
+
+    func reply(_ replies: [Reply<AdminOutcome>], toForwardedBy member: MemberID) {
+        for reply in replies {
+            let outcome: PeerReply.Outcome =
+                switch reply.outcome {
+                case .changed(let index): .changed(index)
+                // The relaying member has better information about the leader.
+                case .notChanged(.notLeader): .notChanged(.notLeader(leader: nil))
+                case .notChanged(let refusal): .notChanged(refusal)
+                case .unknown: .unknown
+                }
+            peers.send(.memberAnswer(PeerReply(id: reply.token, outcome)), to: member)
+        }
+    }
+}

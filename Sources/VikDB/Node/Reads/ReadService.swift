@@ -1,0 +1,159 @@
+import VikWire
+
+/// Serves reads: holds each until the state is fresh enough, runs it on a lane, and keeps the views that later pages
+/// need.
+struct ReadService {
+    /// Bytes that one job hashes, so that other jobs of the snapshot lane get their turn.
+    private static let hashedBytes = 4 << 20
+
+    var queue: ReadQueue
+    private let pins: PinnedViews
+    private let listings = ListingViews()
+    private var isHashing = false
+    /// Backups whose state is fresh enough, until the shell takes them.
+    private var dueBackups: [(isStale: Bool, caller: Caller<BackupOutcome>)] = []
+    private let options: NodeOptions
+    private let lanes: NodeLanes
+    private let board: StatusBoard
+
+    init(options: NodeOptions, lanes: NodeLanes, board: StatusBoard, firstContext: UInt64, seed: UInt64) {
+        self.options = options
+        self.lanes = lanes
+        self.board = board
+        queue = ReadQueue(firstContext: firstContext)
+        pins = PinnedViews(seed: seed)
+    }
+
+    var pinnedViews: Int { pins.count + listings.count }
+
+    /// - Parameter obstacle: why the node serves no reads at all, if so.
+    mutating func admit(
+        _ request: PendingReads.Request, _ freshness: ReadOptions, unless obstacle: Refusal?, applied: LogIndex,
+        now: UInt64, _ replies: inout ReplyBatch
+    ) {
+        let read = PendingReads.Pending(
+            request: request, minIndex: freshness.minIndex, since: MonotonicClock.nanoseconds,
+            deadline: now + UInt64(options.requestWaitTicks))
+        if let refusal = obstacle ?? (queue.count >= options.maxWaitingReads ? .overloaded : nil) {
+            return read.reject(refusal, &replies)
+        }
+        switch freshness.consistency {
+        case .linearizable: queue.append(read)
+        case .stale where read.minIndex > applied: queue.appendStale(read)
+        case .stale: submit([read], now: now, &replies)
+        }
+    }
+
+    /// Starts the reads whose index is applied.
+    mutating func serve(applied: LogIndex, now: UInt64, _ replies: inout ReplyBatch) {
+        for job in queue.takeServable(applied: applied, maxReads: options.maxReadsPerJob) {
+            submit(job, now: now, &replies)
+        }
+    }
+
+    mutating func takeDueBackup() -> (isStale: Bool, caller: Caller<BackupOutcome>)? {
+        dueBackups.isEmpty ? nil : dueBackups.removeFirst()
+    }
+
+    /// Replies to all reads that no lane has yet, because the node is stopping or has failed.
+    mutating func abandonAll(_ refusal: Refusal, _ replies: inout ReplyBatch) {
+        queue.refuseAll(refusal, &replies)
+        while let backup = takeDueBackup() { replies.append(.notServed(refusal), to: backup.caller) }
+    }
+
+    private mutating func submit(_ batch: [PendingReads.Pending], now: UInt64, _ replies: inout ReplyBatch) {
+        // Each of these has a job of its own.
+        switch batch.first?.request {
+        case .query(.stateHash, let caller): return startHashing(for: caller, &replies)
+        case .backup(let isStale, let caller): return dueBackups.append((isStale, caller))
+        default: break
+        }
+        lanes.run(.read) { [lanes, pins, listings, board] () throws(StorageError) in
+            let view = lanes.engine.view()
+            func outcome(of query: Query) throws(StorageError) -> ReadOutcome {
+                switch query {
+                case .pinned(let pin, let range): try pins.answer(pin, range, lanes.engine, now: now)
+                case .listing(let query): try listings.page(query, current: view, now: now)
+                case .changes(nil, _): .served(.changes(ChangeBatch(through: view.index)), index: view.index)
+                case .changes(let index?, let maxBytes):
+                    .served(.changes(try lanes.changes(after: index, maxBytes: maxBytes)), index: view.index)
+                case .get, .range, .stateHash, .decide, .lease, .leases:
+                    .served(try view.execute(query), index: view.index)
+                }
+            }
+            var replies = ReplyBatch()
+            for read in batch {
+                guard case .query(let query, let caller) = read.request else { continue }
+                do throws(StorageError) {
+                    replies.append(try outcome(of: query), to: caller)
+                } catch {
+                    replies.append(.notServed(.failed("\(error)")), to: caller)
+                    lanes.post(.failed(error))
+                }
+            }
+            // Watchers wait for other clients' writes, so they do not count towards read latency.
+            board.observeReads(since: batch.lazy.filter { !$0.isForChanges }.map(\.since))
+            replies.deliver()
+            return nil
+        }
+    }
+
+    // MARK: Hashing the state
+
+    /// Hashing reads the whole state. It runs in pieces, and for one request at a time, so that neither snapshots nor a
+    /// stop wait for it.
+    private mutating func startHashing(for caller: Caller<ReadOutcome>, _ replies: inout ReplyBatch) {
+        guard !isHashing else { return replies.append(.notServed(.overloaded), to: caller) }
+        isHashing = true
+        hashPiece(lanes.engine.stateHasher(), caller)
+    }
+
+    private func hashPiece(_ hasher: StateHasher, _ caller: Caller<ReadOutcome>) {
+        lanes.run(.snapshot) { () throws(StorageError) in
+            do throws(StorageError) {
+                return .stateHashed(hasher, try hasher.next(targetBytes: Self.hashedBytes), caller)
+            } catch {
+                caller.deliver(.notServed(.failed("\(error)")))
+                throw error
+            }
+        }
+    }
+
+    /// - Parameter hash: nil until the last piece.
+    mutating func hashed(
+        _ hasher: StateHasher, _ hash: UInt64?, _ caller: Caller<ReadOutcome>, isRunning: Bool,
+        _ replies: inout ReplyBatch
+    ) {
+        if hash == nil, isRunning { return hashPiece(hasher, caller) }
+        isHashing = false
+        replies.append(hash.map { .served(.stateHash($0), index: hasher.index) } ?? .notServed(.stopping), to: caller)
+    }
+
+    // MARK: Releasing views
+
+    /// Views use memory and disk space, so they are dropped first when either runs low.
+    func dropUnusedViews(isDiskFull: Bool, isRunning: Bool, now: UInt64) {
+        let oldest = now - min(now, UInt64(options.pinTicks))
+        let isShort = isDiskFull || lanes.engine.pressure == .stall || !isRunning
+        if isShort || pins.needUpkeep {
+            lanes.run(.read) { [pins] in
+                pins.drop(unusedSince: oldest, isShort: isShort)
+                return nil
+            }
+        }
+        guard listings.needUpkeep else { return }
+        lanes.run(.read) { [listings, engine = lanes.engine] in
+            listings.drop(unusedSince: isRunning ? oldest : .max, isDiskFull: isDiskFull, engine, now: now)
+            return nil
+        }
+    }
+
+    /// Called once per tick, because a memtable can fill up within a second.
+    func boundViews() {
+        guard pins.beginFitting() else { return }
+        lanes.run(.read) { [pins, engine = lanes.engine] in
+            pins.fit(into: engine)
+            return nil
+        }
+    }
+}

@@ -1,0 +1,96 @@
+import Logging
+import VikWire
+
+/// Logs the story of elections: who campaigned, who won, who stepped down, and why. It compares the core's state from
+/// one loop iteration to the next, so the core needs no logger.
+///
+/// A node that cannot win campaigns twice a second, so only its first attempts are logged, and then a reminder at
+/// growing intervals.
+struct ElectionLog {
+    /// What the core looked like after a loop iteration.
+    struct State: Equatable {
+        var role = RaftRole.follower
+        var term: Term = 0
+        var leader: MemberID?
+        var isTransferring = false
+    }
+
+    /// Campaigns that are logged while there is no leader. A split vote or two is part of a normal failover.
+    private static let maxLoggedCampaigns = 3
+
+    private let logger: Logger
+    private let members: MemberDirectory
+    private let tickMilliseconds: UInt64
+    private var last = State()
+    /// The leader and term that were last logged.
+    private var followed: (leader: MemberID, term: Term)?
+    /// The tick since which this node has wanted an election; nil while there is a leader.
+    private var leaderlessSince: UInt64?
+    private var campaigns = 0
+    private var reminder: Reminder
+    /// Ticks without a leader before the first warning.
+    private let patience: UInt64
+
+    init(_ logger: Logger, members: MemberDirectory, options: NodeOptions) {
+        self.logger = logger
+        self.members = members
+        tickMilliseconds = UInt64(options.tickMilliseconds)
+        patience = 10 * UInt64(options.raft.electionTicks.upperBound)
+        reminder = Reminder(first: options.reminderTicks, longest: options.maxReminderTicks)
+    }
+
+    /// - Parameters:
+    ///   - isLeaderNamed: whether the leader's name is known. Until then it is not logged.
+    ///   - whyNotLeading: why this node would step down of its own accord.
+    mutating func observe(_ state: State, isLeaderNamed: Bool, now: UInt64, whyNotLeading: () -> String) {
+        if state != last {
+            if last.role == .leader, state.role != .leader { steppedDown(state, whyNotLeading) }
+            if state.role != last.role || state.term != last.term { noteRole(state, now: now) }
+            last = state
+        }
+        if let leader = state.leader {
+            guard isLeaderNamed, followed?.leader != leader || followed?.term != state.term || leaderlessSince != nil
+            else { return }
+            if state.role != .leader { log("following the leader", state, ["leader": name(of: leader)]) }
+            (followed, leaderlessSince, campaigns) = ((leader, state.term), nil, 0)
+            _ = reminder.isDue(nil, at: now)
+        } else if let since = leaderlessSince, now - since >= patience, reminder.isDue("", at: now) {
+            logger.warning(
+                "no leader has been elected: check that a majority of the voters is running and connected",
+                metadata: ["term": "\(state.term)", "seconds": "\((now - since) * tickMilliseconds / 1_000)"])
+        }
+    }
+
+    private func steppedDown(_ state: State, _ whyNotLeading: () -> String) {
+        let cause =
+            state.term == last.term
+            ? whyNotLeading() : last.isTransferring ? "leadership was transferred" : "another node has a higher term"
+        log("stepped down: \(cause)", last)
+    }
+
+    private mutating func noteRole(_ state: State, now: UInt64) {
+        switch state.role {
+        case .preCandidate where leaderlessSince == nil:
+            leaderlessSince = now
+            if let leader = last.leader {
+                log("starting an election: the leader has gone silent", state, ["leader": name(of: leader)])
+            } else {
+                log("starting an election: no leader is known", state)
+            }
+        case .candidate:
+            campaigns += 1
+            guard campaigns <= Self.maxLoggedCampaigns else { return }
+            // Only a transfer skips the pre-vote.
+            let isTransfer = last.role == .follower && last.leader != nil
+            log("campaigning: " + (isTransfer ? "the leader is handing over" : "a majority would vote"), state)
+        case .leader: log("won the election", state)
+        case .follower, .preCandidate: break
+        }
+    }
+
+    private func name(of member: MemberID) -> Logger.MetadataValue { "\(members.nodeName(of: member))" }
+
+    private func log(_ message: String, _ state: State, _ metadata: Logger.Metadata = [:]) {
+        logger.notice("\(message)", metadata: metadata.merging(["term": "\(state.term)"]) { $1 })
+    }
+}

@@ -1,0 +1,103 @@
+import NIOCore
+import VikWire
+
+/// Applies committed entries to the engine, and replies to the writes that they came from.
+///
+/// A few small entries are applied on the node's loop, which saves two thread switches. Others go to the apply lane.
+struct Applier {
+    var stage: ApplyStage
+    var stages = StageMarks()
+    let prefetch = KeyPrefetch()
+    private let options: NodeOptions
+    private let lanes: NodeLanes
+
+    init(options: NodeOptions, lanes: NodeLanes) {
+        self.options = options
+        self.lanes = lanes
+        stage = ApplyStage(applied: lanes.engine.appliedIndex, options)
+    }
+
+    /// Begins to apply the next run of entries, if there is one and the engine can take it.
+    ///
+    /// - Returns: the run if it was applied at once. Otherwise it arrives as an input.
+    mutating func begin(_ core: inout RaftCore, _ writes: inout WriteQueue) throws(StorageError) -> AppliedRun? {
+        let pressure = lanes.engine.pressure
+        guard let run = stage.begin(applicable: core.applicable, under: pressure, options) else { return nil }
+        let cached = core.cachedEntries(
+            from: run.first, through: run.last, maxBytes: run.maxBytes, maxCount: options.maxApplyEntries)
+        if let cached, pressure == .none, cached.last?.index == core.applicable,
+            let operations = operationsIfFew(in: cached),
+            let results = try lanes.engine.applyAtOnce(cached, operations: operations)
+        {
+            return AppliedRun(cached, results)
+        }
+        let reads = writes.reads(through: run.last)
+        lanes.run(.apply) { [log = lanes.log, engine = lanes.engine] () throws(StorageError) in
+            let entries =
+                if let cached { cached } else {
+                    try log.read(from: run.first, through: run.last, maxBytes: run.maxBytes)
+                }
+            return .applied(AppliedRun(entries, try engine.apply(entries, reading: reads)))
+        }
+        return nil
+    }
+
+    /// Returns nil if there are too many operations or bytes, or if any entry reads state.
+    private func operationsIfFew(in entries: [Entry]) -> Int? {
+        guard entries.count <= options.maxDirectOperations else { return nil }
+        var (operations, bytes) = (0, 0)
+        for entry in entries {
+            guard !entry.kind.readsState else { return nil }
+            let payload = entry.payload
+            let announced: UInt32? = entry.kind == .command ? payload.getInteger(at: payload.readerIndex) : nil
+            operations += Int(announced ?? 1)
+            bytes += entry.bytes.readableBytes
+        }
+        return operations <= options.maxDirectOperations && bytes <= options.maxDirectBytes ? operations : nil
+    }
+
+    mutating func finish(
+        _ run: AppliedRun, _ core: inout RaftCore, _ writes: inout WriteQueue, _ metrics: inout NodeMetrics,
+        _ replies: inout ReplyBatch
+    ) {
+        let first = stage.applied + 1
+        stage.end(run)
+        let time = MonotonicClock.nanoseconds
+        while let write = writes.popApplied(through: run.through) {
+            // The entry at this index may be another leader's.
+            guard core.termOfEntry(at: write.index) == write.term, let result = run.results[Int(write.index - first)]
+            else {
+                replies.append(.unknown(.leadershipLost), to: write.caller)
+                continue
+            }
+            let slow = note(write, appliedAt: time, &metrics)
+            if case .decided(let decision, _) = result {
+                if decision.firstRun == 0 {
+                    metrics.transactions[decision.outcome, default: 0] += 1
+                } else {
+                    metrics.repeatedTransactions += 1
+                }
+            }
+            replies.append(.written(version: write.index, result: result), stages: slow, to: write.caller)
+        }
+        stages.forget(through: run.through)
+    }
+
+    /// Records the stage timings of an applied write.
+    ///
+    /// - Returns: the timings, if the write was slow enough to report them to its caller.
+    private mutating func note(_ write: PendingWrites.Pending, appliedAt now: UInt64, _ metrics: inout NodeMetrics)
+        -> WriteStages?
+    {
+        let (durable, committed) = stages.times(of: write.index, from: write.since, to: now)
+        metrics.commitLatency.observe(now - write.since)
+        metrics.queueTime.observe(write.since - write.admitted)
+        metrics.logTime.observe(durable - write.since)
+        metrics.replicationTime.observe(committed - durable)
+        metrics.applyTime.observe(now - committed)
+        guard now - write.admitted >= options.slowNanoseconds else { return nil }
+        return WriteStages(
+            queue: write.since - write.admitted, log: durable - write.since, replicate: committed - durable,
+            apply: now - committed)
+    }
+}

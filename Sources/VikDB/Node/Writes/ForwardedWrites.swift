@@ -1,0 +1,152 @@
+import NIOCore
+import VikWire
+
+/// Writes that this node has forwarded to the leader, and the reply sinks for writes that other members have forwarded
+/// to this node.
+struct ForwardedWrites {
+    private struct Waiting {
+        let leader: MemberID
+        let proposal: Proposal
+        var deadline: UInt64
+        let caller: Caller<WriteOutcome>
+        /// Why the outcome is unknown if the deadline passes.
+        var reason = UnknownReason.timedOut
+    }
+
+    /// The maximum bytes of writes awaiting a reply. They share the log's connection, whose per-member queue is larger
+    /// than this, so they never overflow it.
+    static let maxBytes = 16 << 20
+
+    private var waiting: [UInt64: Waiting] = [:]
+    private var bytes = 0
+    /// The number of pending writes that include reads.
+    private var readers = 0
+    /// Starts at a random number, so that no reply to an earlier process of this node matches.
+    private var lastID: UInt64
+    /// The last leader that this node knew.
+    private var leader: MemberID?
+    private var sinks: [MemberID: ReplySink<WriteOutcome>] = [:]
+
+    init(firstID: UInt64) {
+        lastID = firstID
+    }
+
+    var count: Int { waiting.count }
+
+    /// There is always room for one write, however large.
+    func hasRoom(for proposal: Proposal) -> Bool {
+        waiting.isEmpty || bytes + proposal.bytes <= Self.maxBytes
+    }
+
+    /// The maximum bytes of values that the leader may include in its next reply. Each of n outstanding replies got at
+    /// most an equal share when it was requested. So their total is at most 1 + 1/2 + … + 1/n times the limit, and they
+    /// never fill the leader's queue.
+    var readAlongBytes: Int { WireLimits.maxReadAlongBytes / (readers + 1) }
+
+    /// - Returns: the id under which the leader replies.
+    mutating func add(
+        _ proposal: Proposal, to leader: MemberID, deadline: UInt64, _ caller: Caller<WriteOutcome>
+    ) -> UInt64 {
+        lastID &+= 1
+        // The earlier leader may be back by the next tick, and this write must then be noticed.
+        if self.leader != leader { self.leader = nil }
+        bytes += proposal.bytes
+        if proposal.reads != nil { readers += 1 }
+        waiting[lastID] = Waiting(leader: leader, proposal: proposal, deadline: deadline, caller: caller)
+        return lastID
+    }
+
+    /// Delivers a reply to the waiting client.
+    ///
+    /// - Returns: the violation, if no correct leader would send this reply to this write.
+    mutating func finish(
+        _ reply: ForwardedReply, from member: MemberID, _ outcome: WriteOutcome, _ replies: inout ReplyBatch
+    ) -> PeerViolation? {
+        guard let write = waiting[reply.id], write.leader == member else { return nil }
+        var violation: PeerViolation?
+        if !write.proposal.mayBeAnswered(by: reply.outcome) { violation = .answersOtherwise(reply.id) }
+        replies.append(violation == nil ? outcome : .unknown(.connectionLost), to: write.caller)
+        remove(reply.id)
+        return violation
+    }
+
+    /// Shortens the wait for a deposed leader, which may be frozen with its connections open. One that is running
+    /// replies within moments. So a write that the gateway can resend waits for two heartbeats, and any other for an
+    /// election timeout, as does one whose read results a replay would omit.
+    mutating func follow(_ leader: MemberID?, at now: UInt64, _ options: RaftOptions) {
+        guard let leader, leader != self.leader else { return }
+        self.leader = leader
+        for (id, write) in waiting where write.leader != leader {
+            let isCheap = write.proposal.mayBeResent && write.proposal.reads == nil
+            let grace = isCheap ? 2 * options.heartbeatTicks : options.electionTicks.upperBound
+            waiting[id]?.deadline = min(write.deadline, now + UInt64(grace))
+            waiting[id]?.reason = .leadershipLost
+        }
+    }
+
+    /// Abandons the writes forwarded to `leader`, because the connection broke.
+    mutating func abandon(at leader: MemberID, _ replies: inout ReplyBatch) {
+        abandon(&replies) { $0.leader == leader ? .connectionLost : nil }
+    }
+
+    mutating func expire(at now: UInt64, _ replies: inout ReplyBatch) {
+        abandon(&replies) { $0.deadline <= now ? $0.reason : nil }
+    }
+
+    mutating func abandonAll(_ replies: inout ReplyBatch) {
+        abandon(&replies) { _ in .stopping }
+    }
+
+    /// Replies in the order of the writes, so that simulations are deterministic.
+    private mutating func abandon(_ replies: inout ReplyBatch, because reason: (Waiting) -> UnknownReason?) {
+        guard !waiting.isEmpty else { return }
+        let abandoned = waiting.compactMap { id, write in reason(write).map { (id: id, write.caller, $0) } }
+        for (id, caller, reason) in abandoned.sorted(by: { $0.id < $1.id }) {
+            replies.append(.unknown(reason), to: caller)
+            remove(id)
+        }
+    }
+
+    private mutating func remove(_ id: UInt64) {
+        guard let write = waiting.removeValue(forKey: id) else { return }
+        bytes -= write.proposal.bytes
+        if write.proposal.reads != nil { readers -= 1 }
+    }
+
+    /// The sink for replies to writes forwarded by `member`. They share one sink, so that replies are delivered in
+    /// batches.
+    mutating func sink(for member: MemberID, _ lanes: NodeLanes) -> ReplySink<WriteOutcome> {
+        if let sink = sinks[member] { return sink }
+        let sink = ReplySink<WriteOutcome> { lanes.post(.forwardedWritesEnded(member, $0)) }
+        sinks[member] = sink
+        return sink
+    }
+}
+
+extension Proposal {
+    /// Whether `outcome` is a possible result of this write.
+    fileprivate func mayBeAnswered(by outcome: ForwardedReply.Outcome) -> Bool {
+        switch outcome {
+        case .notApplied, .unknown: return true
+        case .applied: return kind == .command
+        case .leased(_, let outcome):
+            guard kind == .lease, let command = try? LeaseCommand(from: payload) else { return false }
+            return switch (command, outcome) {
+            case (.grant, .granted), (.end, .ended): true
+            case (.renew(let leases), .renewed(_, let gone)): gone.count <= leases.count
+            default: false
+            }
+        case .decided(_, let decision, let results):
+            if kind == .lease { return level == .cleanup && results.isEmpty }
+            guard kind == .transaction, let transaction = try? Transaction(from: payload) else { return false }
+            let reads =
+                switch decision.outcome {
+                case .then: reads?.then.count ?? 0
+                case .otherwise: reads?.otherwise.count ?? 0
+                case .refused, .leaseOver, .leaseFull, .keyReused, .keyForgotten, .tooManyKeys: 0
+                }
+            // A correct leader replays the result of another request whose checksum is the same.
+            return (decision.firstRun != 0 || decision.fits(transaction)) && results.count == reads
+        }
+    }
+}

@@ -1,0 +1,239 @@
+import NIOCore
+import VikWire
+
+/// A record of cluster metadata in ``KeySpace/system``. Records are written only by applying an entry, so none exists
+/// before the ``Level`` of that entry. Like user keys, they are part of every snapshot, backup and state hash.
+package enum ClusterRecord: Equatable {
+    /// The newest configuration.
+    case configuration
+    /// A key attached to a lease. If the key is deleted or overwritten, the record remains until a ``CleanupEntry``.
+    case leasedKey(LogIndex, [UInt8])
+    /// A ``LeaseRecord``.
+    case lease(LogIndex)
+    /// A ``ClusterClock``.
+    case clock
+    /// An item in the list of deadlines, which is ordered by time. It too may be stale.
+    case deadline(Deadline)
+    /// The ``IdempotencyRecord`` of the write with this idempotency key.
+    case firstRun([UInt8])
+    /// The ``RememberedKey`` of the write at this log index. These records sort oldest first.
+    case idempotencyKey(LogIndex)
+    /// An ``IdempotencyMemory``.
+    case idempotencyMemory
+
+    /// The first byte of a key.
+    private enum Tag: UInt8 {
+        /// The first letter of the key "configuration".
+        case configuration = 0x63
+        case deadline = 0x64
+        case firstRun = 0x66
+        case idempotencyKey = 0x69
+        case leasedKey = 0x6b
+        case lease = 0x6c
+        case idempotencyMemory = 0x6d
+        case clock = 0x74
+    }
+
+    private static let configurationKey = Array("configuration".utf8)
+    /// How many bytes longer than a user key a record's key can be.
+    static let maxOverhead = 1 + Deadline.headerBytes
+
+    /// Its key in the system space.
+    var key: [UInt8] {
+        switch self {
+        case .configuration: Self.configurationKey
+        case .deadline(let deadline): deadline.bytes(after: [Tag.deadline.rawValue])
+        case .leasedKey(let lease, let key): Self.key(.leasedKey, lease) + key
+        case .lease(let lease): Self.key(.lease, lease)
+        case .clock: [Tag.clock.rawValue]
+        case .firstRun(let key): [Tag.firstRun.rawValue] + key
+        case .idempotencyKey(let index): Self.key(.idempotencyKey, index)
+        case .idempotencyMemory: [Tag.idempotencyMemory.rawValue]
+        }
+    }
+
+    private static func key(_ tag: Tag, _ number: UInt64) -> [UInt8] {
+        var key = [UInt8](repeating: tag.rawValue, count: 1 + 8)
+        key.withUnsafeMutableBytes { $0.storeBytes(of: number.bigEndian, toByteOffset: 1, as: UInt64.self) }
+        return key
+    }
+
+    /// Returns nil if this build knows no record with this key.
+    package init?(key: UnsafeRawBufferPointer) {
+        func bytes(from offset: Int) -> UnsafeRawBufferPointer { UnsafeRawBufferPointer(rebasing: key[offset...]) }
+        var number: UInt64 { key.loadUnaligned(fromByteOffset: 1, as: UInt64.self).bigEndian }
+        switch key.first.flatMap(Tag.init) {
+        case .configuration where key.elementsEqual(Self.configurationKey): self = .configuration
+        case .clock where key.count == 1: self = .clock
+        case .deadline:
+            guard let deadline = Deadline(bytes(from: 1)) else { return nil }
+            self = .deadline(deadline)
+        case .lease where key.count == 9: self = .lease(number)
+        case .leasedKey where 10...9 + WireLimits.maxKeyBytes ~= key.count:
+            self = .leasedKey(number, [UInt8](bytes(from: 9)))
+        case .firstRun where 2...1 + IdempotencyKey.maxBytes ~= key.count: self = .firstRun([UInt8](bytes(from: 1)))
+        case .idempotencyKey where key.count == 9: self = .idempotencyKey(number)
+        case .idempotencyMemory where key.count == 1: self = .idempotencyMemory
+        default: return nil
+        }
+    }
+
+    init?(_ key: [UInt8]) {
+        guard let record = key.withUnsafeBytes({ ClusterRecord(key: $0) }) else { return nil }
+        self = record
+    }
+
+    /// Whether `value` is valid for this kind of record.
+    func mayHold(_ value: UnsafeRawBufferPointer) -> Bool {
+        switch self {
+        case .configuration: true
+        case .deadline, .leasedKey: value.isEmpty
+        case .lease: LeaseRecord(value) != nil
+        case .clock: ClusterClock(value) != nil
+        case .firstRun: IdempotencyRecord(value) != nil
+        case .idempotencyKey: RememberedKey(value) != nil
+        case .idempotencyMemory: IdempotencyMemory(value) != nil
+        }
+    }
+
+    /// The user key that this record is about, and the expiry that the key has unless the record is stale.
+    var attachment: (key: [UInt8], ending: Ending)? {
+        switch self {
+        case .deadline(let deadline):
+            if case .key(let key) = deadline.subject { (key, .at(deadline.time)) } else { nil }
+        case .leasedKey(let lease, let key): (key, .withLease(lease))
+        case .configuration, .lease, .clock, .firstRun, .idempotencyKey, .idempotencyMemory: nil
+        }
+    }
+
+    /// The lowest level at which the record with this internal key and value can exist.
+    static func level(ofKey key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Level {
+        switch Tag(rawValue: key[1]) {
+        case .firstRun where IdempotencyRecord(value)?.digest != nil: .cleanup
+        case .configuration: .first
+        case .deadline where key[2 + MemoryLayout<UInt64>.size] == Deadline.idempotencyKind: .idempotencyKeys
+        case .deadline, .leasedKey, .lease, .clock: .lifetimes
+        case .firstRun, .idempotencyKey, .idempotencyMemory, nil: .idempotencyKeys
+        }
+    }
+
+    /// The lower bound of the keys of all deadlines at or after `time`.
+    static func deadlines(from time: UInt64 = 0) -> [UInt8] {
+        key(.deadline, time)
+    }
+
+    /// The upper bound of the keys of all deadlines.
+    static let deadlinesEnd = [Tag.deadline.rawValue + 1]
+    /// The key prefix of all keys attached to leases.
+    static let leasedKeys = [Tag.leasedKey.rawValue]
+}
+
+extension StorageError {
+    /// A record passed its table's checksum but does not decode. The node stops, because guessing could make replicas
+    /// diverge.
+    static func damagedRecord(_ subject: String) -> StorageError {
+        .incompatible(path: "-sstable-dir", reason: "the record of \(subject) cannot be read; run vikdb check")
+    }
+}
+
+/// The cluster's clock, which only log entries advance.
+package struct ClusterClock: Equatable, Sendable {
+    /// Milliseconds during which leaders were able to serve, according to the log.
+    package private(set) var time: UInt64 = 0
+    /// The term and the serving time of the last entry that advanced the clock.
+    private var term: Term = 0
+    private var served: UInt64 = 0
+
+    init() {}
+
+    /// The clock's value once the leader of `term` has logged a serving time of `served`.
+    package func time(after served: UInt64, in term: Term) -> UInt64 {
+        let known = term == self.term ? min(served, self.served) : 0
+        return min(time + served - known, WireLimits.maxTime)
+    }
+
+    mutating func advance(to served: UInt64, in term: Term) {
+        time = time(after: served, in: term)
+        self.served = term == self.term ? max(served, self.served) : served
+        self.term = term
+    }
+
+    var bytes: [UInt8] {
+        [UInt8](bigEndian: time, term, served)
+    }
+
+    /// Returns nil if the encoding is invalid.
+    package init?(_ bytes: some Collection<UInt8>) {
+        var buffer = ByteBuffer(bytes: bytes)
+        guard buffer.readableBytes == 24,
+            let (time, term, served) = buffer.readMultipleIntegers(as: (UInt64, Term, UInt64).self),
+            max(time, served) <= WireLimits.maxTime
+        else { return nil }
+        (self.time, self.term, self.served) = (time, term, served)
+    }
+}
+
+/// A lease. A renewal changes only this record, so the list of deadlines may hold an earlier deadline.
+package struct LeaseRecord: Equatable {
+    static let maxKeys: UInt64 = 1_000
+    /// Counting the keys costs reads, so a recount happens only after this many added keys or this many entries.
+    private static let addedBetweenCounts: UInt64 = 100
+    private static let entriesBetweenCounts: LogIndex = 1_000
+
+    /// Its time to live, in milliseconds.
+    package let milliseconds: UInt64
+    package internal(set) var deadline: UInt64
+    package internal(set) var listedDeadline: UInt64
+    /// An upper bound on the number of attached keys.
+    var keys: UInt64 = 0
+    /// The result of the last count, and the entry that made it; 0 if there was none.
+    private var countedKeys: UInt64 = 0
+    private var countedAt: LogIndex = 0
+
+    init(_ milliseconds: UInt64, from time: UInt64) {
+        self.milliseconds = milliseconds
+        deadline = time + milliseconds
+        listedDeadline = deadline
+    }
+
+    func mayCountKeys(at index: LogIndex) -> Bool {
+        countedAt == 0 || index >= countedAt + Self.entriesBetweenCounts
+            || countedKeys + Self.addedBetweenCounts <= Self.maxKeys
+    }
+
+    mutating func countedKeys(_ count: Int, at index: LogIndex) {
+        keys = min(UInt64(count), Self.maxKeys)
+        (countedKeys, countedAt) = (keys, index)
+    }
+
+    var bytes: [UInt8] {
+        [UInt8](bigEndian: milliseconds, deadline, listedDeadline, keys, countedKeys, countedAt)
+    }
+
+    /// Returns nil if the encoding is invalid.
+    package init?(_ bytes: some Collection<UInt8>) {
+        guard bytes.count == 48 else { return nil }
+        func number(_ place: Int) -> UInt64 { bytes.dropFirst(8 * place).prefix(8).reduce(0) { $0 << 8 | UInt64($1) } }
+        milliseconds = number(0)
+        deadline = number(1)
+        listedDeadline = number(2)
+        keys = number(3)
+        countedKeys = number(4)
+        countedAt = number(5)
+        guard WireLimits.lifetimes.contains(milliseconds), max(deadline, listedDeadline) <= 2 * WireLimits.maxTime,
+            max(keys, countedKeys) <= Self.maxKeys, countedAt <= WireLimits.maxIndex
+        else { return nil }
+    }
+}
+
+extension [UInt8] {
+    /// Encodes the fields of a record in one allocation, which matters because every renewal writes a record.
+    init(bigEndian numbers: UInt64...) {
+        self.init(repeating: 0, count: 8 * numbers.count)
+        withUnsafeMutableBytes { bytes in
+            for (place, number) in numbers.enumerated() {
+                bytes.storeBytes(of: number.bigEndian, toByteOffset: 8 * place, as: UInt64.self)
+            }
+        }
+    }
+}

@@ -1,0 +1,82 @@
+import NIOCore
+import VikWire
+
+/// What each kind of log entry does to the state.
+extension Engine {
+    /// - Parameter reads: incremented by the number of keys that a transaction looks up.
+    func apply(
+        _ entry: Entry, _ along: [LogIndex: TransactionReads], _ writer: inout Writer, _ reads: inout Int
+    ) throws(StorageError) -> CommandResult? {
+        let payload = entry.payload
+        switch entry.kind {
+        case .noOp:
+            return nil
+        case .configuration:
+            writer.level = nil
+            let key = ClusterRecord.configuration.key
+            makeRoom(payloadBytes: key.count + payload.readableBytes, operations: 1, &writer)
+            key.span.withUnsafeBytes { key in
+                payload.withUnsafeReadableBytes { value in
+                    writer.memtable.insert(.system, key, value, index: entry.index, ordinal: 0)
+                }
+            }
+            return nil
+        case .command:
+            let announced: UInt32 = payload.getInteger(at: payload.readerIndex) ?? 0
+            let operations = min(Int(announced), WireLimits.maxOperationsPerCommand)
+            makeRoom(payloadBytes: payload.readableBytes, operations: operations, &writer)
+            let memtable = writer.memtable
+            do throws(WireError) {
+                let count = try Command.forEachOperation(in: payload) { ordinal, key, value in
+                    memtable.insert(.user, key, value, index: entry.index, ordinal: ordinal)
+                }
+                writer.appliedBytes += UInt64(Command.dataBytes(in: payload, operations: count))
+                writer.clientWrites += UInt64(count)
+                if !writer.gaps.isEmpty { writer.gaps.fill(by: payload, at: entry.index) }
+                return .applied(operations: count)
+            } catch {
+                throw unreadable(entry, error)
+            }
+        case .transaction:
+            let transaction: Transaction
+            do throws(WireError) {
+                transaction = try Transaction(from: payload)
+            } catch {
+                throw unreadable(entry, error)
+            }
+            return try apply(transaction, along[entry.index], at: entry.index, &writer, &reads)
+        case .clock:
+            let clock: ClockEntry
+            do throws(WireError) {
+                clock = try ClockEntry(from: payload)
+            } catch {
+                throw unreadable(entry, error)
+            }
+            try apply(clock, at: entry.index, entry.term, &writer, &reads)
+            return nil
+        case .lease:
+            let (command, key): (LeaseCommand, IdempotencyKey?)
+            do throws(WireError) {
+                (command, key) = (try LeaseCommand(from: payload), try LeaseCommand.idempotencyKey(in: payload))
+            } catch {
+                throw unreadable(entry, error)
+            }
+            return try apply(command, key, at: entry.index, &writer, &reads)
+        case .cleanup:
+            let cleanup: CleanupEntry
+            do throws(WireError) {
+                cleanup = try CleanupEntry(from: payload)
+            } catch {
+                throw unreadable(entry, error)
+            }
+            try apply(cleanup, at: entry.index, &writer, &reads)
+            return nil
+        }
+    }
+
+    func unreadable(_ entry: Entry, _ error: WireError) -> StorageError {
+        .incompatible(
+            path: storage.directory, reason: "the \(entry.kind) in log entry \(entry.index) cannot be applied: \(error)"
+        )
+    }
+}

@@ -1,0 +1,105 @@
+import NIOCore
+import VikWire
+
+/// The outcome of the first execution of a write with an idempotency key.
+package struct IdempotencyRecord: Equatable {
+    /// The index of the write's log entry.
+    package let index: LogIndex
+    package let checksum: UInt64
+    package let decision: Decision
+    /// Nil if the write had no ``IdempotencyKey/Fingerprint``.
+    package let digest: [UInt8]?
+
+    init(index: LogIndex, _ key: IdempotencyKey, _ decision: Decision) {
+        self.index = index
+        checksum = key.checksum
+        self.decision = decision.withoutKeys
+        digest = key.fingerprint?.digest
+    }
+
+    /// The decision for a later write with the same key. Across an upgrade, only the checksums can be compared.
+    func replay(for key: IdempotencyKey) -> Decision {
+        var replay = decision
+        replay.firstRun = index
+        replay.isExactReplay = digest != nil && key.fingerprint != nil
+        let isSame = replay.isExactReplay ? digest == key.fingerprint?.digest : checksum == key.checksum
+        return isSame ? replay : Decision(.keyReused)
+    }
+
+    var bytes: [UInt8] {
+        var buffer = ByteBuffer()
+        buffer.writeMultipleIntegers(index, checksum)
+        decision.write(into: &buffer)
+        buffer.writeBytes(digest ?? [])
+        return Array(buffer.readableBytesView)
+    }
+
+    /// Returns nil if `bytes` is not a valid encoding.
+    package init?(_ bytes: some Collection<UInt8>) {
+        var buffer = ByteBuffer(bytes: bytes)
+        guard let (index, checksum) = buffer.readMultipleIntegers(as: (LogIndex, UInt64).self),
+            1...WireLimits.maxIndex ~= index, let decision = try? Decision(from: &buffer), decision.firstRun == 0
+        else { return nil }
+        digest = buffer.readBytes(length: IdempotencyKey.Fingerprint.digestBytes)
+        guard buffer.readableBytes == 0 else { return nil }
+        (self.index, self.checksum, self.decision) = (index, checksum, decision)
+    }
+}
+
+/// An item in the list of remembered idempotency keys.
+package struct RememberedKey: Equatable {
+    /// When the key was recorded and when it expires, in milliseconds on the cluster's clock.
+    package let time: UInt64
+    package let end: UInt64
+    package let key: [UInt8]
+
+    init(_ key: [UInt8], time: UInt64, end: UInt64) {
+        self.key = key
+        self.time = time
+        self.end = end
+    }
+
+    var bytes: [UInt8] {
+        [UInt8](bigEndian: time, end) + key
+    }
+
+    /// Returns nil if `bytes` is not a valid encoding.
+    package init?(_ bytes: some Collection<UInt8>) {
+        var buffer = ByteBuffer(bytes: bytes)
+        guard let (time, end) = buffer.readMultipleIntegers(as: (UInt64, UInt64).self), time <= WireLimits.maxTime,
+            time...2 * WireLimits.maxTime ~= end, 1...IdempotencyKey.maxBytes ~= buffer.readableBytes
+        else { return nil }
+        self.init(Array(buffer.readableBytesView), time: time, end: end)
+    }
+}
+
+/// A summary of the idempotency keys that the cluster remembers. The oldest are forgotten first.
+package struct IdempotencyMemory: Equatable, Sendable {
+    package internal(set) var count: UInt64 = 0
+    /// The keys of all entries up to this index have been forgotten.
+    package internal(set) var forgotten: LogIndex = 0
+    /// When the oldest key was recorded and when it expires.
+    var oldest: UInt64 = 0
+    var end: UInt64 = 0
+
+    /// When to remove expired keys. Waiting an extra thousandth of their lifetime lets them be removed in batches.
+    var deadline: Deadline { Deadline(end + (end - oldest) / 1_000, .idempotencyKeys) }
+
+    init() {}
+
+    var bytes: [UInt8] {
+        [UInt8](bigEndian: count, forgotten, oldest, end)
+    }
+
+    /// Returns nil if `bytes` is not a valid encoding.
+    package init?(_ bytes: some Collection<UInt8>) {
+        var buffer = ByteBuffer(bytes: bytes)
+        guard buffer.readableBytes == 32,
+            let (count, forgotten, oldest, end) = buffer.readMultipleIntegers(
+                as: (UInt64, LogIndex, UInt64, UInt64).self),
+            max(count, forgotten) <= WireLimits.maxIndex, oldest <= WireLimits.maxTime,
+            oldest...2 * WireLimits.maxTime ~= end
+        else { return nil }
+        (self.count, self.forgotten, self.oldest, self.end) = (count, forgotten, oldest, end)
+    }
+}

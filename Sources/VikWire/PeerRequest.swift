@@ -1,0 +1,215 @@
+import NIOCore
+
+/// A request that one member sends to another on behalf of a client. The receiver handles it locally and never forwards
+/// it.
+package struct PeerRequest: Equatable, Sendable {
+    package enum Subject: Equatable, Sendable {
+        /// The receiver's responses to `GET /cluster/status` and `GET /metrics`.
+        case status
+        case metrics
+        /// A cluster change for the leader to make. Never ``AdminRequest/mergeTables``.
+        case change(AdminRequest)
+    }
+
+    /// Chosen by the sender; a process never reuses one.
+    package var id: UInt64
+    package var subject: Subject
+
+    package init(id: UInt64, _ subject: Subject) {
+        self.id = id
+        self.subject = subject
+    }
+
+    static let bodyBytes = 9...9 + 2 + WireLimits.maxNodeNameBytes + 2 + WireLimits.maxAddressBytes + 1
+
+    private enum Kind: UInt8 {
+        case status = 0
+        case metrics = 1
+        case setMember = 2
+        case promote = 3
+        case remove = 4
+        case transferLeadership = 5
+    }
+
+    func writeBody(into buffer: inout ByteBuffer) {
+        buffer.writeInteger(id)
+        switch subject {
+        case .status: buffer.writeInteger(Kind.status.rawValue)
+        case .metrics: buffer.writeInteger(Kind.metrics.rawValue)
+        case .change(.setMember(let nodeName, let address, let becomesVoter)):
+            buffer.writeInteger(Kind.setMember.rawValue)
+            buffer.writeWireString(nodeName)
+            buffer.writeWireString(address)
+            buffer.writeInteger(becomesVoter ? UInt8(1) : 0)
+        case .change(.promote(let nodeName)):
+            buffer.writeInteger(Kind.promote.rawValue)
+            buffer.writeWireString(nodeName)
+        case .change(.remove(let nodeName)):
+            buffer.writeInteger(Kind.remove.rawValue)
+            buffer.writeWireString(nodeName)
+        case .change(.transferLeadership(let nodeName)):
+            buffer.writeInteger(Kind.transferLeadership.rawValue)
+            buffer.writeWireString(nodeName ?? "")
+        case .change(.mergeTables): preconditionFailure("merge requests are never forwarded")
+        }
+    }
+
+    init(from body: inout ByteBuffer) throws(WireError) {
+        guard let (id, rawKind) = body.readMultipleIntegers(as: (UInt64, UInt8).self) else {
+            throw .truncated("question")
+        }
+        self.id = id
+        switch Kind(rawValue: rawKind) {
+        case .status: subject = .status
+        case .metrics: subject = .metrics
+        case .setMember:
+            let nodeName = try Self.nodeName(from: &body)
+            let text = try body.readWireString("address", limit: WireLimits.maxAddressBytes)
+            let address = try HostPort.parse(text)
+            guard address.description == text else { throw .invalid("a member address is not in canonical form") }
+            guard let flag: UInt8 = body.readInteger() else { throw .truncated("question") }
+            guard flag <= 1 else { throw .unknown(field: "role of a new member", value: UInt64(flag)) }
+            guard !address.isUnspecified else { throw .invalid("a member has a wildcard address") }
+            subject = .change(.setMember(nodeName: nodeName, address: address.description, becomesVoter: flag == 1))
+        case .promote: subject = .change(.promote(nodeName: try Self.nodeName(from: &body)))
+        case .remove: subject = .change(.remove(nodeName: try Self.nodeName(from: &body)))
+        case .transferLeadership:
+            let nodeName = try body.readWireString("node name", limit: WireLimits.maxNodeNameBytes)
+            subject = .change(.transferLeadership(to: nodeName.isEmpty ? nil : nodeName))
+        case nil: throw .unknown(field: "question", value: UInt64(rawKind))
+        }
+    }
+
+    private static func nodeName(from body: inout ByteBuffer) throws(WireError) -> String {
+        let nodeName = try body.readWireString("node name", limit: WireLimits.maxNodeNameBytes)
+        guard !nodeName.isEmpty else { throw .invalid("a question about a member without a node name") }
+        return nodeName
+    }
+}
+
+/// The response to a ``PeerRequest``.
+package struct PeerReply: Equatable, Sendable {
+    package enum Outcome: Equatable, Sendable {
+        /// The requested text, in UTF-8.
+        case text(ByteBuffer)
+        /// The change was committed at this index, or leadership was transferred.
+        case changed(LogIndex)
+        /// Nothing was changed. A `notLeader` has no address here.
+        case notChanged(AdminRefusal)
+        /// The change may still take effect.
+        case unknown
+    }
+
+    package var id: UInt64
+    package var outcome: Outcome
+
+    package init(id: UInt64, _ outcome: Outcome) {
+        self.id = id
+        self.outcome = outcome
+    }
+
+    /// Maximum size of a text, in bytes: enough for the metrics of the largest cluster.
+    package static let maxTextBytes = 1 << 18
+    /// Maximum size of a refusal's reason, in bytes.
+    private static let maxReasonBytes = 1 << 12
+    static let bodyBytes = 9...9 + maxTextBytes
+
+    private enum Kind: UInt8 {
+        case text = 0
+        case changed = 1
+        case notLeader = 2
+        case noSuchMember = 3
+        case busy = 4
+        case impossible = 5
+        case notReady = 6
+        case unknown = 7
+    }
+
+    func writeBody(into buffer: inout ByteBuffer) {
+        buffer.writeInteger(id)
+        switch outcome {
+        case .text(let text):
+            buffer.writeInteger(Kind.text.rawValue)
+            buffer.writeImmutableBuffer(text)
+        case .changed(let index): buffer.writeMultipleIntegers(Kind.changed.rawValue, index)
+        case .notChanged(let refusal):
+            let (kind, reason): (Kind, String?) =
+                switch refusal {
+                case .notLeader: (.notLeader, nil)
+                case .noSuchMember(let nodeName): (.noSuchMember, nodeName)
+                case .busy(let why): (.busy, why)
+                case .impossible(let why): (.impossible, why)
+                case .notReady(let why): (.notReady, why)
+                }
+            buffer.writeInteger(kind.rawValue)
+            if let reason { buffer.writeWireString(reason) }
+        case .unknown: buffer.writeInteger(Kind.unknown.rawValue)
+        }
+    }
+
+    init(from body: inout ByteBuffer) throws(WireError) {
+        guard let (id, rawKind) = body.readMultipleIntegers(as: (UInt64, UInt8).self) else {
+            throw .truncated("answer to a question")
+        }
+        self.id = id
+        let kind = Kind(rawValue: rawKind)
+        switch kind {
+        case .text: outcome = .text(body.readSlice(length: body.readableBytes)!)
+        case .changed:
+            guard let index: LogIndex = body.readInteger() else { throw .truncated("answer to a question") }
+            try checkIndex(index)
+            outcome = .changed(index)
+        case .unknown: outcome = .unknown
+        case .notLeader: outcome = .notChanged(.notLeader(leader: nil))
+        case .noSuchMember, .busy, .impossible, .notReady:
+            let reason = try body.readWireString("reason", limit: Self.maxReasonBytes)
+            let refusal: AdminRefusal =
+                switch kind {
+                case .noSuchMember: .noSuchMember(reason)
+                case .busy: .busy(reason)
+                case .impossible: .impossible(reason)
+                default: .notReady(reason)
+                }
+            outcome = .notChanged(refusal)
+        case nil: throw .unknown(field: "answer to a question", value: UInt64(rawKind))
+        }
+    }
+}
+
+/// An operator's request to the cluster. Members are named by their `-node-id`.
+package enum AdminRequest: Equatable, Sendable {
+    /// Adds a member, or changes the address of an existing one.
+    case setMember(nodeName: String, address: String, becomesVoter: Bool)
+    case promote(nodeName: String)
+    case remove(nodeName: String)
+    /// Transfers leadership to this member; nil for the voter with the most complete log.
+    case transferLeadership(to: String?)
+    /// Merges this node's tables until they hold no outdated versions. Does not affect other nodes.
+    case mergeTables
+}
+
+extension AdminRequest: CustomStringConvertible {
+    /// Used in log messages.
+    package var description: String {
+        switch self {
+        case .setMember(let nodeName, let address, let becomesVoter):
+            "set member \(nodeName) at \(address)\(becomesVoter ? "" : " as a learner")"
+        case .promote(let nodeName): "make \(nodeName) a voter"
+        case .remove(let nodeName): "remove \(nodeName)"
+        case .transferLeadership(let nodeName): "transfer leadership to \(nodeName ?? "another voter")"
+        case .mergeTables: "merge tables"
+        }
+    }
+}
+
+/// Why an operator's request was refused.
+package enum AdminRefusal: Error, Equatable, Sendable {
+    /// This node is not the leader. `leader` is the leader's API address, if known.
+    case notLeader(leader: APIAddress?)
+    case noSuchMember(String)
+    /// The request can be retried shortly; the string gives the reason.
+    case busy(String)
+    /// The request contradicts the current members, or would leave the cluster without a majority.
+    case impossible(String)
+    case notReady(String)
+}

@@ -1,0 +1,85 @@
+import ArgumentParser
+import VikDB
+import VikWire
+
+/// Where and how a node stores its log and tables.
+struct StorageFlags: ParsableArguments {
+    @OptionGroup var directories: DataDirectoryFlags
+
+    @Option(
+        name: .both("memtable-max-size"),
+        help: .value(
+            "size",
+            "Memtable size. Writes are buffered in memory up to this size, then flushed to a table. "
+                + "At least 64KiB.", default: FlagValues.text(ofSize: EngineOptions().memtableMaxBytes)),
+        transform: FlagValues.size(EngineOptions.minMemtableBytes...Memtable.maxCapacity))
+    var memtableMaxSize = EngineOptions().memtableMaxBytes
+
+    @Option(
+        name: .both("sstable-compression"),
+        help: .value(
+            "none|zlib",
+            "Compression of new tables: none or zlib. Existing tables stay readable, and merges rewrite them.",
+            default: "none"),
+        transform: FlagValues.compression)
+    var sstableCompression = BlockCompression.none
+
+    @Option(
+        name: .both("block-cache-size"),
+        help: .value(
+            "size", "Block cache size. Filters and indexes of open tables take up to 128 MiB more.",
+            default: FlagValues.text(ofSize: EngineOptions().blockCacheBytes)),
+        transform: FlagValues.size(0...1 << 40))
+    var blockCacheSize = EngineOptions().blockCacheBytes
+
+    @Option(
+        name: .both("log-segment-size"),
+        help: .value("size", "Log segment size.", default: FlagValues.text(ofSize: LogOptions().segmentBytes)),
+        transform: FlagValues.size(4_096...1 << 30))
+    var logSegmentSize = LogOptions().segmentBytes
+
+    @Option(
+        name: .both("log-tail-entries"),
+        help: .value(
+            "entries",
+            "Log entries kept for slow followers. This many recent entries are kept even after they are "
+                + "flushed to tables.", default: "\(NodeOptions().logTailEntries)"),
+        transform: FlagValues.number(0...1 << 40))
+    var logTailEntries = Int(NodeOptions().logTailEntries)
+
+    @Option(
+        name: .both("log-tail-bytes"),
+        help: .value(
+            "size", "Size limit for -log-tail-entries. The log discards only whole segments.",
+            default: FlagValues.text(ofSize: NodeOptions().logTailBytes)),
+        transform: FlagValues.size(0...1 << 40))
+    var logTailBytes = Int(NodeOptions().logTailBytes)
+
+    @Option(
+        name: .both("watch-history"),
+        help: .value(
+            "time",
+            "History kept for watchers. A bare number is in minutes. A watcher that resumes within this time misses nothing. The "
+                + "history is limited to a quarter of -log-retention-max, and none is kept while the disk is nearly "
+                + "full. At most 1d; 0 disables it.", default: "10m"),
+        transform: FlagValues.duration(0...86_400_000, bareUnit: "m"))
+    var watchHistory: UInt64 = 600_000
+
+    @Option(
+        name: .both("log-retention-max"),
+        help: .value(
+            "size",
+            "Maximum log bytes kept for responsive followers. Doubles with each consecutive snapshot that the "
+                + "log outruns.", default: FlagValues.text(ofSize: NodeOptions().logRetentionMaxBytes)),
+        transform: FlagValues.size(0...1 << 50))
+    var logRetentionMax = Int(NodeOptions().logRetentionMaxBytes)
+
+    @Option(
+        name: .both("snapshot-rate"),
+        help: .value(
+            "size",
+            "Maximum snapshot bytes sent per second. Measured before compression. Doubles with each "
+                + "consecutive snapshot that the log outruns; 0 means no limit.", default: "32MiB"),
+        transform: FlagValues.size(0...1 << 40))
+    var snapshotRate = 32 << 20
+}

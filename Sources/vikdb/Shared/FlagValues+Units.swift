@@ -1,0 +1,97 @@
+import ArgumentParser
+import VikDB
+
+/// Times and sizes, with or without a unit.
+extension FlagValues {
+    private typealias Units = [(name: String, value: UInt64)]
+
+    /// In milliseconds, largest first.
+    private static let timeUnits: Units = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)]
+    private static let binaryUnits: Units = [("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)]
+    private static let decimalUnits: Units = [
+        ("TB", 1_000_000_000_000), ("GB", 1_000_000_000), ("MB", 1_000_000), ("kB", 1_000), ("B", 1),
+    ]
+    /// The node's tick: its times are multiples of it.
+    private static let tick = UInt64(NodeOptions().tickMilliseconds)
+
+    /// Splits `1.5 GiB` into its number and the rest.
+    private static func split(_ text: some StringProtocol) -> (number: Double?, unit: String) {
+        let digits = text.drop { $0 == "+" }.prefix { $0.isASCII && $0.isNumber || $0 == "." }
+        return (Double(digits), String(text[digits.endIndex...].drop { $0 == " " }))
+    }
+
+    private static func amount(_ number: Double?, _ unit: UInt64?) -> UInt64? {
+        guard let number, let unit else { return nil }
+        return UInt64(exactly: (number * Double(unit)).rounded())
+    }
+
+    /// In the largest unit that divides it.
+    private static func text(of amount: UInt64, in units: Units) -> String {
+        guard let unit = units.first(where: { amount > 0 && amount % $0.value == 0 }) else { return "\(amount)" }
+        return "\(amount / unit.value)\(unit.name)"
+    }
+
+    // MARK: Sizes
+
+    /// Parses a size such as `4096`, `100MiB` or `1.5GB`. The result is in bytes, and in `range`.
+    static func size(_ range: ClosedRange<Int>) -> @Sendable (String) throws -> Int {
+        { text in
+            let (number, unit) = split(text)
+            let name = unit.isEmpty ? "b" : unit.lowercased()
+            let bytes = amount(number, (binaryUnits + decimalUnits).first { $0.name.lowercased() == name }?.value)
+            // "1.5" is a size whose unit was forgotten.
+            guard let size = bytes.flatMap(Int.init(exactly:)), range.contains(size), name != "b" || !text.contains(".")
+            else {
+                throw ValidationError(
+                    "expected a size from \(self.text(ofSize: range.lowerBound)) to "
+                        + "\(self.text(ofSize: range.upperBound)), in bytes or with a unit such as KiB, MiB or GB")
+            }
+            return size
+        }
+    }
+
+    static func text(ofSize bytes: some BinaryInteger) -> String { text(of: UInt64(bytes), in: binaryUnits) }
+
+    // MARK: Times
+
+    private static func time(_ text: some StringProtocol, bareUnit: String) -> UInt64? {
+        let (number, unit) = split(text)
+        return amount(number, timeUnits.first { $0.name == (unit.isEmpty ? bareUnit : unit) }?.value)
+    }
+
+    private static func expectation(_ range: ClosedRange<UInt64>, bareUnit: String) -> String {
+        "expected a time from \(text(of: range.lowerBound, in: timeUnits)) to \(text(of: range.upperBound, in: timeUnits))"
+            + ", in ms, s, m, h or d (a bare number is in \(bareUnit))"
+    }
+
+    /// Parses a time such as `30`, `1.5s`, `10m` or `2h`. The result is in milliseconds, and in `range`.
+    static func duration(_ range: ClosedRange<UInt64>, bareUnit: String = "s") -> @Sendable (String) throws -> UInt64 {
+        { text in
+            guard let time = time(text, bareUnit: bareUnit), range.contains(time) else {
+                throw ValidationError(expectation(range, bareUnit: bareUnit))
+            }
+            return time
+        }
+    }
+
+    /// Parses one of the node's times, for which a bare number is in milliseconds.
+    static func milliseconds(_ range: ClosedRange<UInt64>) -> @Sendable (String) throws -> Int {
+        { text in
+            guard let time = time(text, bareUnit: "ms"), range.contains(time), time % tick == 0 else {
+                throw ValidationError(expectation(range, bareUnit: "ms") + ", in steps of \(tick)ms")
+            }
+            return Int(time)
+        }
+    }
+
+    /// Parses `minimum-maximum`. As in `1-2s`, the maximum's unit also applies to a bare minimum.
+    static func millisecondRange(_ text: String) throws -> ClosedRange<Int> {
+        let parts = text.split(separator: "-", omittingEmptySubsequences: false)
+        let unit = parts.last.map { split($0).unit } ?? ""
+        let ends = parts.compactMap { try? milliseconds(10...600_000)($0 + (split($0).unit.isEmpty ? unit : "")) }
+        guard parts.count == 2, ends.count == 2, ends[0] < ends[1] else {
+            throw ValidationError("expected minimum-maximum in steps of \(tick)ms, such as 300ms-600ms or 1s-2s")
+        }
+        return ends[0]...ends[1]
+    }
+}

@@ -1,0 +1,43 @@
+import Glibc
+import Testing
+import VikTestSupport
+
+extension ProcessTests {
+    /// The same small cluster in each environment that people run VikDB in.
+    @Suite(.enabled(if: NetworkNamespaces.isWanted, "network namespaces need root"))
+    struct DeploymentEnvironmentTests {
+        @Test(arguments: Surroundings.allCases) func clusterServesAndFailsOverInEveryEnvironment(
+            in surroundings: Surroundings
+        ) throws {
+            let cluster = try SurroundedCluster(surroundings)
+            defer { extendLifetime(cluster) }
+            try cluster.start()
+            // Most of these writes go to followers, which redirect to the leader.
+            for node in cluster.nodes {
+                let written = try cluster.ask(node, "/kv/\(node.nodeName.pathKey)", Self.put("from \(node.nodeName)"))
+                #expect(written.status == 200, "\(node.nodeName): \(written.body)")
+            }
+            for node in cluster.nodes {
+                for writer in cluster.nodes {
+                    let read = try cluster.ask(node, "/raw/\(writer.nodeName)")
+                    #expect(read == (200, "from \(writer.nodeName)"), "\(writer.nodeName)'s at \(node.nodeName)")
+                }
+            }
+
+            let leader = try #require(
+                try cluster.nodes.first { try cluster.ask($0, "/health").body.contains(#""role":"leader""#) })
+            #expect(try cluster.stop(leader) == .code(0))
+            let others = cluster.nodes.filter { $0 !== leader }
+            _ = try poll(within: 20, everyMilliseconds: 100, for: "a write without \(leader.nodeName)") {
+                (try? cluster.ask(others[0], "/kv/\("later".pathKey)", Self.put("later")))?.status == 200 ? true : nil
+            }
+            try leader.start()
+            try cluster.waitUntilReady(leader)
+            #expect(try cluster.ask(leader, "/raw/later") == (200, "later"))
+        }
+
+        private static func put(_ value: String) -> String {
+            #"-X PUT -H 'Content-Type: application/json' -d '{"value":"\#(value.base64)"}'"#
+        }
+    }
+}

@@ -1,0 +1,77 @@
+import NIOHTTP1
+import Testing
+import VikClient
+import VikTestSupport
+
+/// Scans and watches against nodes that misbehave or run a later release.
+@Suite(.timeLimit(.minutes(1))) struct ScanAndWatchSequenceTests {
+    private static let gone = PlayedNode.Reply.text(.gone, #"{"error":"","code":"gone"}"#)
+
+    private func expectEndAfterError<Elements: AsyncSequence>(_ elements: Elements) async throws {
+        var iterator = elements.makeAsyncIterator()
+        await #expect(throws: VikError.self) { _ = try await iterator.next() }
+        let isOver = try await iterator.next() == nil
+        #expect(isOver)
+    }
+
+    @Test func iteratorsReturnNilAfterThrowing() async throws {
+        let node = try PlayedNode { _, _ in Self.gone }
+        let db = VikClient([node.url])
+        try await expectEndAfterError(db.scan())
+        try await expectEndAfterError(db.scan().pages)
+        try await expectEndAfterError(db.watch(key: "a"))
+        try await expectEndAfterError(db.watch(key: "a").events())
+        #expect(node.targets.count == 4)
+    }
+
+    /// As after `vikdb recover`, which leaves one node.
+    @Test(arguments: [true, false]) func watchFailsWithGoneEvenIfOtherEndpointsAreDown(triesAll: Bool) async throws {
+        let node = try PlayedNode { _, number in
+            number == 0 ? .text(.ok, #"{"type":"created","id":5,"cluster":"a"}"# + "\n") : Self.gone
+        }
+        var configuration = VikClient.Configuration()
+        configuration.triesEveryEndpoint = triesAll
+        let urls = [node.url, "http://127.0.0.1:\(Ports.take())"]
+        let db = VikClient(urls, timeout: .milliseconds(300), configuration: configuration)
+        let error = await #expect(throws: VikError.self) { for try await _ in db.watch(key: "a") {} }
+        #expect(error?.code == .gone)
+    }
+
+    @Test func aRunningWatchOutlastsAProxysErrors() async throws {
+        let node = try PlayedNode { _, number in
+            number == 1 ? .text(.notFound, "<html>") : .text(.ok, #"{"type":"progress","id":\#(number)}"# + "\n")
+        }
+        let events: [VikClient.Event] = try await VikClient([node.url]).watch(key: "a").events().prefix(2)
+            .reduce(into: []) { $0.append($1) }
+        #expect(events == [0, 2].map { .progress(.init(version: $0)) })
+    }
+
+    private static let items = #"{"key":"YQ==","value":"/w==","version":7,"expires_in":3},{"key":"Yg==","value":"","#
+    private static let compact = #"{"success":true,"items":[\#(items)"version":8,"lease":5}],"index":9}"#
+
+    @Test(arguments: [
+        compact, compact.replacing(",", with: ", "), compact.replacing("/", with: "\\/"),
+        compact.replacing(#""lease""#, with: #""new":{"a":["}"]},"lease""#),
+    ])
+    func pageDecodesTheSameInAnyJSONFormatting(page: String) async throws {
+        let node = try PlayedNode { _, _ in .text(.ok, page) }
+        let entries: [VikClient.Entry] = try await VikClient([node.url]).scan().reduce(into: []) { $0.append($1) }
+        #expect(
+            entries == [
+                VikClient.Entry(key: "a", value: VikBytes([0xFF]), version: 7, expiresIn: .seconds(3)),
+                VikClient.Entry(key: "b", value: "", version: 8, lease: .init(id: 5)),
+            ])
+    }
+
+    @Test func aTruncatedOrForeignPageIsAnError() async throws {
+        let pages =
+            Self.compact.indices.map { String(Self.compact[..<$0]) }
+            + ["{}", "<html>", #"{"items":[{"key":"YQ=="}]}"#, Self.compact.replacing("5}", with: "}")]
+        let node = try PlayedNode { _, number in .text(.ok, pages[number]) }
+        let db = VikClient([node.url])
+        for page in pages {
+            let error = await #expect(throws: VikError.self, "\(page)") { for try await _ in db.scan() {} }
+            #expect(error?.code == .unexpectedResponse)
+        }
+    }
+}

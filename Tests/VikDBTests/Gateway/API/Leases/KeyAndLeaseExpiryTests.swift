@@ -1,0 +1,157 @@
+import Foundation
+import Testing
+import VikDB
+import VikTestSupport
+
+/// Expiring keys and leases, on a complete node.
+@Suite(.ownThreads) struct KeyAndLeaseExpiryTests {
+    private static func seconds(_ body: () throws -> Void) rethrows -> Double {
+        let start = MonotonicClock.nanoseconds
+        try body()
+        return Double(MonotonicClock.nanoseconds - start) / 1e9
+    }
+
+    /// Waits until there is no such key.
+    private static func waitForEnd(of key: String, _ node: WatchedNode) throws {
+        try poll(within: 10, for: "the expiry of \(key)") {
+            node.client().request("GET", "/raw/\(key)")?.status == 404 ? () : nil
+        }
+    }
+
+    @Test func keyExpiresAfterItsTTL() throws {
+        try withNode { node in
+            let watch = node.watch("?prefix=k")
+            _ = try watch.begin()
+            let time = try Self.seconds {
+                try node.write("PUT", "/kv/a2V5", #"{"value":"MQ==","ttl":1.2}"#)
+                let value = try #require(node.client().request("GET", "/kv/a2V5"))
+                #expect(value.text.contains(#","expires_in":2,"#), "\(value.text)")
+                let page = try #require(node.client().request("GET", "/kv/range"))
+                #expect(page.text.contains(#","expires_in":2}"#), "\(page.text)")
+                #expect(node.client().request("GET", "/raw/key")?.headers["vik-expires-in"] == "2")
+                try Self.waitForEnd(of: "key", node)
+            }
+            #expect(1.2...5 ~= time)
+            #expect(
+                watch.lines(2).last?.hasSuffix(#""changes":[{"op":"delete","key":"a2V5","reason":"expired"}]}"#) == true
+            )
+        }
+    }
+
+    @Test func putReplacesTheExpiryUnlessKeepTTLIsSet() throws {
+        try withNode { node in
+            for key in ["a", "b", "c", "d"] { try node.write("PUT", "/raw/\(key)?ttl=1", "1") }
+            try node.write("PUT", "/raw/a", "2")
+            try node.write("PUT", "/raw/b?keep_ttl=true", "2")
+            try node.write("PUT", "/raw/c?ttl=100", "2")
+            // Its condition holds, and it sets no expiry.
+            try node.write(
+                "POST", "/kv/txn",
+                #"{"if":[{"key":"ZA==","target":"exists","value":true}],"then":[{"op":"put","key":"ZA==","value":"Mg=="}]}"#
+            )
+            try Self.waitForEnd(of: "b", node)
+            usleep(100_000)
+            let page = try #require(node.client().request("GET", "/kv/range?keys_only=true"))
+            #expect(page.text.components(separatedBy: "\"key\"").count == 4, "\(page.text)")
+            #expect(page.text.components(separatedBy: "expires_in").count == 2, "\(page.text)")
+        }
+    }
+
+    /// Many expire at once, and none is missed.
+    @Test func thousandsOfKeysWithTheSameTTLAllExpire() throws {
+        try withNode { node in
+            for part in 0..<6 {
+                let keys = (0..<1_000).map { Data("\(part)/\($0)".utf8).base64EncodedString() }
+                let body =
+                    #"{"keys":["\#(keys.joined(separator: "\",\""))"],"values":["#
+                    + Array(repeating: "\"\"", count: 1_000).joined(separator: ",") + #"],"ttl":1}"#
+                try node.write("POST", "/kv/batch", body)
+            }
+            try poll(within: 10, for: "the expiry of all keys") { Self.isEmpty(node) ? () : nil }
+        }
+    }
+
+    private static func isEmpty(_ node: WatchedNode) -> Bool {
+        node.client().request("GET", "/kv/range?count_only=true")?.text.contains("\"count\":0,") ?? false
+    }
+
+    @Test func leaseExpiresUnlessItIsRenewed() throws {
+        try withNode { node in
+            let grant = try #require(node.client().request("POST", "/lease", #"{"ttl":1}"#))
+            let id = try #require(grant.text.firstMatch(of: /"id":([0-9]+)/)?.1)
+            #expect(grant.text == #"{"success":true,"id":\#(id),"ttl":1,"renew_in":0.333}"#)
+            let watch = node.watch("?key=lock")
+            _ = try watch.begin()
+            try node.write("PUT", "/raw/lock?lease=\(id)", "me")
+            #expect(node.client().request("GET", "/raw/lock")?.headers["vik-lease"] == "\(id)")
+            // The second client learns who holds it.
+            let refused = node.client().request("PUT", "/raw/lock", "you", headers: ["If-None-Match: *"])
+            #expect(refused?.status == 412)
+            #expect(refused?.text.contains(#""lease":\#(id)"#) == true, "\(refused?.text ?? "")")
+            for _ in 0..<10 {
+                usleep(200_000)
+                let renewal = node.client().request("POST", "/lease/renew", #"{"ids":[\#(id),1]}"#)
+                #expect(renewal?.text == #"{"success":true,"renewed":[\#(id)],"gone":[1],"renew_in":0.333}"#)
+            }
+            let state = try #require(node.client().request("GET", "/lease/\(id)"))
+            #expect(state.text.hasPrefix(#"{"success":true,"id":\#(id),"ttl":1,"expires_in":1,"keys":["bG9jaw=="],"#))
+            #expect(try Self.seconds { try Self.waitForEnd(of: "lock", node) } > 0.9)
+            #expect(watch.lines(2).last?.contains(#""reason":"lease""#) == true)
+            #expect(node.client().request("GET", "/lease")?.text.hasPrefix(#"{"success":true,"leases":[],"#) == true)
+            let late = node.client().request("PUT", "/raw/lock?lease=\(id)", "me")
+            #expect(late?.status == 404)
+            #expect(late?.text.contains("lease_not_found") == true)
+            #expect(node.client().request("GET", "/raw/lock")?.status == 404)
+        }
+    }
+
+    @Test func revokingALeaseDeletesOnlyTheKeysStillAttached() throws {
+        try withNode { node in
+            let grants = (0..<3).compactMap { _ in node.client().request("POST", "/lease", #"{"ttl":600}"#)?.text }
+            let ids = grants.compactMap { $0.firstMatch(of: /"id":([0-9]+)/)?.1 }
+            try #require(ids.count == 3)
+            for key in ["a", "b", "c"] { try node.write("PUT", "/raw/\(key)?lease=\(ids[0])", "1") }
+            // One key moves to another lease, and one is detached.
+            try node.write("PUT", "/raw/b?lease=\(ids[1])", "1")
+            try node.write("PUT", "/raw/c", "1")
+            let first = try #require(node.client().request("GET", "/lease?limit=2"))
+            let next = try #require(first.text.firstMatch(of: /"next_path":"([^"]+)"/)?.1)
+            #expect(
+                node.client().request("GET", "\(next)")?.text.contains(#""leases":[{"id":\#(ids[2]),"ttl":600,"#)
+                    == true)
+            let end = node.client().request("DELETE", "/lease/\(ids[0])")
+            #expect(end?.text.hasPrefix(#"{"success":true,"deleted":1,"version":"#) == true, "\(end?.text ?? "")")
+            #expect(node.client().request("DELETE", "/lease/\(ids[0])")?.status == 404)
+            let left = ["a", "b", "c"].map { node.client().request("GET", "/raw/\($0)")?.status }
+            #expect(left == [404, 200, 200])
+        }
+    }
+
+    @Test(arguments: [
+        ("PUT", "/kv/YQ==", #"{"value":"MQ==","ttl":0}"#, "\"ttl\" is not a number of seconds"),
+        ("PUT", "/kv/YQ==", #"{"value":"MQ==","ttl":-1}"#, "\"ttl\" is not a number of seconds"),
+        ("PUT", "/kv/YQ==", #"{"value":"MQ==","ttl":"60"}"#, "\"ttl\" is not a number of seconds"),
+        ("PUT", "/kv/YQ==", #"{"value":"MQ==","ttl":999999999999999999999}"#, "\"ttl\" is not a number of seconds"),
+        ("PUT", "/kv/YQ==", #"{"value":"MQ==","ttl":60,"lease":7}"#, "are mutually exclusive"),
+        ("PUT", "/kv/YQ==", #"{"value":"MQ==","ttl":18446744073709551.999}"#, "\"ttl\" is not a number of seconds"),
+        ("PUT", "/raw/a?ttl=1.500h", "1", "\"ttl\" is not a number of seconds"),
+        ("PUT", "/raw/a?ttl=60s", "1", "\"ttl\" is not a number of seconds"),
+        ("PUT", "/raw/a?ttl=.5", "1", "\"ttl\" is not a number of seconds"),
+        ("PUT", "/raw/a?ttl=60&keep_ttl=true", "1", "are mutually exclusive"),
+        ("PUT", "/raw/a?lease=0", "1", "\"lease\" is not the \"id\""),
+        ("PUT", "/raw/a?tttl=60", "1", "unknown parameter \"tttl\""),
+        ("POST", "/lease", "{}", "\"ttl\" is missing"),
+        ("POST", "/lease/renew", #"{"ids":[]}"#, "\"ids\" is missing or empty"),
+        ("POST", "/lease/renew", #"{"ids":["7"]}"#, "\"ids\"[0] is not the \"id\""),
+        ("DELETE", "/lease/seven", "", "not a valid lease \"id\""),
+    ])
+    func invalidTTLsAndLeaseIDsAreRejected(_ method: String, _ target: String, _ body: String, _ message: String) throws
+    {
+        try withNode { node in
+            let answer = try #require(node.client().request(method, target, body.isEmpty ? nil : body))
+            let text = answer.text.replacing("\\\"", with: "\"")
+            #expect(answer.status == 400 && text.contains(message) && text.contains("not_applied"), "\(text)")
+            #expect(Self.isEmpty(node))
+        }
+    }
+}

@@ -1,0 +1,86 @@
+import Testing
+import VikDB
+import VikTestSupport
+import VikWire
+
+/// A few requests can cause a lot of work. Both the cost of applying them and the memory they hold must be bounded.
+@Suite struct ExpensiveRequestTests {
+    private static let transaction = Proposal(Transaction(then: [.put(key: [1], value: [1])]))
+
+    /// The apply lane stays busy until the test releases it.
+    private static func busyNode() throws -> ShellHarness {
+        let node = try ShellHarness(members: 3, options: NodeOptions())
+        node.elect()
+        _ = node.put([1])
+        node.run(.log)
+        node.step(.appendReply(AppendReply(term: node.core.term, outcome: .matched(node.core.lastIndex))), from: 2)
+        return node
+    }
+
+    private static func wait(_ ticks: Int, _ node: ShellHarness) {
+        for _ in 0..<ticks {
+            node.tick(running: [.log, .read])
+            for number in [2, 3] {
+                node.step(
+                    .heartbeatReply(HeartbeatReply(term: node.core.term, round: 0, verified: node.core.lastIndex)),
+                    from: number)
+            }
+        }
+    }
+
+    /// Transactions, which may be the cause, are rejected long before other writes.
+    @Test func applyBacklogRejectsTransactionsBeforePlainWrites() throws {
+        let node = try Self.busyNode()
+        Self.wait(40, node)
+        let early = [node.propose(Self.transaction), node.put([2])]
+        Self.wait(70, node)
+        let refused = node.propose(Self.transaction)
+        let plain = node.put([3])
+        Self.wait(200, node)
+        let late = node.put([4])
+        node.run(.log)
+        #expect(node.refusal(of: refused) == .overloaded && node.refusal(of: late) == .overloaded)
+        node.acknowledge(from: 2)
+        #expect((early + [plain]).allSatisfy { node.isWritten($0) })
+        // At once, not after the next tick.
+        let next = [node.propose(Self.transaction), node.put([5])]
+        node.run(.log)
+        node.acknowledge(from: 2)
+        #expect(next.allSatisfy { node.isWritten($0) })
+    }
+
+    /// The memtables of pinned states count the same as the engine's own.
+    @Test func oldestPinnedStatesAreEvictedAtTheMemtableLimit() throws {
+        var engineOptions = EngineOptions()
+        engineOptions.memtableMaxBytes = 1 << 20
+        let node = try ShellHarness(engineOptions: engineOptions)
+        func write(_ bytes: Int) {
+            for _ in 0..<bytes / 50_000 {
+                let write = node.put([UInt8](repeating: 7, count: 50_000), key: "\(UInt64.random(in: 0 ... .max))")
+                node.run(.log, .apply, .background)
+                #expect(node.isWritten(write))
+            }
+        }
+        func page(_ pin: Pin, from start: [UInt8] = []) -> RangePage? {
+            let query = RangeQuery(start: start, end: [], limit: 1, maxBytes: 1 << 20, content: .keys)
+            let read = node.read(.pinned(pin, query))
+            node.run(.log, .read)
+            guard case .served(.page(let page), _)? = node.outcome(of: read) else { return nil }
+            return page
+        }
+        var pages: [RangePage] = []
+        for _ in 0..<4 {
+            write(900_000)
+            pages.append(try #require(page(.new)))
+            node.tick(2)
+        }
+        #expect(node.metrics.pinnedStates < 4 && node.metrics.pinnedStates > 0)
+        // The newest is still there, with the same contents.
+        let newest = pages[3]
+        #expect(page(.kept(try #require(newest.pin)), from: try #require(newest.next))?.items.count == 1)
+        #expect(page(.kept(try #require(pages[0].pin)), from: try #require(pages[0].next)) == nil)
+        // The table disk hangs, and no work piles up behind it.
+        node.tick(10, running: [.log, .apply])
+        #expect(node.waitingJobs(.read) < 5)
+    }
+}

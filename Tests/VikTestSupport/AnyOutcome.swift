@@ -1,0 +1,70 @@
+import NIOCore
+import VikDB
+import VikWire
+
+/// The outcome of a request of any kind, for tests that keep all their requests in one table.
+package enum AnyOutcome: Sendable {
+    case written(version: LogIndex, result: CommandResult)
+    case notApplied(Refusal)
+    case unknown(UnknownReason)
+    case served(QueryResult, index: LogIndex)
+    case notServed(Refusal)
+    case changed(index: LogIndex)
+    /// Also stands for a missing report.
+    case notChanged(AdminRefusal)
+    case report(ByteBuffer)
+    case part(BackupPart, index: LogIndex)
+}
+
+/// Receives the replies to requests of all kinds. Thread-safe.
+package struct AnySink: Sendable {
+    private let writes: ReplySink<WriteOutcome>
+    private let reads: ReplySink<ReadOutcome>
+    private let changes: ReplySink<AdminOutcome>
+    private let reports: ReplySink<ReportOutcome>
+    private let backups: ReplySink<BackupOutcome>
+
+    package init(_ receive: @escaping @Sendable (Reply<AnyOutcome>) -> Void) {
+        func sink<Outcome>(_ convert: @escaping @Sendable (Outcome) -> AnyOutcome) -> ReplySink<Outcome> {
+            ReplySink { for reply in $0 { receive(Reply(token: reply.token, outcome: convert(reply.outcome))) } }
+        }
+        writes = sink {
+            switch $0 {
+            case .written(let version, let result): .written(version: version, result: result)
+            case .notApplied(let refusal): .notApplied(refusal)
+            case .unknown(let reason): .unknown(reason)
+            }
+        }
+        reads = sink {
+            switch $0 {
+            case .served(let result, let index): .served(result, index: index)
+            case .notServed(let refusal): .notServed(refusal)
+            }
+        }
+        changes = sink {
+            switch $0 {
+            case .changed(let index): .changed(index: index)
+            case .notChanged(let refusal): .notChanged(refusal)
+            case .unknown(let reason): .unknown(reason)
+            }
+        }
+        reports = sink {
+            switch $0 {
+            case .report(let text): .report(text)
+            case .noReport(let refusal): .notChanged(refusal)
+            }
+        }
+        backups = sink {
+            switch $0 {
+            case .part(let part, let index): .part(part, index: index)
+            case .notServed(let refusal): .notServed(refusal)
+            }
+        }
+    }
+
+    package func caller(_ token: UInt64) -> Caller<WriteOutcome> { Caller(writes, token: token) }
+    package func caller(_ token: UInt64) -> Caller<ReadOutcome> { Caller(reads, token: token) }
+    package func caller(_ token: UInt64) -> Caller<AdminOutcome> { Caller(changes, token: token) }
+    package func caller(_ token: UInt64) -> Caller<ReportOutcome> { Caller(reports, token: token) }
+    package func caller(_ token: UInt64) -> Caller<BackupOutcome> { Caller(backups, token: token) }
+}

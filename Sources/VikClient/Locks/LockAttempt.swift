@@ -82,7 +82,7 @@ final class LockAttempt: Sendable {
 
     private func reportHolder() async {
         guard let whenHeld = options.whenHeld, !hasReportedHolder.load(ordering: .relaxed),
-            let holder = try? await client.get(key)
+            let holder = try? await client.withTimeout(Self.maxAttempt).get(key)
         else { return }
         hasReportedHolder.store(true, ordering: .relaxed)
         whenHeld(holder)

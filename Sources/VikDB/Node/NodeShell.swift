@@ -378,7 +378,8 @@ package final class NodeShell {
         let isLeaderNamed = leaderHello != nil
         if status.isNewLeader(core.leader, isKnown: isLeaderNamed) { objections = MemberObjections() }
         let state = ElectionLog.State(
-            role: core.role, term: core.term, leader: core.leader, isTransferring: core.isTransferringLeadership)
+            role: core.role, term: core.term, leader: core.leader, isTransferring: core.isTransferringLeadership,
+            isMember: core.storeState == .entries && !core.isRemoved)
         elections?.observe(state, isLeaderNamed: isLeaderNamed, now: now) {
             if core.configuration?.member(identity.member.id)?.role != .voter {
                 return "this node is no longer a voter"

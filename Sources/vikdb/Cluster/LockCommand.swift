@@ -29,7 +29,8 @@ struct LockCommand: RemoteCommand {
             each holder of the lock. A resource that rejects older tokens is safe even if the whole machine pauses.
 
             The exit status is the command's own, 2 if another client holds the lock, or 4 if the lock was lost or no \
-            node responds. Once one has responded, waiting outlasts outages.
+            node responds. Once one has responded, waiting outlasts outages. Other errors have the statuses \
+            that vikdb -help lists.
             """)
 
     @Argument(help: "The key to use as the lock.")

@@ -12,6 +12,7 @@ final class SupervisedCommand: Sendable {
     /// Whether this process can have children that are not the command's: PID 1 adopts all orphans, and a shell that
     /// runs `exec vikdb lock` hands down its background jobs.
     private let hasOtherChildren: Bool
+    private let earlierChildren: Set<pid_t>
     private let settings: [Data]
 
     init(
@@ -28,6 +29,7 @@ final class SupervisedCommand: Sendable {
         vik_become_subreaper()
         var child = siginfo_t()
         hasOtherChildren = getpid() == 1 || waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) == 0
+        earlierChildren = hasOtherChildren ? Set(ProcessTree().members.map(\.id)) : []
         settings = variables.map { Data("\($0)=".utf8) + $1 }
 
         let terminal = open("/dev/tty", O_RDWR | O_NOCTTY | O_CLOEXEC)
@@ -64,8 +66,10 @@ final class SupervisedCommand: Sendable {
 
     private func belongsToCommand(_ child: pid_t) -> Bool {
         guard hasOtherChildren else { return true }
+        guard !earlierChildren.contains(child) else { return false }
+        // An orphan is spared only if its environment shows that it is someone else's.
         let environment = FileManager.default.contents(atPath: "/proc/\(child)/environ")?.split(separator: 0) ?? []
-        return settings.allSatisfy(environment.contains)
+        return settings.allSatisfy(environment.contains) || !environment.contains { $0.starts(with: "PATH=".utf8) }
     }
 
     private func block(_ tick: () -> Void) -> SupervisorLink.Report {

@@ -4,8 +4,8 @@ enum Suggestion {
     private static let synonyms = [
         "set": "put", "del": "delete", "rm": "delete", "ls": "scan", "list": "scan", "keys": "scan", "range": "scan",
         "start": "run", "serve": "run", "server": "run", "leader": "status", "join": "add", "port": "addr",
-        "listen": "addr", "host": "addr", "name": "node-id", "id": "node-id", "peers": "cluster", "data": "wal-path",
-        "data-dir": "wal-path", "v": "version",
+        "listen": "addr", "host": "addr", "name": "node-id", "id": "node-id", "peers": "cluster", "data": "data-dir",
+        "v": "version",
     ]
 
     /// - Parameter mark: the prefix of such names, such as a dash.

@@ -40,7 +40,8 @@ struct RestoreCommand: Subcommand {
         guard let cluster, cluster.count > 1 else { return }
         guard directories.walPath.contains("%"), directories.sstableDir.contains("%") else {
             throw ValidationError(
-                "-wal-path and -sstable-dir need a \"%\", which stands for the node's position in -cluster")
+                "-wal-path and -sstable-dir need a \"%\", which stands for the node's position in -cluster; or put one "
+                    + "in -data-dir")
         }
     }
 

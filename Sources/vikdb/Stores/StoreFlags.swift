@@ -2,8 +2,13 @@ import ArgumentParser
 import VikDB
 import VikWire
 
-/// The directories of a stopped node's store, when they are given separately.
+/// The directories of a stopped node's store, when they are given by the node's own flags.
 struct StoreFlags: ParsableArguments {
+    @Option(
+        name: .both("data-dir"), help: .value("directory", "Directory that holds wal and sstables."),
+        completion: .directory, transform: FlagValues.directory)
+    var dataDir: String?
+
     @Option(
         name: .both("wal-path"), help: .value("directory", "Directory of the replicated log."),
         completion: .directory, transform: FlagValues.directory)
@@ -14,9 +19,10 @@ struct StoreFlags: ParsableArguments {
         completion: .directory, transform: FlagValues.directory)
     var sstableDir: String?
 
-    /// Nil if neither flag is given.
+    /// Nil if no flag is given.
     var store: StoreDirectories? {
-        walPath == nil && sstableDir == nil ? nil : StoreDirectories(log: walPath, tables: sstableDir)
+        let (log, tables) = (walPath ?? dataDir.map { $0 + "/wal" }, sstableDir ?? dataDir.map { $0 + "/sstables" })
+        return log == nil && tables == nil ? nil : StoreDirectories(log: log, tables: tables)
     }
 }
 

@@ -1,5 +1,6 @@
 import Testing
 import VikDB
+import VikTestSupport
 import VikWire
 
 /// What happens to the log indexes that a leader assigned to its clients before it lost leadership.

@@ -1,5 +1,6 @@
 import Testing
 import VikDB
+import VikTestSupport
 import VikWire
 
 /// How the shell responds while one of its stages lags.

@@ -1,7 +1,7 @@
 import NIOCore
 import VikWire
 
-/// The logic of one request. A handler is created from the target. Given the body, it returns the first ``RequestStep``.
+/// The logic of one request. A handler is created from the target. Given the body, it returns a ``RequestStep``.
 ///
 /// Handlers do no I/O and no access control: ``Endpoint`` defines the rules, and ``ClientRequest`` enforces them.
 protocol RequestHandler {

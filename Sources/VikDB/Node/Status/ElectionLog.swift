@@ -13,6 +13,8 @@ struct ElectionLog {
         var term: Term = 0
         var leader: MemberID?
         var isTransferring = false
+        /// False before the cluster is founded or joined, and after this node is removed.
+        var isMember = false
     }
 
     /// Campaigns that are logged while there is no leader. A split vote or two is part of a normal failover.
@@ -24,8 +26,12 @@ struct ElectionLog {
     private var last = State()
     /// The leader and term that were last logged.
     private var followed: (leader: MemberID, term: Term)?
-    /// The tick since which this node has wanted an election; nil while there is a leader.
+    /// The tick since which this member has had no leader; nil while it has one.
     private var leaderlessSince: UInt64?
+    /// Whether a line has said that there is no leader, so that the next one must be logged even if it is the same.
+    private var isVacancyLogged = false
+    /// A lossy link causes one failed pre-vote after another, in the same term.
+    private var termOfLoggedPreVote: Term?
     private var campaigns = 0
     private var reminder: Reminder
     /// Ticks without a leader before the first warning.
@@ -45,20 +51,27 @@ struct ElectionLog {
     mutating func observe(_ state: State, isLeaderNamed: Bool, now: UInt64, whyNotLeading: () -> String) {
         if state != last {
             if last.role == .leader, state.role != .leader { steppedDown(state, whyNotLeading) }
-            if state.role != last.role || state.term != last.term { noteRole(state, now: now) }
+            if state.role != last.role || state.term != last.term { noteRole(state) }
             last = state
         }
-        if let leader = state.leader {
-            guard isLeaderNamed, followed?.leader != leader || followed?.term != state.term || leaderlessSince != nil
-            else { return }
-            if state.role != .leader { log("following the leader", state, ["leader": name(of: leader)]) }
-            (followed, leaderlessSince, campaigns) = ((leader, state.term), nil, 0)
-            _ = reminder.isDue(nil, at: now)
-        } else if let since = leaderlessSince, now - since >= patience, reminder.isDue("", at: now) {
-            logger.warning(
-                "no leader has been elected: check that a majority of the voters is running and connected",
-                metadata: ["term": "\(state.term)", "seconds": "\((now - since) * tickMilliseconds / 1_000)"])
+        guard let leader = state.leader else { return noteVacancy(state, now: now) }
+        (leaderlessSince, campaigns) = (nil, 0)
+        guard isLeaderNamed, isVacancyLogged || followed?.leader != leader || followed?.term != state.term else {
+            return
         }
+        if state.role != .leader { log("following the leader", state, ["leader": name(of: leader)]) }
+        (followed, isVacancyLogged) = ((leader, state.term), false)
+        _ = reminder.isDue(nil, at: now)
+    }
+
+    /// Also for a node that does not campaign: a learner, or one that is not connected to a majority.
+    private mutating func noteVacancy(_ state: State, now: UInt64) {
+        leaderlessSince = state.isMember ? leaderlessSince ?? now : nil
+        guard let since = leaderlessSince, now - since >= patience, reminder.isDue("", at: now) else { return }
+        isVacancyLogged = true
+        logger.warning(
+            "no leader has been elected: check that a majority of the voters is running and connected",
+            metadata: ["term": "\(state.term)", "seconds": "\((now - since) * tickMilliseconds / 1_000)"])
     }
 
     private func steppedDown(_ state: State, _ whyNotLeading: () -> String) {
@@ -68,10 +81,10 @@ struct ElectionLog {
         log("stepped down: \(cause)", last)
     }
 
-    private mutating func noteRole(_ state: State, now: UInt64) {
+    private mutating func noteRole(_ state: State) {
         switch state.role {
-        case .preCandidate where leaderlessSince == nil:
-            leaderlessSince = now
+        case .preCandidate where !isVacancyLogged && termOfLoggedPreVote != state.term:
+            (isVacancyLogged, termOfLoggedPreVote) = (true, state.term)
             if let leader = last.leader {
                 log("starting an election: the leader has gone silent", state, ["leader": name(of: leader)])
             } else {

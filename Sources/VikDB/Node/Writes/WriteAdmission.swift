@@ -1,3 +1,4 @@
+import NIOCore
 import VikWire
 
 /// Decides whether the node has room for a write: on its disk, in its queues and in the engine. Holds the writes that

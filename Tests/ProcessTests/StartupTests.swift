@@ -11,7 +11,7 @@ extension ProcessTests {
             (["-no-such-flag"], "-no-such-flag"),
             (["stray"], "stray"),
             (["-addr", "nonsense"], "-addr"),
-            (["-memtable-max-size", "65535"], "65536"),
+            (["-memtable-max-size", "65535"], "64KiB"),
             (["-heartbeat", "55"], "steps of 10"),
             (["-election-timeout", "60-90"], "-heartbeat"),
             (["-read-consistency", "eventual"], "linearizable"),

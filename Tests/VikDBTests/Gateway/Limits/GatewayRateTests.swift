@@ -148,7 +148,7 @@ import VikWire
                 #expect(client.isClosed)
                 #expect(client.response() == nil)
             }
-            let lines = log.warnings.filter { $0.contains("cut off before it had its answer") }
+            let lines = log.warnings.filter { $0.contains("disconnected a slow client") }
             #expect(lines.count == 1 && lines[0].contains("16384 bytes a second"), "\(log.warnings)")
         }
     }

@@ -50,7 +50,9 @@ extension NodeShell {
     func beginTransfer(to target: MemberID? = nil) -> Bool {
         let hasSpace = disk.hasRoomForDeletes(isEngineStalled: false)
         if core.isLeader, hasSpace, time.hasUnloggedTime(in: core.term) { proposeClockEntry() }
-        return core.transferLeadership(to: target)
+        guard core.transferLeadership(to: target) else { return false }
+        elections?.noteTransfer()
+        return true
     }
 
     /// - Parameter isServing: nil if unchanged.

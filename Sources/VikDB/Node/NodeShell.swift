@@ -63,7 +63,7 @@ package final class NodeShell {
 
     var status: StatusReporter
     /// Nil for a standalone node, whose elections are a formality.
-    private var elections: ElectionLog?
+    var elections: ElectionLog?
     var catchingUp = CatchingUp()
 
     enum Phase: Equatable {
@@ -377,6 +377,7 @@ package final class NodeShell {
     private func noteLeader() {
         let isLeaderNamed = leaderHello != nil
         if status.isNewLeader(core.leader, isKnown: isLeaderNamed) { objections = MemberObjections() }
+        guard elections?.isDue(term: core.term, leader: core.leader, now: now) == true else { return }
         let state = ElectionLog.State(
             role: core.role, term: core.term, leader: core.leader, isTransferring: core.isTransferringLeadership,
             isMember: core.storeState == .entries && !core.isRemoved)

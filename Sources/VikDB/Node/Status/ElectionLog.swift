@@ -24,6 +24,7 @@ struct ElectionLog {
     private let members: MemberDirectory
     private let tickMilliseconds: UInt64
     private var last = State()
+    private var observedAt: UInt64 = 0
     /// The leader and term that were last logged.
     private var followed: (leader: MemberID, term: Term)?
     /// The tick since which this member has had no leader; nil while it has one.
@@ -45,10 +46,20 @@ struct ElectionLog {
         reminder = Reminder(first: options.reminderTicks, longest: options.maxReminderTicks)
     }
 
+    /// Collecting the state is too expensive for every loop iteration. A role changes only on a tick, or together with
+    /// the term or the leader.
+    func isDue(term: Term, leader: MemberID?, now: UInt64) -> Bool {
+        now != observedAt || term != last.term || leader != last.leader
+    }
+
+    /// A transfer can be over before the next tick.
+    mutating func noteTransfer() { last.isTransferring = true }
+
     /// - Parameters:
     ///   - isLeaderNamed: whether the leader's name is known. Until then it is not logged.
     ///   - whyNotLeading: why this node would step down of its own accord.
     mutating func observe(_ state: State, isLeaderNamed: Bool, now: UInt64, whyNotLeading: () -> String) {
+        observedAt = now
         if state != last {
             if last.role == .leader, state.role != .leader { steppedDown(state, whyNotLeading) }
             if state.role != last.role || state.term != last.term { noteRole(state) }

@@ -76,13 +76,13 @@ extension VikClient {
                     client.patience.isStrict = patience.isStrict
                 }
                 let keeper = try await LeaseKeeper(client, ttl: options.ttl)
-                local.reachedCluster()
+                local.markClusterReached()
                 return try await keeper.hold(orThrow: .lockLost) { try await attempt.run(body, keeper) }
             } catch let error as VikError where !attempt.hasStarted {
                 // An outage while waiting may cost the lease, but does not end the wait.
                 let hasLostLease = [.lockLost, .leaseNotFound].contains(error.code)
                 guard hasLostLease || error.isTemporary else { throw error }
-                if error.origin == .node { local.reachedCluster() }
+                if error.origin == .node { local.markClusterReached() }
                 guard local.hasReachedCluster, !attempt.isLate else {
                     throw hasLostLease ? VikError(.unavailable, "lost contact with the cluster while waiting") : error
                 }

@@ -30,7 +30,7 @@ extension MessageType {
     /// The kind of connection that carries frames of this type; nil for those sent before that is agreed.
     package var channel: PeerChannel? {
         switch self {
-        case .append, .forwardedWrite, .forwardedReply, .memberQuestion, .memberAnswer: .bulk
+        case .append, .forwardedWrite, .forwardedReply, .peerRequest, .peerReply: .bulk
         case .voteRequest, .voteReply, .appendReply, .heartbeat, .heartbeatReply, .readIndexRequest, .readIndexReply,
             .snapshotReply, .timeoutNow, .storeVerdict:
             .control
@@ -62,8 +62,8 @@ extension MessageType {
         case .storeVerdict: 25...25
         case .forwardedWrite: ForwardedWrite.bodyBytes
         case .forwardedReply: ForwardedReply.bodyBytes
-        case .memberQuestion: PeerRequest.bodyBytes
-        case .memberAnswer: PeerReply.bodyBytes
+        case .peerRequest: PeerRequest.bodyBytes
+        case .peerReply: PeerReply.bodyBytes
         case .authenticationChallenge: AuthenticationChallenge.bodyBytes...AuthenticationChallenge.bodyBytes
         case .authenticationReply: AuthenticationReply.bodyBytes...AuthenticationReply.bodyBytes
         case .authenticationProof: AuthenticationProof.bodyBytes...AuthenticationProof.bodyBytes

@@ -172,8 +172,8 @@ package enum Message: Equatable, Sendable {
     case storeVerdict(StoreVerdict)
     case forwardedWrite(ForwardedWrite)
     case forwardedReply(ForwardedReply)
-    case memberQuestion(PeerRequest)
-    case memberAnswer(PeerReply)
+    case peerRequest(PeerRequest)
+    case peerReply(PeerReply)
 
     /// The sender's term; 0 for messages that are not for the Raft core.
     package var term: Term {
@@ -192,7 +192,7 @@ package enum Message: Equatable, Sendable {
         case .snapshotReply(let message): message.term
         case .timeoutNow(let message): message.term
         case .storeVerdict(let message): message.term
-        case .forwardedWrite, .forwardedReply, .memberQuestion, .memberAnswer: 0
+        case .forwardedWrite, .forwardedReply, .peerRequest, .peerReply: 0
         }
     }
 }
@@ -226,6 +226,6 @@ package enum MessageType: UInt8, Sendable, CaseIterable {
     case forwardedWrite = 64
     case forwardedReply = 65
     /// Only sent to members that understand ``HelloFeatures/questions``.
-    case memberQuestion = 66
-    case memberAnswer = 67
+    case peerRequest = 66
+    case peerReply = 67
 }

@@ -21,8 +21,8 @@ extension Message {
         case .storeVerdict: .storeVerdict
         case .forwardedWrite: .forwardedWrite
         case .forwardedReply: .forwardedReply
-        case .memberQuestion: .memberQuestion
-        case .memberAnswer: .memberAnswer
+        case .peerRequest: .peerRequest
+        case .peerReply: .peerReply
         }
     }
 
@@ -65,8 +65,8 @@ extension Message {
         case .storeVerdict(let message): message.writeBody(into: &buffer)
         case .forwardedWrite(let message): message.writeBody(into: &buffer)
         case .forwardedReply(let message): message.writeBody(into: &buffer)
-        case .memberQuestion(let message): message.writeBody(into: &buffer)
-        case .memberAnswer(let message): message.writeBody(into: &buffer)
+        case .peerRequest(let message): message.writeBody(into: &buffer)
+        case .peerReply(let message): message.writeBody(into: &buffer)
         }
     }
 
@@ -93,8 +93,8 @@ extension Message {
         case .storeVerdict: self = .storeVerdict(try StoreVerdict(from: &body))
         case .forwardedWrite: self = .forwardedWrite(try ForwardedWrite(from: &body))
         case .forwardedReply: self = .forwardedReply(try ForwardedReply(from: &body))
-        case .memberQuestion: self = .memberQuestion(try PeerRequest(from: &body))
-        case .memberAnswer: self = .memberAnswer(try PeerReply(from: &body))
+        case .peerRequest: self = .peerRequest(try PeerRequest(from: &body))
+        case .peerReply: self = .peerReply(try PeerReply(from: &body))
         case .hello, .helloReply, .authenticationChallenge, .authenticationReply, .authenticationProof, .joinRequest,
             .joinReply:
             throw .unknown(field: "message type", value: UInt64(frame.type.rawValue))

@@ -56,7 +56,7 @@ package struct PeerRequest: Equatable, Sendable {
 
     init(from body: inout ByteBuffer) throws(WireError) {
         guard let (id, rawKind) = body.readMultipleIntegers(as: (UInt64, UInt8).self) else {
-            throw .truncated("question")
+            throw .truncated("peer request")
         }
         self.id = id
         switch Kind(rawValue: rawKind) {
@@ -67,7 +67,7 @@ package struct PeerRequest: Equatable, Sendable {
             let text = try body.readWireString("address", limit: WireLimits.maxAddressBytes)
             let address = try HostPort.parse(text)
             guard address.description == text else { throw .invalid("a member address is not in canonical form") }
-            guard let flag: UInt8 = body.readInteger() else { throw .truncated("question") }
+            guard let flag: UInt8 = body.readInteger() else { throw .truncated("peer request") }
             guard flag <= 1 else { throw .unknown(field: "role of a new member", value: UInt64(flag)) }
             guard !address.isUnspecified else { throw .invalid("a member has a wildcard address") }
             subject = .change(.setMember(nodeName: nodeName, address: address.description, becomesVoter: flag == 1))
@@ -76,13 +76,13 @@ package struct PeerRequest: Equatable, Sendable {
         case .transferLeadership:
             let nodeName = try body.readWireString("node name", limit: WireLimits.maxNodeNameBytes)
             subject = .change(.transferLeadership(to: nodeName.isEmpty ? nil : nodeName))
-        case nil: throw .unknown(field: "question", value: UInt64(rawKind))
+        case nil: throw .unknown(field: "peer request", value: UInt64(rawKind))
         }
     }
 
     private static func nodeName(from body: inout ByteBuffer) throws(WireError) -> String {
         let nodeName = try body.readWireString("node name", limit: WireLimits.maxNodeNameBytes)
-        guard !nodeName.isEmpty else { throw .invalid("a question about a member without a node name") }
+        guard !nodeName.isEmpty else { throw .invalid("a peer request has an empty node name") }
         return nodeName
     }
 }
@@ -149,14 +149,14 @@ package struct PeerReply: Equatable, Sendable {
 
     init(from body: inout ByteBuffer) throws(WireError) {
         guard let (id, rawKind) = body.readMultipleIntegers(as: (UInt64, UInt8).self) else {
-            throw .truncated("answer to a question")
+            throw .truncated("peer reply")
         }
         self.id = id
         let kind = Kind(rawValue: rawKind)
         switch kind {
         case .text: outcome = .text(body.readSlice(length: body.readableBytes)!)
         case .changed:
-            guard let index: LogIndex = body.readInteger() else { throw .truncated("answer to a question") }
+            guard let index: LogIndex = body.readInteger() else { throw .truncated("peer reply") }
             try checkIndex(index)
             outcome = .changed(index)
         case .unknown: outcome = .unknown
@@ -171,7 +171,7 @@ package struct PeerReply: Equatable, Sendable {
                 default: .notReady(reason)
                 }
             outcome = .notChanged(refusal)
-        case nil: throw .unknown(field: "answer to a question", value: UInt64(rawKind))
+        case nil: throw .unknown(field: "peer reply", value: UInt64(rawKind))
         }
     }
 }

@@ -70,7 +70,7 @@ extension ProcessTests {
         }
 
         /// One command's output is valid input for another.
-        @Test func commandsReadStandardInputAndEachOthersOutput() throws {
+        @Test func putReadsStandardInputAndImportAcceptsScanOutput() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
             let node = single.process

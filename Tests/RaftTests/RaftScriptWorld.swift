@@ -298,7 +298,7 @@ extension Message {
         case .snapshotReply(let reply): "snapshot \(reply.outcome) term \(reply.term)"
         case .timeoutNow(let message): "campaign! term \(message.term)"
         case .storeVerdict(let verdict): "\(verdict.finding) term \(verdict.term)"
-        case .forwardedWrite, .forwardedReply, .memberQuestion, .memberAnswer: "not for the core"
+        case .forwardedWrite, .forwardedReply, .peerRequest, .peerReply: "not for the core"
         }
     }
 }

@@ -66,8 +66,8 @@ package enum ForgedMessages {
             case .leased: wide(0, 9, 18) + [Field(offset: 26, width: 2)]
             case .notApplied, .unknown: wide(0)
             }
-        case .memberQuestion: return wide(0)
-        case .memberAnswer(let answer):
+        case .peerRequest: return wide(0)
+        case .peerReply(let answer):
             if case .changed = answer.outcome { return wide(0, 9) }
             return wide(0)
         case .snapshotOffer: return wide(0, 8, 16, 24, 32)

@@ -126,12 +126,12 @@ enum Samples {
         ),
         (
             "member-question",
-            .memberQuestion(
+            .peerRequest(
                 PeerRequest(
                     id: 0x1122_3344_5566_7788,
                     .change(.setMember(nodeName: "node4", address: "10.0.0.4:8081", becomesVoter: true))))
         ),
-        ("member-answer", .memberAnswer(PeerReply(id: 0x1122_3344_5566_7788, .notChanged(.noSuchMember("node4"))))),
+        ("member-answer", .peerReply(PeerReply(id: 0x1122_3344_5566_7788, .notChanged(.noSuchMember("node4"))))),
         (
             "snapshot-offer",
             .snapshotOffer(

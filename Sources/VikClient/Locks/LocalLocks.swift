@@ -11,10 +11,10 @@ final class LocalLocks: Sendable {
             turnstile = Turnstile(places: 1, dialer)
         }
 
-        /// Once any of its tasks has, they all wait out outages. Until then they fail after the timeout.
+        /// Whether a node has responded to any of its tasks. If so they all wait out outages; if not they time out.
         var hasReachedCluster: Bool { contact.load(ordering: .relaxed) }
 
-        func reachedCluster() { contact.store(true, ordering: .relaxed) }
+        func markClusterReached() { contact.store(true, ordering: .relaxed) }
     }
 
     private let locks = Mutex<[VikBytes: (lock: Lock, tasks: Int)]>([:])

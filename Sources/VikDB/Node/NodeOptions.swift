@@ -58,7 +58,7 @@ package struct NodeOptions: Sendable {
     package var reminderTicks: UInt64 = 6_000
     package var maxReminderTicks: UInt64 = 360_000
     /// The timeout for a status request to another member.
-    package var memberAnswerTicks = 200
+    package var peerReplyTicks = 200
     /// A write that takes at least this long is answered with its ``WriteStages``, for the log.
     package var slowNanoseconds = UInt64.max
     /// How long the first start waits for optional founders. Founders that are running respond sooner.

@@ -10,9 +10,9 @@ extension NodeShell {
             return replies.append(.noReport(.noSuchMember(nodeName)), to: caller)
         }
         if let obstacle = obstacle(toAsking: member) { return replies.append(.noReport(obstacle), to: caller) }
-        let deadline = now + UInt64(min(options.requestWaitTicks, options.memberAnswerTicks))
+        let deadline = now + UInt64(min(options.requestWaitTicks, options.peerReplyTicks))
         if let request = peerRequests.add(subject, to: member, deadline: deadline, caller) {
-            peers.send(.memberQuestion(request), to: member)
+            peers.send(.peerRequest(request), to: member)
         }
     }
 
@@ -27,7 +27,7 @@ extension NodeShell {
             replies.append(.notChanged(obstacle), to: caller)
         } else {
             let deadline = now + UInt64(options.requestWaitTicks)
-            peers.send(.memberQuestion(peerRequests.add(change, to: leader, deadline: deadline, caller)), to: leader)
+            peers.send(.peerRequest(peerRequests.add(change, to: leader, deadline: deadline, caller)), to: leader)
         }
         return true
     }
@@ -65,7 +65,7 @@ extension NodeShell {
                 case .notChanged(let refusal): .notChanged(refusal)
                 case .unknown: .unknown
                 }
-            peers.send(.memberAnswer(PeerReply(id: reply.token, outcome)), to: member)
+            peers.send(.peerReply(PeerReply(id: reply.token, outcome)), to: member)
         }
     }
 }

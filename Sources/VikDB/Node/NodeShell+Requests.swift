@@ -36,7 +36,7 @@ extension NodeShell {
 
     /// Why a follower can do nothing with a write. Once it has caught up, it knows the level as well as the leader.
     private func refusal(atFollower proposal: Proposal, leader: APIAddress) -> Refusal {
-        catchingUp.isOver && !level.allows(proposal) ? .notEnabled : .notLeader(leader: leader)
+        catchingUp.isComplete && !level.allows(proposal) ? .notEnabled : .notLeader(leader: leader)
     }
 
     /// Proposes the admitted writes, forwards them to the leader, or redirects their clients. The writes wait while no

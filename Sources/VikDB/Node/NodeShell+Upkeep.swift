@@ -21,7 +21,7 @@ extension NodeShell {
             if !disk.isFull { events.pressure(status.metrics.pressure) }
         }
         upkeep.run(saving: core.hardState, on: lanes, now: now)
-        catchingUp.isAskDue = core.leader != nil && !core.isLeader
+        catchingUp.needsReadIndex = core.leader != nil && !core.isLeader
     }
 
     /// Tells the core what the log has discarded, and the log what it may discard.

@@ -216,7 +216,7 @@ package final class NodeShell {
             if isTimeDue { keepTime() }
             isTimeDue = false
             catchingUp.follow(core.leader)
-            if core.isLeader, !catchingUp.isOver {
+            if core.isLeader, !catchingUp.isComplete {
                 catchingUp.lead(committed: core.commit, inOwnTerm: core.termOfEntry(at: core.commit) == core.term)
             }
             // A follower learns of a commit from the next append or heartbeat, but watchers should not have to wait for
@@ -225,8 +225,8 @@ package final class NodeShell {
             let awaitsCommit =
                 core.commit < core.lastIndex && isIdle && !core.isLeader && core.leader != nil
                 && reads.queue.awaitsChanges
-            reads.queue.askForIndex(of: &core, isDue: catchingUp.isAskDue, forCommit: awaitsCommit)
-            catchingUp.isAskDue = false
+            reads.queue.askForIndex(of: &core, isDue: catchingUp.needsReadIndex, forCommit: awaitsCommit)
+            catchingUp.needsReadIndex = false
             carryOut(core.takeReady())
             outgoing.pump(&core, now: now)
             installation.replaceIfPossible(&core, isEngineQuiet: !applier.stage.isRunning && !background.isBusy)
@@ -282,8 +282,8 @@ package final class NodeShell {
         switch message {
         case .forwardedWrite(let write): return receive(write, from: member)
         case .forwardedReply(let reply): return receive(reply, from: member)
-        case .memberQuestion(let question): return receive(question, from: member)
-        case .memberAnswer(let answer): return receive(answer, from: member)
+        case .peerRequest(let request): return receive(request, from: member)
+        case .peerReply(let reply): return receive(reply, from: member)
         default: break
         }
         do throws(PeerViolation) {

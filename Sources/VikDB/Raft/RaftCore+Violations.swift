@@ -8,8 +8,8 @@ extension RaftCore {
     /// This checks everything that the message handlers rely on, before any of them changes state.
     func violation(of message: Message, from: MemberID) -> PeerViolation? {
         switch message {
-        case .voteRequest, .voteReply, .readIndexRequest, .forwardedWrite, .forwardedReply, .memberQuestion,
-            .memberAnswer:
+        case .voteRequest, .voteReply, .readIndexRequest, .forwardedWrite, .forwardedReply, .peerRequest,
+            .peerReply:
             nil
         case .heartbeat, .readIndexReply, .timeoutNow, .snapshotChunk, .snapshotEnd, .storeVerdict:
             secondLeader(message.term, from)

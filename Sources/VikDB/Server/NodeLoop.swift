@@ -122,8 +122,8 @@ final class NodeLoop: TransportDelegate {
     // MARK: TransportDelegate
 
     func transportReceived(_ message: Message, from peer: Hello) {
-        if case .memberQuestion(let question) = message, let text = description(question.subject) {
-            return sender.send(.memberAnswer(PeerReply(id: question.id, .text(text))), to: peer.member)
+        if case .peerRequest(let request) = message, let text = description(request.subject) {
+            return sender.send(.peerReply(PeerReply(id: request.id, .text(text))), to: peer.member)
         }
         shell.handle(.message(message, from: peer.member, store: peer.store))
     }

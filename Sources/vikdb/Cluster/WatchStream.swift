@@ -29,7 +29,7 @@ struct WatchStream {
     private var source: VikClient.Events.AsyncIterator
     private let hasValues: Bool
     /// Whether the caller has any state that a reset would discard.
-    private var hasToldState: Bool
+    private var callerHasState: Bool
     private let spoolsState: Bool
     /// The rest of a complete initial state.
     private var state: TemporaryFile?
@@ -42,7 +42,7 @@ struct WatchStream {
         source = events.makeAsyncIterator()
         self.hasValues = hasValues
         self.spoolsState = spoolsState
-        hasToldState = isResumed
+        callerHasState = isResumed
     }
 
     nonisolated(nonsending) mutating func next() async throws -> Line? {
@@ -52,10 +52,10 @@ struct WatchStream {
         while let (json, event) = try await source.nextLine() {
             if event == .reset {
                 spool = spoolsState ? try TemporaryFile() : nil
-                guard hasToldState else { continue }
+                guard callerHasState else { continue }
             }
             let events = events(of: event)
-            hasToldState = hasToldState || !events.isEmpty
+            callerHasState = callerHasState || !events.isEmpty
             guard let spool else { return Line(json: json, events: events) }
             try spool.append(JSONEncoder().encode(events) + Data("\n".utf8))
             guard case .synced? = event else { continue }

@@ -60,8 +60,9 @@ extension FlagValues {
     }
 
     private static func expectation(_ range: ClosedRange<UInt64>, bareUnit: String) -> String {
-        "expected a time from \(text(of: range.lowerBound, in: timeUnits)) to \(text(of: range.upperBound, in: timeUnits))"
-            + ", in ms, s, m, h or d (a bare number is in \(bareUnit))"
+        "expected a time from \(text(of: range.lowerBound, in: timeUnits)) "
+            + "to \(text(of: range.upperBound, in: timeUnits)), in ms, s, m, h or d "
+            + "(a bare number is in \(bareUnit))"
     }
 
     /// Parses a time such as `30`, `1.5s`, `10m` or `2h`. The result is in milliseconds, and in `range`.

@@ -100,7 +100,7 @@ import VikWire
                 node.run(.log)
                 for message in node.peers.take(to: 2) {
                     if case .forwardedWrite(let write) = message { forwarded = write.id }
-                    if case .memberQuestion(let question) = message { asked = question.id }
+                    if case .peerRequest(let question) = message { asked = question.id }
                 }
             default:
                 let honest = Self.honest(node, forwarded: forwarded, asked: asked, using: &random)
@@ -126,7 +126,7 @@ import VikWire
     private static func contradictsCommitted(_ message: Message, from sender: Int, _ node: ShellHarness) -> Bool {
         switch message {
         // These are not for the core.
-        case .forwardedWrite, .forwardedReply, .memberQuestion, .memberAnswer: return false
+        case .forwardedWrite, .forwardedReply, .peerRequest, .peerReply: return false
         default: break
         }
         var core = node.core
@@ -197,13 +197,13 @@ import VikWire
             let changes: [AdminRequest] = [
                 .remove(nodeName: "node9"), .promote(nodeName: "node9"), .transferLeadership(to: nil),
             ]
-            return .memberQuestion(
+            return .peerRequest(
                 PeerRequest(id: .random(in: 1...3, using: &random), .change(changes.randomElement(using: &random)!)))
         case 18:
             let outcomes: [PeerReply.Outcome] = [
                 .changed(max(1, place)), .notChanged(.busy("")), .text(ByteBuffer(string: "x")), .unknown,
             ]
-            return .memberAnswer(PeerReply(id: asked, outcomes.randomElement(using: &random)!))
+            return .peerReply(PeerReply(id: asked, outcomes.randomElement(using: &random)!))
         default:
             let outcomes: [SnapshotReply.Outcome] = [
                 .wants(sequence: .random(in: 1...4, using: &random)), .installed(max(1, place)), .refused,

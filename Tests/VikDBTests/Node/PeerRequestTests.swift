@@ -17,7 +17,7 @@ import VikWire
     }
 
     private static func asked(by node: ShellHarness, _ number: Int = 2) -> [PeerRequest] {
-        node.peers.take(to: number).compactMap { if case .memberQuestion(let question) = $0 { question } else { nil } }
+        node.peers.take(to: number).compactMap { if case .peerRequest(let question) = $0 { question } else { nil } }
     }
 
     private static func refusal(_ outcome: AnyOutcome?) -> AdminRefusal? {
@@ -31,9 +31,9 @@ import VikWire
         #expect(question.subject == .status)
         let text = ByteBuffer(string: "{}")
         // No other member can respond to it.
-        node.step(.memberAnswer(PeerReply(id: question.id, .text(text))), from: 3)
+        node.step(.peerReply(PeerReply(id: question.id, .text(text))), from: 3)
         #expect(node.outcome(of: token) == nil)
-        node.step(.memberAnswer(PeerReply(id: question.id, .text(text))), from: 2)
+        node.step(.peerReply(PeerReply(id: question.id, .text(text))), from: 2)
         guard case .report(text)? = node.outcome(of: token) else {
             Issue.record("\(String(describing: node.outcome(of: token)))")
             return
@@ -83,28 +83,28 @@ import VikWire
         let leader = try ShellHarness(members: 3)
         leader.elect()
         _ = leader.peers.take(to: 3)
-        leader.step(.memberQuestion(question), from: 3)
+        leader.step(.peerRequest(question), from: 3)
         leader.run(.log)
         leader.acknowledge(from: 2)
         let answers = leader.peers.take(to: 3).compactMap {
-            if case .memberAnswer(let answer) = $0 { answer } else { nil }
+            if case .peerReply(let answer) = $0 { answer } else { nil }
         }
         #expect(leader.core.configuration?.members.count == 4)
-        follower.step(.memberAnswer(try #require(answers.first)), from: 2)
+        follower.step(.peerReply(try #require(answers.first)), from: 2)
         guard case .changed(leader.core.commit)? = follower.outcome(of: token) else {
             Issue.record("\(String(describing: follower.outcome(of: token))), \(answers)")
             return
         }
     }
 
-    /// A member never forwards a question that it receives.
+    /// A member never forwards a peer request that it receives.
     @Test func followerRejectsAChangeForwardedToIt() throws {
         let node = try Self.follower()
-        node.step(.memberQuestion(PeerRequest(id: 5, .change(.remove(nodeName: "node3")))), from: 3)
+        node.step(.peerRequest(PeerRequest(id: 5, .change(.remove(nodeName: "node3")))), from: 3)
         node.run()
         #expect(Self.asked(by: node).isEmpty)
         let answers = node.peers.take(to: 3).compactMap {
-            if case .memberAnswer(let answer) = $0 { answer.outcome } else { nil }
+            if case .peerReply(let answer) = $0 { answer.outcome } else { nil }
         }
         guard case .notChanged(.notLeader)? = answers.first else {
             Issue.record("\(answers)")
@@ -133,7 +133,7 @@ import VikWire
         let tokens = (0..<50).map { _ in node.ask(.status, of: "node2") }
         let questions = Self.asked(by: node)
         #expect(questions.count == 1)
-        node.step(.memberAnswer(PeerReply(id: questions[0].id, .text(ByteBuffer(string: "{}")))), from: 2)
+        node.step(.peerReply(PeerReply(id: questions[0].id, .text(ByteBuffer(string: "{}")))), from: 2)
         #expect(tokens.allSatisfy { if case .report? = node.outcome(of: $0) { true } else { false } })
     }
 
@@ -141,7 +141,7 @@ import VikWire
         let node = try Self.follower()
         _ = node.ask(.status, of: "node2")
         let question = try #require(Self.asked(by: node).first)
-        node.step(.memberAnswer(PeerReply(id: question.id, .changed(3))), from: 2)
+        node.step(.peerReply(PeerReply(id: question.id, .changed(3))), from: 2)
         #expect(node.peers.refused.map(\.member) == [ShellHarness.member(2)])
     }
 }

@@ -87,7 +87,7 @@ import VikWire
     }
 
     /// Its disk was lost, and the entry that records the new one has not arrived yet.
-    @Test func storedMemberWithANewStoreIsFoundByItsName() throws {
+    @Test func nodeWithAReplacedStoreIsIdentifiedByItsName() throws {
         let own = try Self.find(Self.bootstrap("node1"), store: Self.store(8), stored: Self.stored)
         #expect(own.id == .founder(address: Self.addresses[1]))
         #expect(

@@ -33,10 +33,10 @@ extension Simulation {
             }
         case .append, .heartbeat, .heartbeatReply: node.claims.claim(term: message.term)
         case .voteRequest, .readIndexRequest, .readIndexReply, .snapshotOffer, .snapshotChunk, .snapshotEnd,
-            .timeoutNow, .storeVerdict, .forwardedReply, .memberAnswer:
+            .timeoutNow, .storeVerdict, .forwardedReply, .peerReply:
             break
         case .forwardedWrite: coverage[.writesForwarded] += 1
-        case .memberQuestion: coverage[.changesForwarded] += 1
+        case .peerRequest: coverage[.changesForwarded] += 1
         }
     }
 

@@ -316,10 +316,10 @@ enum GoldenSamples {
     /// Added to version 2 later.
     private static let questions: [(name: String, value: GoldenValue)] = {
         func ask(_ subject: PeerRequest.Subject) -> GoldenValue {
-            .message(.memberQuestion(PeerRequest(id: .max, subject)))
+            .message(.peerRequest(PeerRequest(id: .max, subject)))
         }
         func answer(_ outcome: PeerReply.Outcome) -> GoldenValue {
-            .message(.memberAnswer(PeerReply(id: 7, outcome)))
+            .message(.peerReply(PeerReply(id: 7, outcome)))
         }
         return [
             ("ask-status", ask(.status)), ("ask-metrics", ask(.metrics)),

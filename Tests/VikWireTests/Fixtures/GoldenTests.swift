@@ -51,6 +51,11 @@ struct GoldenTests {
         return fields.reduce(description) { $0.replacing(", " + $1, with: "") }
     }
 
+    /// Fixtures are never regenerated, so they describe two message types by earlier names.
+    private static func withCurrentNames(_ description: String) -> String {
+        description.replacing("memberQuestion", with: "peerRequest").replacing("memberAnswer", with: "peerReply")
+    }
+
     @Test(arguments: GoldenSamples.all.map(\.name))
     func itMeansWhatItMeant(_ name: String) throws {
         let value = try #require(GoldenSamples.all.first { $0.name == name }).value
@@ -61,7 +66,8 @@ struct GoldenTests {
         }
         let decoded = try value.decoded(golden.bytes)
         #expect(decoded == value)
-        #expect(Self.withoutLaterFields(decoded.description) == Self.withoutLaterFields(golden.description))
+        let expected = Self.withCurrentNames(golden.description)
+        #expect(Self.withoutLaterFields(decoded.description) == Self.withoutLaterFields(expected))
         #expect((value.encoded() == golden.bytes) == (Self.writtenAnew[name] == nil))
         #expect(try value.decoded(value.encoded()) == value)
     }

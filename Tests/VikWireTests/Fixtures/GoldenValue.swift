@@ -177,7 +177,7 @@ private func describe(_ message: Message) -> String {
     case .storeVerdict(let verdict): return type + ", \(verdict.finding)"
     case .forwardedWrite(let write): return type + ", \(write.id)"
     case .forwardedReply(let reply): return type + ", \(reply)"
-    case .memberQuestion(let question):
+    case .peerRequest(let question):
         let subject =
             switch question.subject {
             case .status: "status"
@@ -190,7 +190,7 @@ private func describe(_ message: Message) -> String {
             case .change(.mergeTables): "none"
             }
         return type + ", \(question.id), \(subject)"
-    case .memberAnswer(let answer):
+    case .peerReply(let answer):
         let outcome =
             switch answer.outcome {
             case .text(let text): "text \(String(buffer: text))"

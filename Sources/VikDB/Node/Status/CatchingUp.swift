@@ -10,19 +10,19 @@ struct CatchingUp {
     private var leader: MemberID?
     /// The highest index that this leader has confirmed.
     private(set) var confirmed: LogIndex?
-    private(set) var isOver = false
+    private(set) var isComplete = false
     /// Whether to request a read index even if no client waits for one.
-    var isAskDue = false
+    var needsReadIndex = false
 
     mutating func follow(_ leader: MemberID?) {
         guard leader != self.leader else { return }
-        self = CatchingUp(leader: leader, isAskDue: leader != nil)
+        self = CatchingUp(leader: leader, needsReadIndex: leader != nil)
     }
 
     /// Once a leader has committed an entry of its own term, it knows of everything that was committed before
     /// (dissertation §6.4).
     mutating func lead(committed: LogIndex, inOwnTerm: Bool) {
-        isAskDue = false
+        needsReadIndex = false
         if inOwnTerm { confirm(committed) }
     }
 
@@ -31,6 +31,6 @@ struct CatchingUp {
     }
 
     mutating func noteApplied(_ applied: LogIndex) {
-        if !isOver, let confirmed { isOver = applied >= confirmed }
+        if !isComplete, let confirmed { isComplete = applied >= confirmed }
     }
 }

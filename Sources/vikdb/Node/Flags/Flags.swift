@@ -54,9 +54,9 @@ struct Flags: ParsableCommand {
         name: .both("slow-request"),
         help: .value(
             "time",
-            "Slow request threshold. A bare number is in ms. Requests that take at least this long after their last byte are "
-                + "logged, at most ten per second per HTTP thread, with the stages of a write and the client's "
-                + "traceparent."),
+            "Slow request threshold. A bare number is in ms. Requests that take at least this long after their last "
+                + "byte are logged, at most ten per second per HTTP thread, with the stages of a write and the "
+                + "client's traceparent."),
         transform: FlagValues.duration(1...600_000, bareUnit: "ms"))
     var slowRequest: UInt64?
 
@@ -100,8 +100,8 @@ struct TimingFlags: ParsableArguments {
         name: .both("request-wait"),
         help: .value(
             "time",
-            "Request timeout. Limits how long a request waits for a majority. A multiple of 10ms; a bare number is in ms.",
-            default: "5s"),
+            "Request timeout. Limits how long a request waits for a majority. A multiple of 10ms; a bare number is "
+                + "in ms.", default: "5s"),
         transform: FlagValues.milliseconds(10...600_000))
     var requestWait = 5_000
 }

@@ -59,9 +59,9 @@ struct StorageFlags: ParsableArguments {
         name: .both("watch-history"),
         help: .value(
             "time",
-            "History kept for watchers. A bare number is in minutes. A watcher that resumes within this time misses nothing. The "
-                + "history is limited to a quarter of -log-retention-max, and none is kept while the disk is nearly "
-                + "full. At most 1d; 0 disables it.", default: "10m"),
+            "History kept for watchers. A bare number is in minutes. A watcher that resumes within this time misses "
+                + "nothing. The history is limited to a quarter of -log-retention-max, and none is kept while the disk "
+                + "is nearly full. At most 1d; 0 disables it.", default: "10m"),
         transform: FlagValues.duration(0...86_400_000, bareUnit: "m"))
     var watchHistory: UInt64 = 600_000
 

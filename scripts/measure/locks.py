@@ -136,9 +136,12 @@ def queue(cluster: Cluster, options: argparse.Namespace) -> None:
     leader = cluster.wait_for_leader()
     leader.request("PUT", "/raw/job", "someone")
     command = [options.program, "lock", "job", "-ttl", "1h", "-endpoints", cluster.urls, "--", "true"]
-    waiters = [subprocess.Popen(command, stderr=subprocess.DEVNULL) for _ in range(options.waiters)]
+    waiters: list[subprocess.Popen[bytes]] = []
     try:
-        wait_for("the waiters' leases", lambda: leader.request("GET", "/lease").count('"id"') >= options.waiters, 60)
+        # Started all at once, they starve each other of CPU, and some time out before their first response.
+        while count := min(50, options.waiters - len(waiters)):
+            waiters.extend(subprocess.Popen(command, stderr=subprocess.DEVNULL) for _ in range(count))
+            wait_for("the waiters' leases", lambda: leader.request("GET", "/lease").count('"id"') >= len(waiters), 60)
         time.sleep(3)
         entries, start = leader.metric("vikdb_commit_index"), time.monotonic()
         leader.request("DELETE", "/raw/job")

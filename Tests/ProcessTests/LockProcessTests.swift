@@ -186,7 +186,8 @@ extension ProcessTests {
             let script = #"""
                 printf 'printf %%s "$1" | od -An -tx1' > plain; chmod +x plain
                 $LOCK plain $'\xff\n' ; $LOCK ./plain ''
-                $LOCK sh -c 'ls -l /proc/$$/fd | grep -c -e socket: -e anon_inode -e pipe:; echo open >&7' 7>&1
+                # Through a file, because a shell briefly holds the ends of its own pipeline.
+                $LOCK sh -c 'ls -l /proc/$$/fd > fds; grep -c -e socket: -e anon_inode -e pipe: fds; echo open >&7' 7>&1
                 (trap '' USR1; $LOCK grep -E 'Sig(Blk|Ign)' /proc/self/status | grep -o '....$')
                 echo input | $LOCK cat
                 A=$'\xfe' $LOCK env | grep -a -e ^A= -e ^VIKDB_ARG | od -An -tx1

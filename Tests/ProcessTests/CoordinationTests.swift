@@ -51,8 +51,9 @@ extension ProcessTests {
             }
         }
 
-        private static func killLeaders(of cluster: ClusterProcess, until stop: StopFlag) throws -> Int {
-            var kills = 0
+        private static func killLeaders(
+            of cluster: ClusterProcess, until stop: StopFlag, counting kills: Shared<Int> = Shared(0)
+        ) throws {
             while !stop.isSet {
                 usleep(1_500_000)
                 guard !stop.isSet else { break }
@@ -61,9 +62,8 @@ extension ProcessTests {
                 _ = try cluster.waitForLeader(among: cluster.nodes.filter { $0 !== leader })
                 try leader.start()
                 try leader.waitUntilServing()
-                kills += 1
+                kills.change { $0 += 1 }
             }
-            return kills
         }
 
         /// All clients increment one counter with compare-and-set: no increment is lost or counted twice. Set
@@ -73,13 +73,14 @@ extension ProcessTests {
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }
             try cluster.start()
-            let (done, unknown, lost) = (Shared(0), Shared(0), Shared(0))
+            let (done, unknown, lost, kills) = (Shared(0), Shared(0), Shared(0), Shared(0))
             let stop = StopFlag()
             let start = monotonicNanoseconds()
             let workers = Workers(16) { number in
                 var client = Client(cluster, seed: UInt64(number))
                 var left = share
-                while left > 0, !stop.isSet {
+                // On a fast machine the share may be used up before any leader has failed.
+                while left > 0 || kills.value < 2, !stop.isSet {
                     guard let (value, tag) = client.read("counter") else { continue }
                     let next = (value.flatMap { Int($0) } ?? 0) + 1
                     let condition = value == nil ? "If-None-Match: *" : "If-Match: \(tag)"
@@ -96,9 +97,7 @@ extension ProcessTests {
                 }
             }
             let killer = Workers(1) { _ in
-                do { print("leaders killed: \(try Self.killLeaders(of: cluster, until: stop))") } catch {
-                    Issue.record(error)
-                }
+                do { try Self.killLeaders(of: cluster, until: stop, counting: kills) } catch { Issue.record(error) }
             }
             defer {
                 // The killer may be about to start a node, which must not outlive the test.
@@ -114,7 +113,11 @@ extension ProcessTests {
             print(
                 "\(done.value) increments in \(secondsSince(start)) s, \(unknown.value) of unknown outcome, \(lost.value) "
                     + "tries came too late; the counter is \(final)")
-            #expect(final >= done.value && final <= done.value + unknown.value)
+            #expect(final >= done.value, "an acknowledged increment was lost")
+            #expect(final <= done.value + unknown.value, "an increment was applied twice")
+            // Otherwise the two bounds would be too far apart to show anything.
+            #expect(unknown.value < done.value / 4)
+            #expect(lost.value > 0, "the clients never conflicted")
         }
 
         /// Transactions transfer money between accounts. Every consistent read of all accounts sees the same sum.

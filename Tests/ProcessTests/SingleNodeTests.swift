@@ -259,24 +259,22 @@ extension ProcessTests {
         }
 
         @Test func secondSignalExitsImmediately() throws {
-            let cluster = ClusterProcess()
-            defer { extendLifetime(cluster) }
-            try cluster.start()
-            let leader = try cluster.waitForLeader()
-            for node in cluster.nodes where node !== leader { node.kill() }
-            // Writes that can no longer commit hold up the graceful shutdown.
-            let workers = Workers(4) { number in
-                _ = try? leader.client().request("PUT", "/kv/\("k\(number)".pathKey)", body: #"{"value":"eA=="}"#)
-            }
-            usleep(50_000)
-            leader.signal(SIGINT)
-            usleep(50_000)
-            let start = monotonicNanoseconds()
-            leader.signal(SIGINT)
-            let exit = try leader.waitForExit(within: 5)
-            #expect(exit == .signal(SIGINT) || exit == .code(0))
-            #expect(secondsSince(start) < 1)
-            try workers.wait(within: 20)
+            let (disk, directory) = (try SlowDisk(), TemporaryDirectory())
+            let path = directory.path + "/node"
+            let node = NodeProcess(
+                nodeName: "node", apiPort: Ports.take(), directory: path, prefix: disk.prefix(path),
+                flags: ["-request-wait", "1000"])
+            defer { extendLifetime((directory, disk)) }
+            defer { node.kill() }
+            try node.start()
+            try node.waitUntilReady()
+            // A write that is stuck in the disk holds up a graceful shutdown for seconds.
+            disk.hang(at: node)
+            #expect(try node.client().request("PUT", "/raw/key", body: "x").status == 503)
+            node.signal(SIGINT)
+            try poll(within: 5, for: "the shutdown to begin") { node.log.contains("SIGINT") ? () : nil }
+            node.signal(SIGINT)
+            #expect(try node.waitForExit(within: 2) == .signal(SIGINT))
         }
     }
 }

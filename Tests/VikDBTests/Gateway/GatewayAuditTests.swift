@@ -181,7 +181,9 @@ import VikWire
         }
         #expect(log.drain(milliseconds: 5_000))
         let lines = try String(contentsOfFile: path, encoding: .utf8).split(separator: "\n")
-        #expect(lines.count == 2 && lines.last?.hasPrefix("{\"time\":") == true && lines.last?.hasSuffix("}") == true)
+        #expect(lines.count == 2)
+        #expect(lines.last?.hasPrefix("{\"time\":") == true)
+        #expect(lines.last?.hasSuffix("}") == true)
     }
 
     @Test func reopeningAfterRotationStartsANewFile() async throws {
@@ -202,9 +204,11 @@ import VikWire
             try expect(1, at: "")
             try expect(2, at: ".1")
             var status = stat()
-            #expect(stat(file.path, &status) == 0 && status.st_mode & 0o777 == 0o600)
+            #expect(stat(file.path, &status) == 0)
+            #expect(status.st_mode & 0o777 == 0o600)
             // It keeps writing to the old file if it has no alternative.
-            #expect(rename(file.path, file.path + ".2") == 0 && mkdir(file.path, 0o700) == 0)
+            #expect(rename(file.path, file.path + ".2") == 0)
+            #expect(mkdir(file.path, 0o700) == 0)
             file.log.reopen()
             change()
             try expect(2, at: ".2")

@@ -43,7 +43,8 @@ import VikWire
     @Test func servedOpenAPIDocumentListsEveryErrorCode() async throws {
         try await GatewayHarness.run { gateway in
             let answer = try #require(gateway.client().request("GET", "/openapi.yaml"))
-            #expect(answer.status == 200 && answer.headers["content-type"] == "application/yaml")
+            #expect(answer.status == 200)
+            #expect(answer.headers["content-type"] == "application/yaml")
             for code in FailureCode.allCases { #expect(answer.text.contains("- \(code.rawValue)\n"), "\(code)") }
         }
     }
@@ -53,13 +54,15 @@ import VikWire
         try await GatewayHarness.run { gateway in
             let client = gateway.client()
             let page = try #require(client.request("GET", "/ui"))
-            #expect(page.status == 200 && page.headers["content-type"] == "text/html; charset=utf-8")
+            #expect(page.status == 200)
+            #expect(page.headers["content-type"] == "text/html; charset=utf-8")
             #expect(page.headers["content-security-policy"]?.hasPrefix("default-src 'none'; script-src 'self'") == true)
             let files = page.text.matches(of: /(?:src|href)="(ui\/[a-z.-]+)"/).map { "/\($0.1)" }
             #expect(files.count >= 3)
             for file in files {
                 let answer = try #require(client.request("GET", file))
-                #expect(answer.status == 200 && answer.headers["x-content-type-options"] == "nosniff", "\(file)")
+                #expect(answer.status == 200, "\(file)")
+                #expect(answer.headers["x-content-type-options"] == "nosniff", "\(file)")
             }
             #expect(client.request("GET", "/ui/none.js")?.status == 404)
         }
@@ -72,7 +75,8 @@ import VikWire
             let put = try #require(gateway.client().request("PUT", "/raw/a", "1", headers: [header]))
             #expect(put.json["outcome"] as? String == "not_applied", "\(put.text)")
             let get = try #require(gateway.client().request("GET", "/raw/a", headers: [header]))
-            #expect(get.json["outcome"] == nil && get.status == put.status)
+            #expect(get.json["outcome"] == nil)
+            #expect(get.status == put.status)
         }
     }
 
@@ -265,7 +269,8 @@ import VikWire
                 #expect(answer.headers["cache-control"] == "no-cache", "\(target)")
                 let text = try #require(answer.headers["date"], "\(target)")
                 let date = try #require(parser.date(from: text), "\(text)")
-                #expect(text.utf8.count == 29 && parser.string(from: date) == text)
+                #expect(text.utf8.count == 29)
+                #expect(parser.string(from: date) == text)
                 // On a busy machine the response may be a few seconds old.
                 #expect((-10...2).contains(date.timeIntervalSinceNow), "\(text)")
             }

@@ -33,7 +33,8 @@ import VikTestSupport
                 let text = client.request("POST", "/cluster/members/node4/promote", "x", contentType: "text/plain")
                 #expect(text?.status == 415)
             }
-            #expect(gateway.service.wishes.isEmpty && gateway.service.consistencies.isEmpty)
+            #expect(gateway.service.wishes.isEmpty)
+            #expect(gateway.service.consistencies.isEmpty)
         }
     }
 
@@ -91,7 +92,8 @@ import VikTestSupport
             ]
             for field in fields {
                 let answer = client.request("POST", "/cluster/leader", headers: [field])
-                #expect(answer?.status == 403 && answer?.error.contains("-admin-addr") == true, "\(field)")
+                #expect(answer?.status == 403, "\(field)")
+                #expect(answer?.error.contains("-admin-addr") == true, "\(field)")
                 #expect(client.request("PUT", "/kv/a2V5", #"{"value":""}"#, headers: [field])?.status == 200)
             }
             #expect(gateway.service.wishes.isEmpty)
@@ -108,13 +110,15 @@ import VikTestSupport
                 ("POST", "/kv/batch", #"{"keys":["YQ=="],"values":[""]}"#),
             ] {
                 let answer = try #require(client.request(method, target, body, headers: [Self.foreign]))
-                #expect(answer.status == 403 && answer.error.contains("-allowed-origins"), "\(method) \(target)")
+                #expect(answer.status == 403, "\(method) \(target)")
+                #expect(answer.error.contains("-allowed-origins"), "\(method) \(target)")
                 #expect(answer.outcome == (target == "/kv/range" ? nil : "not_applied"))
             }
             #expect(gateway.service.writes == 0)
             // The browser does not show them the response.
             let read = try #require(client.request("GET", "/kv/range", headers: [Self.foreign]))
-            #expect(read.status == 200 && read.headers["access-control-allow-origin"] == nil)
+            #expect(read.status == 200)
+            #expect(read.headers["access-control-allow-origin"] == nil)
             let asked = client.request(
                 "OPTIONS", "/kv/a2V5", headers: [Self.foreign, "Access-Control-Request-Method: PUT"])
             #expect(asked?.status == 403)
@@ -130,7 +134,8 @@ import VikTestSupport
             let page = ["Origin: https://ui.example", "Sec-Fetch-Site: cross-site"]
             let asked = try #require(
                 client.request("OPTIONS", "/kv/a2V5", headers: page + ["Access-Control-Request-Method: PUT"]))
-            #expect(asked.status == 204 && asked.headers["content-length"] == nil)
+            #expect(asked.status == 204)
+            #expect(asked.headers["content-length"] == nil)
             #expect(asked.headers["access-control-allow-methods"]?.contains("PUT") == true)
             #expect(
                 asked.headers["access-control-allow-headers"]
@@ -150,7 +155,8 @@ import VikTestSupport
             #expect(client.request("GET", "/kv/a2V5")?.headers["access-control-allow-origin"] == nil)
             gateway.service.status = ScriptedService.follower(of: "10.0.0.1:8080")
             let redirect = try #require(client.request("DELETE", "/kv/a2V5", headers: page))
-            #expect(redirect.status == 307 && redirect.headers["location"] == "http://10.0.0.1:8080/kv/a2V5")
+            #expect(redirect.status == 307)
+            #expect(redirect.headers["location"] == "http://10.0.0.1:8080/kv/a2V5")
             #expect(redirect.headers["access-control-allow-origin"] == "https://ui.example")
         }
     }

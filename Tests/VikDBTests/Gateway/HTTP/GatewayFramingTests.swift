@@ -22,14 +22,11 @@ import VikTestSupport
     }
 
     /// A slow client's body comes in small pieces, too, but costs no more than its packets.
-    @Test func longBodySentOneByteAtATimeIsAccepted() async throws {
-        try await GatewayHarness.run { gateway in
-            let client = gateway.client()
+    @Test func longBodySentOneByteAtATimeIsAccepted() throws {
+        try EmbeddedGateway.run { gateway in
+            let client = try gateway.client()
             client.send("PUT /raw/a HTTP/1.1\r\nHost: x\r\nContent-Length: 5000\r\n\r\n")
-            for _ in 0..<5_000 {
-                client.send([0])
-                usleep(20)
-            }
+            for _ in 0..<5_000 { client.send([0]) }
             #expect(client.response()?.status == 200)
         }
     }
@@ -73,14 +70,14 @@ import VikTestSupport
     }
 
     /// The node gets one request at a time, however many have arrived.
-    @Test func connectionHandsTheNodeOneRequestAtATime() async throws {
-        try await GatewayHarness.run { gateway in
+    @Test func connectionHandsTheNodeOneRequestAtATime() throws {
+        try EmbeddedGateway.run { gateway in
             gateway.service.hold()
-            let client = gateway.client()
+            let client = try gateway.client()
             client.send(Self.put + Self.put + "GET /health HTTP/1.1\r\nHost: x\r\n\r\n")
-            try await eventually { gateway.service.heldCount == 1 }
+            #expect(gateway.service.heldCount == 1)
             client.send(String(repeating: Self.put, count: 100))
-            try await Task.sleep(for: .milliseconds(30))
+            gateway.advance(by: .milliseconds(30))
             #expect(gateway.service.heldCount == 1)
             gateway.service.release()
             for _ in 0..<103 { #expect(client.response()?.status == 200) }
@@ -303,7 +300,8 @@ import VikTestSupport
                 }
                 for (status, mention) in expected {
                     let answer = try #require(client.response(), "\(text)")
-                    #expect(answer.status == status && answer.text.contains(mention), "\(answer.text) in \(text)")
+                    #expect(answer.status == status, "\(answer.text) in \(text)")
+                    #expect(answer.text.contains(mention), "\(answer.text) in \(text)")
                     #expect(answer.headers["connection"] == nil, "\(text)")
                 }
                 client.closeOutput()
@@ -314,7 +312,8 @@ import VikTestSupport
             client.send("GET /health HTTP/1.1\r\nHost: x\r\n\(Self.upgrade)\r\nPRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
             #expect(client.response()?.status == 200)
             let second = try #require(client.response())
-            #expect(second.status == 400 && second.headers["connection"] == "close")
+            #expect(second.status == 400)
+            #expect(second.headers["connection"] == "close")
             #expect(client.seesEnd())
             // Neither is data that follows a rejected tunnel request.
             let tunnel = gateway.client()
@@ -355,23 +354,23 @@ import VikTestSupport
     }
 
     /// A client that half-closes early still gets its response; an incomplete request never reaches the node.
-    @Test func halfClosedClientStillGetsItsResponse() async throws {
-        try await GatewayHarness.run { gateway in
+    @Test func halfClosedClientStillGetsItsResponse() throws {
+        try EmbeddedGateway.run { gateway in
             gateway.service.hold()
-            let client = gateway.client()
+            let client = try gateway.client()
             client.send(Self.put)
             client.closeOutput()
-            try await eventually { gateway.service.heldCount == 1 }
-            try await Task.sleep(for: .milliseconds(30))
+            #expect(gateway.service.heldCount == 1)
+            gateway.advance(by: .milliseconds(30))
             gateway.service.release()
             #expect(client.response()?.status == 200)
             #expect(client.seesEnd())
-            let unfinished = gateway.client()
+            let unfinished = try gateway.client()
             unfinished.send(String(Self.put.dropLast(3)))
             unfinished.closeOutput()
             #expect(unfinished.response()?.status == 400)
             #expect(unfinished.seesEnd())
-            let silent = gateway.client()
+            let silent = try gateway.client()
             silent.closeOutput()
             #expect(silent.seesEnd())
             #expect(gateway.service.writes == 1)

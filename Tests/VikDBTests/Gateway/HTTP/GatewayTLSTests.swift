@@ -32,7 +32,7 @@ import VikTestSupport
 
     /// The server does not wait for a client that has not even started the TLS handshake.
     @Test func clientThatNeverStartsTheHandshakeIsDisconnected() async throws {
-        var options = GatewayTimeoutTests.impatient
+        var options = GatewaySocketTests.impatient
         options.writeTimeout = .seconds(600)
         try await GatewayHarness.run(options, credentials: Rotating(.test())) { gateway in
             let client = try await RawPeer.dial(gateway.port)
@@ -47,7 +47,8 @@ import VikTestSupport
             for method in ["GET", "DELETE"] {
                 let client = gateway.client()
                 let answer = try #require(client.request(method, "/kv/a2V5"))
-                #expect(answer.status == 400 && answer.headers["connection"] == "close")
+                #expect(answer.status == 400)
+                #expect(answer.headers["connection"] == "close")
                 #expect(answer.text == "this port speaks HTTPS: use https://\n")
                 #expect(client.seesEnd())
             }

@@ -79,7 +79,8 @@ import VikDB
             var script = Script(start.path + flags)
             #expect(script.name == start)
             let action = script.report(event)
-            #expect(action == expected.0 && script.name == expected.1, "\(event) after \(flags) while \(start)")
+            #expect(action == expected.0, "\(event) after \(flags) while \(start)")
+            #expect(script.name == expected.1, "\(event) after \(flags) while \(start)")
         }
     }
 
@@ -192,16 +193,19 @@ import VikDB
             #expect(script.now == tick, "\(start)")
         }
         var reserved = Script(isReserved: true)
-        #expect(reserved.expire() == .refuse(.noRequest) && reserved.now == 2)
+        #expect(reserved.expire() == .refuse(.noRequest))
+        #expect(reserved.now == 2)
         #expect(reserved.report(.answer(closes: true)) == .respond(Self.last))
         // Once it has sent a request, it is an ordinary connection.
         var admitted = Script(Name.waiting.path + [.answer(closes: false)], isReserved: true)
-        #expect(admitted.expire() == .close && admitted.now == 60)
+        #expect(admitted.expire() == .close)
+        #expect(admitted.now == 60)
         var long = Script([
             .head(Self.keep, awaitsContinue: false),
             .accepted(HTTPExchange.Terms(maxBody: 0, keepsBody: false, takesLong: true)), .end,
         ])
-        #expect(long.expire() == .refuse(.noReply) && long.now == 500)
+        #expect(long.expire() == .refuse(.noReply))
+        #expect(long.now == 500)
     }
 
     /// Each request on a connection resets the idle timeout.
@@ -230,7 +234,8 @@ import VikDB
         var refused = Script([.head(Self.keep, awaitsContinue: true)])
         #expect(refused.report(.answer(closes: false)) == .respond(Self.last))
         #expect(refused.report(.flushed) == .closeOutput)
-        #expect(refused.expire() == .close && refused.now == 3)
+        #expect(refused.expire() == .close)
+        #expect(refused.now == 3)
     }
 
     @Test func keptAndDiscardedBodiesAreBothLimitedInSize() {
@@ -251,12 +256,15 @@ import VikDB
     @Test func bodyDeadlineIsExtendedOnlyAtTheMinimumRate() {
         var script = Script(Name.receiving.path)
         _ = script.report(.body(100))
-        #expect(script.expire() == .none && script.now == 20)
+        #expect(script.expire() == .none)
+        #expect(script.now == 20)
         _ = script.report(.body(60))
         _ = script.report(.body(40))
-        #expect(script.expire() == .none && script.now == 30)
+        #expect(script.expire() == .none)
+        #expect(script.now == 30)
         _ = script.report(.body(9))
-        #expect(script.expire() == .refuse(.bodyTooSlow) && script.now == 40)
+        #expect(script.expire() == .refuse(.bodyTooSlow))
+        #expect(script.now == 40)
         // The server does not wait for the rest of it.
         #expect(script.report(.answer(closes: true)) == .respond(Self.last))
         #expect(script.report(.flushed) == .closeOutput)
@@ -268,7 +276,8 @@ import VikDB
             _ = endless.report(.body(200))
             looks += 1
         } while endless.expire() == .none
-        #expect(endless.now == 1_000 && looks > 80)
+        #expect(endless.now == 1_000)
+        #expect(looks > 80)
     }
 
     /// A client that reads at the minimum rate gets all its responses, and sends no further request in the meantime.
@@ -279,12 +288,16 @@ import VikDB
         #expect(script.report(.writable(false)) == .none)
         #expect(script.exchange.takesInput == closes)
         script.taken = 100
-        #expect(script.expire() == .none && script.now == 70)
+        #expect(script.expire() == .none)
+        #expect(script.now == 70)
         script.taken = 250
-        #expect(script.expire() == .none && script.now == 80)
+        #expect(script.expire() == .none)
+        #expect(script.now == 80)
         script.taken = 255
-        #expect(script.expire() == .none && script.now == 92)
-        #expect(script.expire() == .close && script.now == 95)
+        #expect(script.expire() == .none)
+        #expect(script.now == 92)
+        #expect(script.expire() == .close)
+        #expect(script.now == 95)
         #expect(script.report(.writable(true)) == .none)
         #expect(script.exchange.takesInput)
     }
@@ -294,7 +307,8 @@ import VikDB
     @Test func closeWaitsForTheRestOfTheBodyAfterTheLastResponse() {
         var script = Script(Name.flushed.path)
         _ = script.report(.body(100))
-        #expect(script.expire() == .none && script.now == 12)
+        #expect(script.expire() == .none)
+        #expect(script.now == 12)
         _ = script.report(.end)
         #expect(script.exchange.deadline.tick == 15)
         #expect(script.expire() == .close)
@@ -307,7 +321,8 @@ import VikDB
 
         // Nothing follows a parse error.
         var malformed = Script(Name.receiving.path + [.malformed, .drained, .answer(closes: true), .flushed])
-        #expect(malformed.expire() == .close && malformed.now == 3)
+        #expect(malformed.expire() == .close)
+        #expect(malformed.now == 3)
     }
 
     /// A long response is sent in parts. The node must deliver each one in time, and the client must read it in time.
@@ -330,7 +345,8 @@ import VikDB
         var prompt = Script(Name.waiting.path + [.displaced])
         #expect(prompt.report(.answer(closes: false)) == .respond(Self.last))
         var slow = Script(Name.waiting.path + [.displaced])
-        #expect(slow.expire() == .refuse(.noReply) && slow.now == 3)
+        #expect(slow.expire() == .refuse(.noReply))
+        #expect(slow.now == 3)
     }
 
     /// The next response announces a stop; an idle client has a moment to send a request.
@@ -338,7 +354,8 @@ import VikDB
         var idle = Script([.stop, .drained])
         idle.now = 4
         for event in [Event.writable(false), .writable(true)] { #expect(idle.report(event) == .none) }
-        #expect(idle.expire() == .linger && idle.now == 5)
+        #expect(idle.expire() == .linger)
+        #expect(idle.now == 5)
 
         var busy = Script([.stop, .drained] + Name.waiting.path)
         #expect(busy.report(.answer(closes: false)) == .respond(Self.last))
@@ -346,7 +363,8 @@ import VikDB
         // Its response had not announced the stop.
         var discarding = Script(Name.discarding.path + [.stop, .end])
         #expect(discarding.name == .idle)
-        #expect(discarding.expire() == .linger && discarding.now == 5)
+        #expect(discarding.expire() == .linger)
+        #expect(discarding.now == 5)
     }
 
     /// A stop lets the current request finish, closes the connection with its response, and waits for nothing else.
@@ -354,16 +372,19 @@ import VikDB
         var waiting = Script(Name.waiting.path + [.stop, .drained])
         #expect(waiting.report(.answer(closes: false)) == .respond(Self.last))
         waiting.taken = 1_000
-        #expect(waiting.expire() == .close && waiting.now == 30)
+        #expect(waiting.expire() == .close)
+        #expect(waiting.now == 30)
 
         var flushed = Script(Name.waiting.path + [.stop, .answer(closes: false), .flushed, .body(500)])
-        #expect(flushed.expire() == .close && flushed.now == 3)
+        #expect(flushed.expire() == .close)
+        #expect(flushed.now == 3)
 
         var lingering = Script(Name.flushed.path)
         _ = lingering.report(.body(500))
         lingering.now = 10
         _ = lingering.report(.stop)
-        #expect(lingering.expire() == .close && lingering.now == 12)
+        #expect(lingering.expire() == .close)
+        #expect(lingering.now == 12)
     }
 }
 

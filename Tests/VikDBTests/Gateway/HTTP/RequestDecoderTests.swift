@@ -48,7 +48,8 @@ import VikDB
             Issue.record("no head has come")
             return
         }
-        #expect(head.uri == "/kv/a2V5" && head.headers["A"] == ["bc"])
+        #expect(head.uri == "/kv/a2V5")
+        #expect(head.headers["A"] == ["bc"])
         _ = try channel.finish()
     }
 
@@ -62,9 +63,11 @@ import VikDB
         try channel.writeInbound(ByteBuffer(string: requests))
         channel.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
         // At most one piece's worth of small requests is parsed ahead.
-        #expect(recorder.targets.count < 150 && !recorder.hasEnded)
+        #expect(recorder.targets.count < 150)
+        #expect(!recorder.hasEnded)
         for _ in targets where !recorder.hasEnded { decoder.resume() }
-        #expect(recorder.targets == targets && recorder.hasEnded)
+        #expect(recorder.targets == targets)
+        #expect(recorder.hasEnded)
         _ = try channel.finish()
     }
 
@@ -127,7 +130,8 @@ import VikDB
             let head = "PUT /kv/a2V5 HTTP/1.1\r\nHost: x\r\nContent-Length: \(body.utf8.count)\r\n\r\n"
             try channel.writeInbound(ByteBuffer(string: head + body))
             eventLoop.run()
-            #expect(recorder.bodies.count == 2 && recorder.bodies.reduce(0, +) == body.utf8.count)
+            #expect(recorder.bodies.count == 2)
+            #expect(recorder.bodies.reduce(0, +) == body.utf8.count)
             #expect(try Self.answers(channel) == 1)
         }
     }

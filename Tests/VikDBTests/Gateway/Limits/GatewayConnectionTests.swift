@@ -48,16 +48,16 @@ import VikWire
     }
 
     /// The older connection stays, because it is used.
-    @Test func idleConnectionIsEvictedBeforeAnOlderActiveOne() async throws {
-        try await GatewayHarness.run(Self.options(2)) { gateway in
-            let used = gateway.client()
+    @Test func idleConnectionIsEvictedBeforeAnOlderActiveOne() throws {
+        try EmbeddedGateway.run(Self.options(2)) { gateway in
+            let used = try gateway.client()
             #expect(used.request("GET", "/kv/a2V5")?.status == 404)
-            let idle = gateway.client()
+            let idle = try gateway.client()
             for _ in 0..<30 {
                 #expect(used.request("GET", "/kv/a2V5")?.status == 404)
-                try await Task.sleep(for: .milliseconds(100))
+                gateway.advance(by: .milliseconds(100))
             }
-            #expect(gateway.client().request("GET", "/kv/a2V5")?.status == 404)
+            #expect(try gateway.client().request("GET", "/kv/a2V5")?.status == 404)
             #expect(idle.seesEnd())
             #expect(used.request("GET", "/kv/a2V5")?.status == 404)
         }
@@ -79,7 +79,8 @@ import VikWire
             for target in ["/livez", "/readyz", "/metrics", "/health"] {
                 let client = gateway.client()
                 let answer = try #require(client.request("GET", target))
-                #expect(answer.status == 200 && answer.headers["connection"] == "close", "\(target)")
+                #expect(answer.status == 200, "\(target)")
+                #expect(answer.headers["connection"] == "close", "\(target)")
                 #expect(client.seesEnd())
             }
             for target in ["/kv/a2V5", "/cluster/status", "/kv/range", "/nothing"] {
@@ -143,7 +144,8 @@ import VikWire
         // Other addresses have room until the reserve is used up.
         for host in 2..<2 + 16 { #expect(try take(host) == .general) }
         #expect(try take(99) == nil)
-        #expect(seats.count == 2 + 64 && displaced.withLock { $0 } == 32)
+        #expect(seats.count == 2 + 64)
+        #expect(displaced.withLock { $0 } == 32)
         #expect(!budget.settle(seats[20]))
         for seat in seats where seat != seats[20] { budget.release(seat) }
         #expect(budget.settle(seats[20]))
@@ -152,12 +154,10 @@ import VikWire
     }
 
     /// Fifty pipelined requests are served one at a time, and other clients get their turns in between.
-    @Test func pipelinedRequestsDoNotStarveOtherClients() async throws {
-        try await GatewayHarness.run { gateway in
-            let (many, one) = (gateway.client(), gateway.client())
+    @Test func pipelinedRequestsDoNotStarveOtherClients() throws {
+        try EmbeddedGateway.run { gateway in
+            let (many, one) = try (gateway.client(), gateway.client())
             for client in [many, one] { #expect(client.request("GET", "/health")?.status == 200) }
-            // So that it sees all of it at once.
-            gateway.group.next().execute { Thread.sleep(forTimeInterval: 0.2) }
             let health = String(repeating: "GET /health HTTP/1.1\r\nHost:x\r\n\r\n", count: 50)
             many.send(health + "GET /kv/a2V5?consistency=stale HTTP/1.1\r\nHost:x\r\n\r\n")
             one.send("GET /kv/a2V5 HTTP/1.1\r\nHost:x\r\n\r\n")

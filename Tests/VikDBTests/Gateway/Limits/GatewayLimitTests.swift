@@ -56,7 +56,8 @@ import VikWire
             for (method, target, body, flag, limit) in cases {
                 let answer = try #require(client.request(method, target, body))
                 #expect(answer.status == 413, "\(answer.text)")
-                #expect(answer.error.contains(flag) && answer.error.contains(limit), "\(answer.error)")
+                #expect(answer.error.contains(flag), "\(answer.error)")
+                #expect(answer.error.contains(limit), "\(answer.error)")
                 #expect(answer.headers["connection"] == nil)
                 #expect(answer.outcome == (method == "GET" || target == "/kv/range" ? nil : "not_applied"), "\(target)")
             }
@@ -105,7 +106,8 @@ import VikWire
                 #expect(client.request("POST", "/kv/range", escaped)?.status == 200, "\(body.prefix(60))")
             }
             let put = try #require(client.request("PUT", "/kv/\(spelt(keys[0]))", #"{"value":""}"#))
-            #expect(put.status == 413 && put.error.contains("10 (-max-key-bytes)"), "\(put.text)")
+            #expect(put.status == 413, "\(put.text)")
+            #expect(put.error.contains("10 (-max-key-bytes)"), "\(put.text)")
             #expect(put.outcome == "not_applied")
             #expect(gateway.service.writes == 0)
             // The other node decides what it accepts.
@@ -183,7 +185,8 @@ import VikWire
             #expect(client.request("PUT", "/kv/a2V5", large)?.status == 200)
             // The older half was evicted. Its client is told so, and may continue.
             let refusal = try #require(halves[0].response())
-            #expect(refusal.status == 429 && refusal.outcome == "not_applied")
+            #expect(refusal.status == 429)
+            #expect(refusal.outcome == "not_applied")
             halves[0].send(" ")
             #expect(halves[0].request("GET", "/health")?.status == 200)
             halves[1].send(" ")
@@ -192,21 +195,19 @@ import VikWire
     }
 
     /// The node reads a limited number of pages at a time; single keys need not wait for them.
-    @Test func concurrentPageReadsAreLimitedButKeyReadsDoNotWait() async throws {
+    @Test func concurrentPageReadsAreLimitedButKeyReadsDoNotWait() throws {
         var options = GatewayOptions()
         options.maxUnsentBytes = 3 * 2 * options.limits.maxRangeBytes
-        try await GatewayHarness.run(options) { gateway in
+        try EmbeddedGateway.run(options) { gateway in
             gateway.service.hold()
-            var clients = (0..<20).map { _ in gateway.client() }
+            var clients = try (0..<20).map { _ in try gateway.client() }
             for client in clients { client.send("GET /kv/range HTTP/1.1\r\nHost: x\r\n\r\n") }
-            try await eventually { gateway.service.heldCount == 3 }
-            let single = gateway.client()
+            #expect(gateway.service.heldCount == 3)
+            let single = try gateway.client()
             single.send("GET /kv/a2V5 HTTP/1.1\r\nHost: x\r\n\r\n")
-            try await eventually { gateway.service.heldCount == 4 }
+            #expect(gateway.service.heldCount == 4)
             // One is cancelled before its turn.
-            clients[10].resetsOnClose = true
-            clients.remove(at: 10)
-            try await Task.sleep(for: .milliseconds(50))
+            clients.remove(at: 10).disconnect()
             #expect(gateway.service.heldCount == 4)
             gateway.service.release()
             #expect(single.response()?.status == 404)

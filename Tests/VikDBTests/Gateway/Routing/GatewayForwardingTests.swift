@@ -40,7 +40,8 @@ import VikWire
                 ("DELETE", "/kv/YQ"),
             ] {
                 let answer = try #require(client.request(method, target, "x"))
-                #expect(answer.status == 307 && answer.headers["location"] == "http://10.0.0.1:8080" + target)
+                #expect(answer.status == 307)
+                #expect(answer.headers["location"] == "http://10.0.0.1:8080" + target)
             }
         }
     }
@@ -51,8 +52,10 @@ import VikWire
             let client = gateway.client()
             gateway.service.dictated = .notApplied(.notLeader(leader: APIAddress("10.0.0.2:8080")))
             let refused = try #require(client.request("PUT", "/raw/a", "x"))
-            #expect(refused.status == 503 && refused.headers["retry-after"] == "1", "\(refused.text)")
-            #expect(refused.outcome == "not_applied" && refused.headers["location"] == nil)
+            #expect(refused.status == 503, "\(refused.text)")
+            #expect(refused.headers["retry-after"] == "1", "\(refused.text)")
+            #expect(refused.outcome == "not_applied")
+            #expect(refused.headers["location"] == nil)
             #expect(refused.error.contains("forward=false"))
             #expect(client.request("DELETE", "/raw/a")?.status == 307)
         }
@@ -81,7 +84,8 @@ import VikWire
             let client = gateway.client()
             client.send(Self.stream("/kv/YQ", []))
             let answer = try #require(client.response())
-            #expect(answer.status == 400 && answer.error.contains("forward=true"), "\(answer.text)")
+            #expect(answer.status == 400, "\(answer.text)")
+            #expect(answer.error.contains("forward=true"), "\(answer.text)")
             // An empty file is still a file.
             client.send(Self.stream("/raw/a", []))
             #expect(client.response()?.status == 200)

@@ -24,17 +24,20 @@ import VikWire
                 try #require(client.request(method, target, body, headers: ["Idempotency-Key: \(key)"]))
             }
             let first = try send("order-7")
-            #expect(first.status == 200 && first.json["replayed"] == nil, "\(first.text)")
+            #expect(first.status == 200, "\(first.text)")
+            #expect(first.json["replayed"] == nil, "\(first.text)")
             #expect(client.request("PUT", "/kv/YQ==", #"{"value":"eQ=="}"#)?.status == 200)
             let (contents, writes) = (gateway.service.contents, gateway.service.writes)
             // Quotes are not part of the key.
             for key in ["order-7", "\"order-7\""] {
                 let repeated = try send(key)
-                #expect(repeated.status == 200 && repeated.json["replayed"] as? Bool == true, "\(repeated.text)")
+                #expect(repeated.status == 200, "\(repeated.text)")
+                #expect(repeated.json["replayed"] as? Bool == true, "\(repeated.text)")
                 #expect(repeated.json["version"] as? Int == first.json["version"] as? Int)
                 #expect(repeated.json["deleted"] as? Int == first.json["deleted"] as? Int)
             }
-            #expect(gateway.service.contents == contents && gateway.service.writes == writes + 2)
+            #expect(gateway.service.contents == contents)
+            #expect(gateway.service.writes == writes + 2)
             #expect(try send("order-8").json["replayed"] == nil)
         }
     }
@@ -54,7 +57,8 @@ import VikWire
             gateway.service.dictated = .written(version: 3, result: .decided(ofPut, []))
             gateway.service.release()
             let answer = try #require(client.response())
-            #expect(answer.status == 422 && answer.json["replayed"] == nil, "\(answer.text)")
+            #expect(answer.status == 422, "\(answer.text)")
+            #expect(answer.json["replayed"] == nil, "\(answer.text)")
         }
     }
 
@@ -93,9 +97,11 @@ import VikWire
             #expect(client.request("PUT", "/kv/YQ==", Self.body, headers: headers)?.status == 412)
             #expect(client.request("DELETE", "/kv/YQ==")?.status == 200)
             let repeated = try #require(client.request("PUT", "/kv/YQ==", Self.body, headers: headers))
-            #expect(repeated.status == 412 && repeated.json["replayed"] as? Bool == true, "\(repeated.text)")
+            #expect(repeated.status == 412, "\(repeated.text)")
+            #expect(repeated.json["replayed"] as? Bool == true, "\(repeated.text)")
             let other = try #require(client.request("PUT", "/kv/Yg==", Self.body, headers: ["Idempotency-Key: a"]))
-            #expect(other.status == 422 && other.json["code"] as? String == "idempotency_key_reused", "\(other.text)")
+            #expect(other.status == 422, "\(other.text)")
+            #expect(other.json["code"] as? String == "idempotency_key_reused", "\(other.text)")
             #expect(other.json["outcome"] as? String == "not_applied")
         }
     }
@@ -107,7 +113,8 @@ import VikWire
     ]) func invalidIdempotencyHeadersAreRejectedWithAReason(headers: [String], mention: String) async throws {
         try await Self.run { _, client in
             let answer = try #require(client.request("PUT", "/kv/YQ==", Self.body, headers: headers))
-            #expect(answer.status == 400 && answer.text.contains(mention), "\(answer.text)")
+            #expect(answer.status == 400, "\(answer.text)")
+            #expect(answer.text.contains(mention), "\(answer.text)")
             // Reads have no use for them.
             #expect(client.request("GET", "/kv/YQ==", headers: headers)?.status == 404)
         }
@@ -135,7 +142,8 @@ import VikWire
             gateway.service.dictated = .notApplied(.noQuorum)
             gateway.service.release()
             let answer = try #require(client.response())
-            #expect(answer.status == 503 && answer.outcome == "unknown", "\(answer.text)")
+            #expect(answer.status == 503, "\(answer.text)")
+            #expect(answer.outcome == "unknown", "\(answer.text)")
         }
     }
 }

@@ -40,7 +40,8 @@ import VikWire
                 #expect(answer.headers["location"] == nil)
                 // Retrying does not help; a node must be restarted with a different flag.
                 #expect(answer.headers["retry-after"] == nil)
-                #expect(answer.error.contains("node1") && answer.error.contains("\"\(address)\""), "\(answer.error)")
+                #expect(answer.error.contains("node1"), "\(answer.error)")
+                #expect(answer.error.contains("\"\(address)\""), "\(answer.error)")
                 #expect(answer.error.contains("-advertise-addr"))
                 #expect(answer.outcome == "not_applied")
             }
@@ -57,7 +58,8 @@ import VikWire
             gateway.service.status = ScriptedService.follower(of: nil)
             gateway.service.dictated = .notApplied(.noQuorum)
             let leaderless = try #require(client.request("DELETE", "/kv/bXkta2V5"))
-            #expect(leaderless.status == 503 && leaderless.headers["retry-after"] == "1")
+            #expect(leaderless.status == 503)
+            #expect(leaderless.headers["retry-after"] == "1")
             #expect(leaderless.outcome == "not_applied")
             gateway.service.dictated = nil
             // A standalone node accepts writes, whatever its role is called.
@@ -97,7 +99,9 @@ import VikWire
             // An operator is told the same.
             gateway.service.dictated = .notChanged(.notLeader(leader: APIAddress("10.0.0.9:8080")))
             let answer = try #require(gateway.client().request("POST", "/cluster/leader"))
-            #expect(answer.status == 503 && answer.error.contains("this node's own") && answer.outcome == nil)
+            #expect(answer.status == 503)
+            #expect(answer.error.contains("this node's own"))
+            #expect(answer.outcome == nil)
         }
     }
 

@@ -8,5 +8,6 @@ extension HTTPAnswer {
     }
 
     var error: String { json["error"] as? String ?? "" }
+    var code: String? { json["code"] as? String }
     var outcome: String? { json["outcome"] as? String }
 }

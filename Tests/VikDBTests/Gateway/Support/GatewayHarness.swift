@@ -57,18 +57,6 @@ struct GatewayHarness {
     }
 }
 
-extension TestClient {
-    /// Whether the gateway closes the connection while this client sends a piece every 20 ms. Pieces are counted, not
-    /// seconds: on a busy machine a pause may take long.
-    func isCutOff(within pieces: Int, piecesOf bytes: Int) async -> Bool {
-        for _ in 0..<pieces {
-            guard send([UInt8](repeating: 65, count: bytes)) else { return true }
-            try? await Task.sleep(for: .milliseconds(20))
-        }
-        return false
-    }
-}
-
 func base64(_ bytes: some Sequence<UInt8>) -> String {
     Data(bytes).base64EncodedString()
 }

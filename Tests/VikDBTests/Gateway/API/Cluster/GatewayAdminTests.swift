@@ -11,7 +11,8 @@ import VikWire
             let client = gateway.client()
             let added = try #require(
                 client.request("POST", "/cluster/members", #"{"node_id": "node4", "address": "10.0.0.4:8081"}"#))
-            #expect(added.status == 200 && added.text == #"{"success":true,"version":2}"#)
+            #expect(added.status == 200)
+            #expect(added.text == #"{"success":true,"version":2}"#)
             _ = client.request(
                 "POST", "/cluster/members", #"{"node_id":"n\u0035","address":"[fd00::5]:8081","voter":false}"#)
             #expect(client.request("POST", "/cluster/members/node4/promote")?.status == 200)
@@ -58,7 +59,8 @@ import VikWire
                 (#"\u0000"#, "control"), (#"a\u007f"#, "control"), (#"\v"#, "escape"),
             ] {
                 let answer = client.request("POST", "/cluster/leader", #"{"node_id":"\#(escaped)"}"#)
-                #expect(answer?.status == 400 && answer?.error.contains(mention) == true, "\(answer?.text ?? "")")
+                #expect(answer?.status == 400, "\(answer?.text ?? "")")
+                #expect(answer?.error.contains(mention) == true, "\(answer?.text ?? "")")
             }
             #expect(gateway.service.wishes.count == nodeNames.count)
         }
@@ -85,14 +87,16 @@ import VikWire
     @Test func mergingTablesRequiresAdminAccess() async throws {
         try await GatewayHarness.run { gateway in
             let answer = try #require(gateway.client().request("POST", "/maintenance/merge"))
-            #expect(answer.status == 200 && answer.text == #"{"success":true,"version":2}"#)
+            #expect(answer.status == 200)
+            #expect(answer.text == #"{"success":true,"version":2}"#)
             #expect(gateway.service.wishes == [.mergeTables])
         }
         var options = GatewayOptions()
         options.adminAccess = .nobody
         try await GatewayHarness.run(options) { gateway in
             let answer = try #require(gateway.client().request("POST", "/maintenance/merge"))
-            #expect(answer.status == 403 && answer.error.contains("-admin-addr"))
+            #expect(answer.status == 403)
+            #expect(answer.error.contains("-admin-addr"))
             #expect(gateway.service.wishes.isEmpty)
         }
     }
@@ -108,7 +112,8 @@ import VikWire
         options.adminAccess = .nobody
         try await GatewayHarness.run(options) { gateway in
             let answer = try #require(gateway.client().request("GET", "/cluster/state-hash"))
-            #expect(answer.status == 403 && answer.error.contains("-admin-addr"))
+            #expect(answer.status == 403)
+            #expect(answer.error.contains("-admin-addr"))
             #expect(gateway.service.consistencies.isEmpty)
         }
     }
@@ -161,10 +166,12 @@ import VikWire
         try await GatewayHarness.run(options) { gateway in
             let client = gateway.client()
             let known = try #require(client.request("POST", "/cluster/leader"))
-            #expect(known.status == 403 && !known.error.contains("no leader"))
+            #expect(known.status == 403)
+            #expect(!known.error.contains("no leader"))
             gateway.service.status = ScriptedService.follower(of: nil)
             let unknown = try #require(client.request("POST", "/cluster/leader"))
-            #expect(unknown.status == 403 && unknown.error.contains("this node knows no leader at the moment"))
+            #expect(unknown.status == 403)
+            #expect(unknown.error.contains("this node knows no leader at the moment"))
         }
     }
 
@@ -179,7 +186,8 @@ import VikWire
             #expect(try answer(.notChanged(.noSuchMember("a"))).status == 404)
             #expect(try answer(.notChanged(.impossible("why"))).status == 409)
             let busy = try answer(.notChanged(.busy("why")))
-            #expect(busy.status == 503 && busy.retry == "1")
+            #expect(busy.status == 503)
+            #expect(busy.retry == "1")
             let elsewhere = try answer(.notChanged(.notLeader(leader: APIAddress("10.0.0.2:8080"))))
             #expect(elsewhere.status == 307)
             #expect(elsewhere.location == "http://10.0.0.2:8080/cluster/members/a/promote")
@@ -242,7 +250,8 @@ import VikWire
             ]
             gateway.service.status = status
             let members = try #require(gateway.client().request("GET", "/cluster/members")).text
-            #expect(members.contains(#""lag":9}"#) && !members.contains("last_contact_ms"))
+            #expect(members.contains(#""lag":9}"#))
+            #expect(!members.contains("last_contact_ms"))
             let metrics = try #require(gateway.client().request("GET", "/metrics")).text
             #expect(metrics.contains(#"vikdb_follower_last_contact_seconds{node_id="node2"} 7.0"#))
         }
@@ -266,7 +275,8 @@ import VikWire
                     #expect(families.contains(name) || families.contains(String(family ?? "")), "\(line)")
                 }
             }
-            #expect(families.contains("vikdb_commit_latency_seconds") && families.count > 25)
+            #expect(families.contains("vikdb_commit_latency_seconds"))
+            #expect(families.count > 25)
         }
     }
 
@@ -308,7 +318,8 @@ import VikWire
             }
             // Zero divided by zero is undefined.
             let first = try lines()
-            #expect(first.count == 12 && first.allSatisfy { $0.hasSuffix(" 0") })
+            #expect(first.count == 12)
+            #expect(first.allSatisfy { $0.hasSuffix(" 0") })
             gateway.service.metrics = metrics
             let second = try lines()
             #expect(
@@ -334,7 +345,8 @@ import VikWire
             #expect(ready.text == "ok running\nok member\nok leader\nok disk\nok applied\n")
             gateway.service.status = ScriptedService.follower(of: nil)
             let waiting = try #require(client.request("GET", "/readyz"))
-            #expect(waiting.status == 503 && waiting.text.contains("failed leader: no leader is known\n"))
+            #expect(waiting.status == 503)
+            #expect(waiting.text.contains("failed leader: no leader is known\n"))
             #expect(client.request("GET", "/livez")?.status == 200)
             var stalled = ScriptedService.leader
             stalled.diskStall = "a write is out"

@@ -13,14 +13,17 @@ import VikWire
         try await GatewayHarness.run { gateway in
             gateway.service.offerBackup(Self.parts)
             let answer = try #require(gateway.client().request("GET", "/cluster/backup"))
-            #expect(answer.status == 200 && answer.body == Self.whole)
+            #expect(answer.status == 200)
+            #expect(answer.body == Self.whole)
             #expect(answer.headers["content-type"] == "application/octet-stream")
-            #expect(answer.headers["vik-index"] == "1" && answer.headers["connection"] == "close")
+            #expect(answer.headers["vik-index"] == "1")
+            #expect(answer.headers["connection"] == "close")
             #expect(
                 gateway.service.backupSteps == [.begin(isStale: false)] + Array(repeating: .next(7), count: 4))
             gateway.service.offerBackup([ByteBuffer(string: "all")])
             let stale = try #require(gateway.client().request("GET", "/cluster/backup?consistency=stale"))
-            #expect(stale.text == "all" && gateway.service.backupSteps == [.begin(isStale: true)])
+            #expect(stale.text == "all")
+            #expect(gateway.service.backupSteps == [.begin(isStale: true)])
         }
     }
 
@@ -52,36 +55,39 @@ import VikWire
         try await GatewayHarness.run { gateway in
             gateway.service.offerBackup([Self.parts[0], Self.parts[1], nil, Self.parts[3]])
             let client = gateway.client()
-            #expect(client.request("GET", "/cluster/backup") == nil && client.isClosed)
+            #expect(client.request("GET", "/cluster/backup") == nil)
+            #expect(client.isClosed)
             // If nothing has been sent yet, the client gets an error response.
             gateway.service.dictated = .notServed(.backupUnderWay)
             let refusal = try #require(gateway.client().request("GET", "/cluster/backup"))
-            #expect(refusal.status == 503 && refusal.json["code"] as? String == "busy")
+            #expect(refusal.status == 503)
+            #expect(refusal.json["code"] as? String == "busy")
             #expect(refusal.headers["retry-after"] == "1")
         }
     }
 
     /// The node releases its state soon after a client disconnects, at any point in the backup.
-    @Test func backupIsAbandonedWhenItsClientDisconnects() async throws {
-        try await GatewayHarness.run { gateway in
+    @Test func backupIsAbandonedWhenItsClientDisconnects() throws {
+        try EmbeddedGateway.run { gateway in
             gateway.service.offerBackup(Self.parts)
             do {
-                let client = gateway.client(receiveBuffer: 4_096)
+                let client = try gateway.client()
                 client.send("GET /cluster/backup HTTP/1.1\r\nHost: localhost\r\n\r\n")
-                _ = client.receiveMore()
+                #expect(client.receiveMore())
+                client.disconnect()
             }
-            try await eventually { gateway.service.backupSteps.last == .abandon(7) }
+            #expect(gateway.service.backupSteps.last == .abandon(7))
             gateway.service.offerBackup(Self.parts)
             gateway.service.hold()
             do {
-                let client = gateway.client()
+                let client = try gateway.client()
                 client.send("GET /cluster/backup HTTP/1.1\r\nHost: localhost\r\n\r\n")
-                try await eventually { gateway.service.heldCount == 1 }
-                client.resetsOnClose = true
+                #expect(gateway.service.heldCount == 1)
+                client.disconnect()
             }
-            try await Task.sleep(for: .milliseconds(50))
             gateway.service.release()
-            try await eventually { gateway.service.backupSteps.last == .abandon(7) }
+            gateway.advance(by: .zero)
+            #expect(gateway.service.backupSteps.last == .abandon(7))
         }
     }
 
@@ -91,7 +97,8 @@ import VikWire
         try await GatewayHarness.run(options) { gateway in
             gateway.service.offerBackup(Self.parts)
             let answer = try #require(gateway.client().request("GET", "/cluster/backup"))
-            #expect(answer.status == 403 && answer.error.contains("-admin-addr"))
+            #expect(answer.status == 403)
+            #expect(answer.error.contains("-admin-addr"))
             #expect(gateway.service.backupSteps.isEmpty)
             let admin = TestClient(port: gateway.admin.port)
             #expect(admin.request("GET", "/cluster/backup")?.body == Self.whole)

@@ -21,7 +21,8 @@ import VikWire
             for target in ["/cluster/members", "/cluster/status"] {
                 let answer = try #require(gateway.client().request("GET", target))
                 let member = try #require((answer.json["members"] as? [[String: Any]])?.first)
-                #expect(member["silent_ms"] as? Int == 7_000 && member["last_contact_ms"] == nil)
+                #expect(member["silent_ms"] as? Int == 7_000)
+                #expect(member["last_contact_ms"] == nil)
             }
         }
     }

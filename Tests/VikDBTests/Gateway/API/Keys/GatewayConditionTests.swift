@@ -43,7 +43,8 @@ import VikTestSupport
             if put != 200 { #expect(write.json["outcome"] as? String == "not_applied") }
             if put == 412 {
                 #expect(write.json["code"] as? String == "precondition_failed")
-                #expect(write.json["version"] as? Int == 2 && write.headers["etag"] == #""2""#)
+                #expect(write.json["version"] as? Int == 2)
+                #expect(write.headers["etag"] == #""2""#)
             }
         }
     }
@@ -52,7 +53,9 @@ import VikTestSupport
         try await Self.run { client in
             #expect(client.request("GET", Self.key, headers: ["If-Match: *"])?.status == 404)
             let refused = try #require(client.request("PUT", Self.key, Self.body, headers: ["If-Match: *"]))
-            #expect(refused.status == 412 && refused.json["version"] is NSNull && refused.headers["etag"] == nil)
+            #expect(refused.status == 412)
+            #expect(refused.json["version"] is NSNull)
+            #expect(refused.headers["etag"] == nil)
             #expect(client.request("DELETE", Self.key, headers: ["If-None-Match: *"])?.status == 200)
             #expect(client.request("PUT", Self.key, Self.body, headers: ["If-None-Match: *"])?.status == 200)
             #expect(client.request("PUT", Self.key, Self.body, headers: ["If-None-Match: *"])?.status == 412)
@@ -67,7 +70,8 @@ import VikTestSupport
     func onlySingleKeysHavePreconditions(method: String, target: String) async throws {
         try await Self.run { client in
             let answer = client.request(method, target, method == "POST" ? "{}" : nil, headers: ["If-Match: *"])
-            #expect(answer?.status == 400 && answer?.text.contains("single keys") == true, "\(answer?.text ?? "")")
+            #expect(answer?.status == 400, "\(answer?.text ?? "")")
+            #expect(answer?.text.contains("single keys") == true, "\(answer?.text ?? "")")
         }
     }
 
@@ -109,12 +113,15 @@ import VikTestSupport
             #expect(client.request("PUT", Self.key, Self.body)?.headers["etag"] == #""2""#)
             for (method, body) in [("PUT", Self.body), ("DELETE", nil), ("GET", nil)] {
                 let answer = try #require(client.request(method, Self.key, body, headers: ["If-Match: " + tags]))
-                #expect(answer.status == 412 && answer.json["version"] as? Int == 2)
-                #expect(answer.error.contains("proxy") && answer.error.contains(#"send "2""#), "\(answer.error)")
+                #expect(answer.status == 412)
+                #expect(answer.json["version"] as? Int == 2)
+                #expect(answer.error.contains("proxy"), "\(answer.error)")
+                #expect(answer.error.contains(#"send "2""#), "\(answer.error)")
             }
             for other in [#""x-gzip""#, #""1""#] {
                 let answer = client.request("PUT", Self.key, Self.body, headers: ["If-Match: " + other])
-                #expect(answer?.status == 412 && answer?.error.contains("proxy") == false)
+                #expect(answer?.status == 412)
+                #expect(answer?.error.contains("proxy") == false)
             }
         }
     }
@@ -124,11 +131,13 @@ import VikTestSupport
         try await Self.run { client in
             #expect(client.request("PUT", "/raw/greeting", "hello")?.status == 200)
             let missing = try #require(client.request("GET", "/kv/greeting?consistency=stale"))
-            #expect(missing.status == 404 && missing.error == "key not found")
+            #expect(missing.status == 404)
+            #expect(missing.error == "key not found")
             let hint = try #require(missing.json["hint"] as? String)
             #expect(hint.contains("/kv/greeting and /raw/greeting are two keys"))
             let stored = try #require(client.request("PUT", "/kv/greeting", Self.body))
-            #expect(stored.status == 200 && stored.json["hint"] as? String == hint)
+            #expect(stored.status == 200)
+            #expect(stored.json["hint"] as? String == hint)
             #expect(client.request("PUT", "/kv/greeting", "hello")?.json["hint"] as? String == hint)
             #expect(client.request("PUT", "/kv/a2V5", "hello")?.json["hint"] == nil)
             #expect(client.request("DELETE", "/raw/greeting")?.status == 200)
@@ -145,7 +154,8 @@ import VikTestSupport
     @Test func putWithContentRangeIsRejected() async throws {
         try await Self.run { client in
             let answer = client.request("PUT", "/raw/a", "tail", headers: ["Content-Range: bytes 4-7/8"])
-            #expect(answer?.status == 400 && answer?.text.contains("Content-Range") == true, "\(answer?.text ?? "")")
+            #expect(answer?.status == 400, "\(answer?.text ?? "")")
+            #expect(answer?.text.contains("Content-Range") == true, "\(answer?.text ?? "")")
         }
     }
 
@@ -156,13 +166,17 @@ import VikTestSupport
             let value = "<script>\u{0}\u{7f}</script>"
             let put = try #require(
                 client.request("PUT", "/raw/pages/a%2Fb.html", value, headers: ["Content-Type: text/html"]))
-            #expect(put.status == 200 && put.headers["etag"] == #""2""#)
+            #expect(put.status == 200)
+            #expect(put.headers["etag"] == #""2""#)
             let get = try #require(client.request("GET", "/raw/pages/a%2Fb.html"))
-            #expect(get.status == 200 && get.text == value)
+            #expect(get.status == 200)
+            #expect(get.text == value)
             #expect(get.headers["content-type"] == "application/octet-stream")
-            #expect(get.headers["x-content-type-options"] == "nosniff" && get.headers["vik-index"] == "2")
+            #expect(get.headers["x-content-type-options"] == "nosniff")
+            #expect(get.headers["vik-index"] == "2")
             #expect(get.headers["content-security-policy"]?.contains("sandbox") == true)
-            #expect(get.head.contains("no-transform") && get.headers["etag"] == #""2""#)
+            #expect(get.head.contains("no-transform"))
+            #expect(get.headers["etag"] == #""2""#)
             let name = Data("pages/a/b.html".utf8).base64EncodedString().replacing("=", with: "")
             #expect(
                 client.request("GET", "/kv/" + name)?.json["value"] as? String == Data(value.utf8).base64EncodedString()
@@ -170,7 +184,8 @@ import VikTestSupport
             #expect(client.request("PUT", "/raw/pages/a%2Fb.html", "", headers: [#"If-Match: "1""#])?.status == 412)
             #expect(client.request("DELETE", "/raw/pages/a%2Fb.html")?.status == 200)
             let missing = try #require(client.request("GET", "/raw/pages/a%2Fb.html"))
-            #expect(missing.status == 404 && missing.json["code"] as? String == "key_not_found")
+            #expect(missing.status == 404)
+            #expect(missing.json["code"] as? String == "key_not_found")
         }
     }
 

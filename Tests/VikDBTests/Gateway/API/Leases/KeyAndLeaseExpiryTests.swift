@@ -150,7 +150,9 @@ import VikTestSupport
         try withNode { node in
             let answer = try #require(node.client().request(method, target, body.isEmpty ? nil : body))
             let text = answer.text.replacing("\\\"", with: "\"")
-            #expect(answer.status == 400 && text.contains(message) && text.contains("not_applied"), "\(text)")
+            #expect(answer.status == 400, "\(text)")
+            #expect(text.contains(message), "\(text)")
+            #expect(text.contains("not_applied"), "\(text)")
             #expect(Self.isEmpty(node))
         }
     }

@@ -102,10 +102,12 @@ import VikWire
                 ("?encoding=base64&start=YQ;end=Yg", "\";\""), ("?consistency=stale;limit=1", "\";\""),
             ] {
                 let answer = try #require(client.request("GET", "/kv/range" + query))
-                #expect(answer.status == 400 && answer.error.contains(mention), "\(query): \(answer.text)")
+                #expect(answer.status == 400, "\(query): \(answer.text)")
+                #expect(answer.error.contains(mention), "\(query): \(answer.text)")
             }
             let key = try #require(client.request("GET", "/kv/a2V5?consistency=stale;x=y"))
-            #expect(key.status == 400 && key.error.contains("%3B"), "\(key.text)")
+            #expect(key.status == 400, "\(key.text)")
+            #expect(key.error.contains("%3B"), "\(key.text)")
             // When percent-encoded they are ordinary bytes, and in Base64 a plus is a digit.
             for query in ["?start=a%2Bb", "?start=a%20b&end=%3B", "?encoding=base64&start=+%2f+%2F&end=+/+/"] {
                 #expect(client.request("GET", "/kv/range" + query)?.status == 200, "\(query)")
@@ -122,7 +124,8 @@ import VikWire
             var found: [String] = []
             var path: String? = "/kv/range?limit=1&start=%00&end=%FB%FF%BE"
             while let target = path, found.count <= keys.count {
-                #expect(!target.contains("+") && !target.contains(";"), "\(target)")
+                #expect(!target.contains("+"), "\(target)")
+                #expect(!target.contains(";"), "\(target)")
                 let page = try #require(client.request("GET", target))
                 found += (page.json["items"] as? [[String: Any]] ?? []).compactMap { $0["key"] as? String }
                 path = page.json["next_path"] as? String

@@ -76,7 +76,8 @@ import VikWire
     @Test func tooManyOperationsGet413NamingTheFlag() throws {
         let many = Array(repeating: #"{"op":"get","key":"YQ=="}"#, count: 129).joined(separator: ",")
         let failure = #expect(throws: HTTPFailure.self) { try Self.parsed(#"{"then":[\#(many)]}"#) }
-        #expect(failure?.status == .contentTooLarge && failure?.message.contains("-max-txn-operations") == true)
+        #expect(failure?.status == .contentTooLarge)
+        #expect(failure?.message.contains("-max-txn-operations") == true)
     }
 
     @Test func conditionsChooseTheBranchAndOnlyWritesNeedTheLeader() async throws {
@@ -101,7 +102,8 @@ import VikWire
             }
             #expect(gateway.service.consistencies == [.linearizable, .linearizable, .linearizable])
             let redirected = try #require(client.request("POST", "/kv/txn", create))
-            #expect(redirected.status == 307 && redirected.headers["location"] == "http://10.0.0.9:8080/kv/txn")
+            #expect(redirected.status == 307)
+            #expect(redirected.headers["location"] == "http://10.0.0.9:8080/kv/txn")
             #expect(redirected.json["code"] as? String == "not_leader")
         }
     }
@@ -111,14 +113,18 @@ import VikWire
             let client = gateway.client()
             gateway.service.fill([[97]: [], [97, 1]: [], [97, 2]: [], [98]: []])
             let first = try #require(client.request("DELETE", "/kv/range?prefix=a&limit=2"))
-            #expect(first.status == 200 && first.json["deleted"] as? Int == 2 && first.json["more"] as? Bool == true)
+            #expect(first.status == 200)
+            #expect(first.json["deleted"] as? Int == 2)
+            #expect(first.json["more"] as? Bool == true)
             let path = try #require(first.json["next_path"] as? String)
             let second = try #require(client.request("DELETE", path))
-            #expect(second.json["deleted"] as? Int == 1 && second.json["more"] == nil, "\(second.text)")
+            #expect(second.json["deleted"] as? Int == 1, "\(second.text)")
+            #expect(second.json["more"] == nil, "\(second.text)")
             #expect(Set(gateway.service.contents.keys) == [[98]])
             for target in ["/kv/range", "/kv/range?prefix=", "/kv/range?start=&limit=3"] {
                 let refused = try #require(client.request("DELETE", target))
-                #expect(refused.status == 400 && refused.json["outcome"] as? String == "not_applied", "\(refused.text)")
+                #expect(refused.status == 400, "\(refused.text)")
+                #expect(refused.json["outcome"] as? String == "not_applied", "\(refused.text)")
             }
             #expect(client.request("DELETE", "/kv/range?all=true")?.json["deleted"] as? Int == 1)
         }
@@ -149,7 +155,8 @@ import VikWire
             var page = RangePage(items: [], next: [98])
             gateway.service.dictated = .served(.page(page), index: 5)
             let refused = try #require(client.request("POST", "/kv/txn", body))
-            #expect(refused.status == 429 && refused.json["outcome"] as? String == "not_applied", "\(refused.text)")
+            #expect(refused.status == 429, "\(refused.text)")
+            #expect(refused.json["outcome"] as? String == "not_applied", "\(refused.text)")
             #expect(gateway.service.writes == 1)
             // With too many keys to delete, the transaction still proceeds, because the other branch may be taken.
             page.count = WireLimits.maxOperationsPerCommand + 1

@@ -142,7 +142,8 @@ import VikWire
             for watch in watches.reversed() {
                 _ = try watch.begin()
                 let lines = watch.lines(32)
-                #expect(lines[1...30].allSatisfy { $0.utf8.count > 4_000 } && lines[31].contains("synced"))
+                #expect(lines[1...30].allSatisfy { $0.utf8.count > 4_000 })
+                #expect(lines[31].contains("synced"))
             }
         }
     }
@@ -174,7 +175,8 @@ import VikWire
             last = (watch.lines(1), poll.response())
         }
         #expect(last.stream[0].hasPrefix(#"{"type":"end","code":"closing","id":\#(id),"retry_ms":"#), "\(last.stream)")
-        #expect(last.poll?.status == 503 && last.poll?.headers["connection"] == "close")
+        #expect(last.poll?.status == 503)
+        #expect(last.poll?.headers["connection"] == "close")
     }
 
     @Test func eventStreamResumesFromLastEventID() throws {
@@ -220,7 +222,8 @@ import VikWire
             let second = try node.put("a", "2")
             let news = try #require(client.request("GET", "/kv/watch?prefix=a&since=\(first)&wait=30"))
             let change = Self.change(second, #"{"op":"put","key":"YQ==","value":"Mg=="}"#)
-            #expect(news.text.hasPrefix(#"{"success":true,"id":\#(second),"#) && news.text.hasSuffix(#"[\#(change)]}"#))
+            #expect(news.text.hasPrefix(#"{"success":true,"id":\#(second),"#))
+            #expect(news.text.hasSuffix(#"[\#(change)]}"#))
         }
     }
 

@@ -16,7 +16,10 @@ info:
     Later versions may add response fields. Unknown or duplicate request fields and unknown parameters return 400,
     except that a `GET` that takes no parameters ignores them. Configurable limits are shown with their defaults.
 
-    On every path:
+    The routes of etcd's JSON gateway (`/version` and those under `/v3`) follow etcd's own description, as far as
+    docs/etcd.md says.
+
+    On every other path:
 
     - An unknown path returns 404 `path_not_found`. An unsupported method returns 405 `method_not_allowed` with `Allow`.
     - Every response has `Date` and `Cache-Control: no-cache`.
@@ -115,9 +118,13 @@ paths:
           in: query
           description: |
             Long-poll timeout in seconds, used with `If-None-Match`. Returns 200 when the version changes, 404 when the
-            key is deleted, or 304 on timeout. Returns immediately if the header or the key is missing. Waiting needs a
-            majority.
+            key is deleted, or 304 on timeout. Without `until`, returns immediately if the header or the key is missing.
+            Waiting needs a majority.
           schema: {type: integer, minimum: 1, maximum: 300}
+        - name: until
+          in: query
+          description: Waits for a missing key to appear, and returns 404 on timeout. Requires `wait`.
+          schema: {type: string, enum: [exists]}
         - $ref: "#/components/parameters/IfMatch"
         - $ref: "#/components/parameters/IfNoneMatch"
       responses:
@@ -599,9 +606,17 @@ paths:
         "307": {$ref: "#/components/responses/NotLeader"}
         "400": {$ref: "#/components/responses/BadRequest"}
         "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/LeaseNotFound"}
+        "404":
+          description: "`lease_not_found`, or `key_not_found` for a key to touch. Nothing was changed."
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Failure"
+                properties: {code: {enum: [lease_not_found, key_not_found]}}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
+        "409": {$ref: "#/components/responses/Conflict"}
         "410": {$ref: "#/components/responses/IdempotencyKeyForgotten"}
+        "412": {$ref: "#/components/responses/PreconditionFailed"}
         "413": {$ref: "#/components/responses/TooLarge"}
         "415": {$ref: "#/components/responses/UnsupportedMediaType"}
         "417": {$ref: "#/components/responses/ExpectationFailed"}
@@ -900,6 +915,55 @@ paths:
         "412": {$ref: "#/components/responses/PreconditionFailed"}
         "413": {$ref: "#/components/responses/TooLarge"}
         "415": {$ref: "#/components/responses/UnsupportedMediaType"}
+        "417": {$ref: "#/components/responses/ExpectationFailed"}
+        "422": {$ref: "#/components/responses/IdempotencyKeyReused"}
+        "429": {$ref: "#/components/responses/Overloaded"}
+        "431": {$ref: "#/components/responses/HeadTooLarge"}
+        "501": {$ref: "#/components/responses/NotEnabled"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "507": {$ref: "#/components/responses/DiskFull"}
+    post:
+      operationId: incrementRaw
+      tags: [keys]
+      summary: Add to a counter
+      description: A missing key counts as 0. `ttl` applies only if the key is created.
+      parameters:
+        - name: increment
+          in: query
+          required: true
+          schema: {$ref: "#/components/schemas/CounterNumber"}
+        - name: ttl
+          in: query
+          schema: {$ref: "#/components/schemas/TimeToLive"}
+        - $ref: "#/components/parameters/IfMatch"
+        - $ref: "#/components/parameters/IfNoneMatchAny"
+        - $ref: "#/components/parameters/Forward"
+        - $ref: "#/components/parameters/IdempotencyKey"
+        - $ref: "#/components/parameters/IdempotencySince"
+      responses:
+        "200":
+          description: The counter's new value.
+          headers:
+            ETag: {$ref: "#/components/headers/ETag"}
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [success, number, version]
+                properties:
+                  success: {const: true}
+                  number: {$ref: "#/components/schemas/CounterNumber"}
+                  version: {$ref: "#/components/schemas/Version"}
+                  replayed: {$ref: "#/components/schemas/Replayed"}
+              example: {success: true, number: 5, version: 12}
+        "307": {$ref: "#/components/responses/NotLeader"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "408": {$ref: "#/components/responses/BodyTooSlow"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "410": {$ref: "#/components/responses/IdempotencyKeyForgotten"}
+        "412": {$ref: "#/components/responses/PreconditionFailed"}
+        "413": {$ref: "#/components/responses/TooLarge"}
         "417": {$ref: "#/components/responses/ExpectationFailed"}
         "422": {$ref: "#/components/responses/IdempotencyKeyReused"}
         "429": {$ref: "#/components/responses/Overloaded"}
@@ -1715,13 +1779,15 @@ components:
                 description: Sorted by key, in byte order.
                 items:
                   type: object
-                  required: [key, version]
+                  required: [key, version, created, writes]
                   properties:
                     key: {$ref: "#/components/schemas/Key"}
                     value:
                       $ref: "#/components/schemas/Value"
                       description: Omitted with `keys_only`.
                     version: {$ref: "#/components/schemas/Version"}
+                    created: {$ref: "#/components/schemas/Created"}
+                    writes: {$ref: "#/components/schemas/Writes"}
                     expires_in: {$ref: "#/components/schemas/ExpiresIn"}
                     lease: {$ref: "#/components/schemas/LeaseID"}
               count: {type: integer, minimum: 0, maximum: 100000, description: Replaces `items` with `count_only`.}
@@ -1823,7 +1889,9 @@ components:
             $ref: "#/components/schemas/Failure"
             properties: {code: {const: body_too_slow}}
     Conflict:
-      description: "`conflict`: the change is invalid or would leave too few reachable voters."
+      description: |
+        `conflict`: a value to increment is not a number or would overflow, a key to touch is leased, or a change of
+        members is invalid or would leave too few reachable voters.
       content:
         application/json:
           schema:
@@ -1997,7 +2065,8 @@ components:
       type: object
       description: |
         One log entry. If it writes a key several times, `changes` lists each write. A delete may be reported even if
-        the key did not exist.
+        the key did not exist. Conditional and expiring puts from before cluster level 6 have no `created`, `writes`,
+        `expires_in` or `lease`.
       required: [type, id, changes]
       properties:
         type: {const: change}
@@ -2012,6 +2081,10 @@ components:
               op: {type: string, enum: [put, delete]}
               key: {$ref: "#/components/schemas/Base64"}
               value: {$ref: "#/components/schemas/Base64"}
+              created: {$ref: "#/components/schemas/Created"}
+              writes: {$ref: "#/components/schemas/Writes"}
+              expires_in: {$ref: "#/components/schemas/ExpiresIn"}
+              lease: {$ref: "#/components/schemas/LeaseID"}
               reason: {type: string, description: "Why a key was deleted: `delete`, `expired` or `lease`."}
     WatchLine:
       description: |
@@ -2041,6 +2114,10 @@ components:
             key: {$ref: "#/components/schemas/Base64"}
             value: {$ref: "#/components/schemas/Base64"}
             version: {$ref: "#/components/schemas/Version"}
+            created: {$ref: "#/components/schemas/Created"}
+            writes: {$ref: "#/components/schemas/Writes"}
+            expires_in: {$ref: "#/components/schemas/ExpiresIn"}
+            lease: {$ref: "#/components/schemas/LeaseID"}
             code: {type: string, enum: [closing, unavailable, gone]}
             retry_ms: {type: integer, minimum: 0}
     Base64:
@@ -2219,6 +2296,29 @@ components:
             end_key: {$ref: "#/components/schemas/EndKey"}
             prefix: {$ref: "#/components/schemas/KeyPrefix"}
             all: {type: boolean, default: false, description: Required to delete an unbounded range.}
+        - title: increment
+          type: object
+          description: A missing key counts as 0. `ttl` applies only if the key is created.
+          required: [op, key]
+          additionalProperties: false
+          properties:
+            op: {const: increment}
+            key: {$ref: "#/components/schemas/Key"}
+            by: {$ref: "#/components/schemas/CounterNumber", default: 1}
+            ttl: {$ref: "#/components/schemas/TimeToLive"}
+        - title: touch
+          type: object
+          description: |
+            Replaces the key's TTL, and keeps its value and version. Watchers see nothing. Needs either `version` or
+            `any_version`. A branch may have eight.
+          required: [op, key, ttl]
+          additionalProperties: false
+          properties:
+            op: {const: touch}
+            key: {$ref: "#/components/schemas/Key"}
+            ttl: {$ref: "#/components/schemas/TimeToLive"}
+            version: {type: integer, minimum: 1}
+            any_version: {type: boolean, default: false}
         - title: get
           type: object
           required: [op, key]
@@ -2226,6 +2326,11 @@ components:
           properties:
             op: {const: get}
             key: {$ref: "#/components/schemas/Key"}
+    Created:
+      $ref: "#/components/schemas/Index"
+      description: The version that created the key. A plain `PUT` creates it anew.
+    Writes: {type: integer, minimum: 0, description: Number of writes since the key was created.}
+    CounterNumber: {type: integer, minimum: -9223372036854775808, maximum: 9223372036854775807}
     Previous:
       type: boolean
       default: false
@@ -2244,6 +2349,17 @@ components:
           properties:
             op: {const: delete_range}
             deleted: {type: integer, minimum: 0, maximum: 1000, description: Number of keys.}
+        - title: increment result
+          type: object
+          required: [op, number]
+          properties:
+            op: {const: increment}
+            number: {$ref: "#/components/schemas/CounterNumber"}
+        - title: touch result
+          type: object
+          required: [op]
+          properties:
+            op: {const: touch}
         - $ref: "#/components/schemas/GetResult"
     GetResult:
       allOf:
@@ -2259,8 +2375,8 @@ components:
             - $ref: "#/components/schemas/Value"
             - type: "null"
         version: {$ref: "#/components/schemas/Version"}
-        created: {$ref: "#/components/schemas/Index", description: The version that created the key.}
-        writes: {type: integer, minimum: 0, description: Number of writes since the key was created.}
+        created: {$ref: "#/components/schemas/Created"}
+        writes: {$ref: "#/components/schemas/Writes"}
         expires_in: {$ref: "#/components/schemas/ExpiresIn"}
         lease: {$ref: "#/components/schemas/LeaseID"}
         omitted:

@@ -100,6 +100,12 @@ def before_call(context, case, kwargs):
     wait = str(case.query.get("wait", 300 if case.path == "/kv/watch" else None))
     if wait.isascii() and wait.isdigit() and 1 < int(wait) <= 300:
         case.query["wait"] = 1
+    # A schema for one parameter cannot say that it needs another.
+    if case.query.get("until") == "exists":
+        case.query.setdefault("wait", 1)
+    # Without this parameter, POST is a method that the path does not allow.
+    if case.path == "/raw/{key}" and case.method.upper() == "POST" and case.query.get("increment") in (None, [], {}):
+        case.query["increment"] = "missing"
     # schemathesis lets a node ignore an unknown header if the others are valid, but then checks this one's digits as a
     # string against a schema for integers.
     if "x-schemathesis-unknown-property" in case.headers:

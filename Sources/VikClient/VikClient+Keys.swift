@@ -1,3 +1,5 @@
+import NIOCore
+
 #if canImport(FoundationEssentials)
     import FoundationEssentials
 #else
@@ -14,6 +16,9 @@ extension VikClient {
         /// The remaining time to live, rounded up to whole seconds.
         public let expiresIn: Duration?
         public let lease: Lease?
+        /// Known for entries from scans, watches and transactions. It plays no part in equality, so that an entry is
+        /// the same however it was read.
+        public internal(set) var history: History?
 
         public init(key: VikBytes, value: VikBytes, version: UInt64, expiresIn: Duration? = nil, lease: Lease? = nil) {
             self.key = key
@@ -21,6 +26,29 @@ extension VikClient {
             self.version = version
             self.expiresIn = expiresIn
             self.lease = lease
+        }
+
+        public static func == (left: Entry, right: Entry) -> Bool {
+            (left.key, left.value, left.version, left.expiresIn, left.lease)
+                == (right.key, right.value, right.version, right.expiresIn, right.lease)
+        }
+
+        public func hash(into hasher: inout Hasher) {
+            hasher.combine(key)
+            hasher.combine(version)
+        }
+    }
+
+    /// A key's past. A put without a condition or expiry, outside a transaction, creates the key anew.
+    public struct History: Hashable, Sendable {
+        /// The version at which the key was created.
+        public let firstVersion: UInt64
+        /// The number of writes since then, including the first.
+        public let writeCount: UInt64
+
+        init?(created: UInt64?, writes: UInt64?) {
+            guard let created, let writes else { return nil }
+            (firstVersion, writeCount) = (created, writes)
         }
     }
 
@@ -62,9 +90,62 @@ extension VikClient {
     public func get(_ key: some VikBytesConvertible, consistency: Consistency = .linearizable) async throws -> Entry? {
         do {
             return try await send(.get(key, consistency), for: EntryBody.self).entry(key: key.vikBytes)
-        } catch let error as VikError where error.code.rawValue == "key_not_found" {
+        } catch let error as VikError where error.code == .keyNotFound {
             return nil
         }
+    }
+
+    /// Reads a key, and waits for it to appear if it does not exist.
+    ///
+    /// - Returns: nil if it is still missing after `wait`, which is rounded up to whole seconds.
+    public func get(_ key: some VikBytesConvertible, waitingUpTo wait: Duration) async throws -> Entry? {
+        guard let body = try await body(of: key, waitingUpTo: wait) else { return nil }
+        guard let entry: EntryBody = body.decoded() else { throw VikError.unexpectedResponse() }
+        return try entry.entry(key: key.vikBytes)
+    }
+
+    /// Ten years, so that a deadline cannot overflow.
+    private static let maxWait = Duration.seconds(315_360_000)
+
+    /// The node's response to a read of `key`, once it exists.
+    package func body(of key: some VikBytesConvertible, waitingUpTo wait: Duration) async throws -> ByteBuffer? {
+        let deadline = Instant.now + min(wait, Self.maxWait)
+        repeat {
+            // Short polls, because a hung node looks the same as a key that does not appear.
+            let seconds = Int(min(max((deadline - .now) / .seconds(1), 0), 5).rounded(.up))
+            var request = try APIRequest.get(key, .linearizable)
+            if seconds > 0 { request.path += "&wait=\(seconds)&until=exists" }
+            request.pollTime = .seconds(seconds)
+            do {
+                return try await withTimeout(timeout + request.pollTime).send(request)
+            } catch let error as VikError where error.code == .keyNotFound {}
+            // A node's clock counts in tenths of a second, so its poll may end that much early.
+        } while deadline - .now > .milliseconds(200)
+        return nil
+    }
+
+    /// Adds to a counter, whose value is a signed decimal number, and returns the result. A missing key counts as 0.
+    ///
+    /// Throws ``VikError/Code/conflict`` if the value is not a number, or the result would overflow.
+    ///
+    /// - Parameter ttl: Applies only if this creates the key. An existing key keeps its expiry.
+    @discardableResult
+    public func increment(
+        _ key: some VikBytesConvertible, by amount: Int64 = 1, expiresAfter ttl: Duration? = nil
+    ) async throws -> Int64 {
+        let result = try await transaction { $0.increment(key, by: amount, expiresAfter: ttl) }
+        guard let number = result.numbers.first else { throw VikError.unexpectedResponse(toWrite: true) }
+        return number
+    }
+
+    /// Gives a key a new time to live. Its value and version stay, and watchers see nothing.
+    ///
+    /// Throws ``VikError/Code/keyNotFound`` if the key is missing, ``VikError/Code/preconditionFailed`` if it has
+    /// another version, and ``VikError/Code/conflict`` if it belongs to a lease.
+    ///
+    /// - Parameter version: The version that you wrote or read. With nil you may extend someone else's claim.
+    public func touch(_ key: some VikBytesConvertible, expiresAfter ttl: Duration, version: UInt64?) async throws {
+        _ = try await transaction { $0.touch(key, expiresAfter: ttl, version: version) }
     }
 
     /// Stores a value, and returns the key's new version.
@@ -117,7 +198,10 @@ struct EntryBody: Decodable {
     var version: UInt64?
     var expiresIn: UInt64?
     var lease: UInt64?
-    /// These two are in the results of transactions only.
+    var created: UInt64?
+    var writes: UInt64?
+    /// These are in the results of transactions only.
+    var number: Int64?
     var deleted: Int?
     var omitted: Bool?
 
@@ -125,9 +209,11 @@ struct EntryBody: Decodable {
         guard let key = known ?? key?.vikBytes, let value = hasValue ? value : Data(), let version else {
             throw .unexpectedResponse()
         }
-        return VikClient.Entry(
+        var entry = VikClient.Entry(
             key: key, value: value.vikBytes, version: version, expiresIn: expiresIn.map { .seconds($0) },
             lease: lease.map(VikClient.Lease.init))
+        entry.history = VikClient.History(created: created, writes: writes)
+        return entry
     }
 }
 
@@ -142,6 +228,9 @@ struct OperationBody: Encodable {
     var keepTtl: Bool?
     var startKey: Data?
     var endKey: Data?
+    var by: Int64?
+    var version: UInt64?
+    var anyVersion: Bool?
 
     func expiring(_ expiry: VikClient.Expiry) -> OperationBody {
         var body = self

@@ -72,6 +72,20 @@ extension VikClient {
             list.append(OperationBody(op: "delete", key: key.vikBytes.data))
         }
 
+        /// See ``VikClient/increment(_:by:expiresAfter:)``. The result is in ``TransactionResult/numbers``.
+        public mutating func increment(
+            _ key: some VikBytesConvertible, by amount: Int64 = 1, expiresAfter ttl: Duration? = nil
+        ) {
+            let body = OperationBody(op: "increment", key: key.vikBytes.data, by: amount)
+            list.append(body.expiring(ttl.map(Expiry.after) ?? .never))
+        }
+
+        /// See ``VikClient/touch(_:expiresAfter:version:)``. A branch may have eight of these.
+        public mutating func touch(_ key: some VikBytesConvertible, expiresAfter ttl: Duration, version: UInt64?) {
+            let body = OperationBody(op: "touch", key: key.vikBytes.data, version: version, anyVersion: version == nil)
+            list.append(body.expiring(.after(ttl)))
+        }
+
         /// The transaction fails with ``VikError/Code/tooLarge`` if it would delete more than 1,000 keys this way.
         public mutating func delete(prefix: some VikBytesConvertible) {
             list.append(OperationBody(op: "delete_range", prefix: prefix.vikBytes.data))
@@ -84,7 +98,7 @@ extension VikClient {
     }
 
     public enum OperationResult: Hashable, Sendable {
-        /// A put or a delete was applied.
+        /// A put, delete, increment or touch was applied.
         case done
         /// This many keys with a prefix were deleted.
         case deleted(Int)
@@ -102,6 +116,8 @@ extension VikClient {
         public let version: UInt64
         /// One for each operation of the branch that ran.
         public let results: [OperationResult]
+        /// The result of each increment of that branch.
+        public let numbers: [Int64]
         /// Whether this is the recorded result of an earlier attempt with the same idempotency key.
         public let isReplayed: Bool
         /// As the node sent it.
@@ -142,7 +158,8 @@ extension VikClient {
             let results = try? zip(operations, response.results).map(Self.result)
         else { throw VikError.unexpectedResponse(toWrite: request.isWrite) }
         return TransactionResult(
-            succeeded: response.succeeded, version: version, results: results, isReplayed: response.replayed == true,
+            succeeded: response.succeeded, version: version, results: results,
+            numbers: response.results.compactMap(\.number), isReplayed: response.replayed == true,
             json: json)
     }
 

@@ -52,6 +52,10 @@ extension VikClient {
         public let value: VikBytes?
         /// All changes of a transaction have the same version.
         public let version: UInt64
+        /// For a put: the key's state after it. All are nil for puts from before the cluster recorded them.
+        public let history: History?
+        public let expiresIn: Duration?
+        public let lease: Lease?
 
         fileprivate init(_ change: WatchLine.Content.Change, version: UInt64) {
             kind =
@@ -62,6 +66,8 @@ extension VikClient {
                 default: .delete
                 }
             (key, value, self.version) = (change.key.vikBytes, change.value?.vikBytes, version)
+            history = History(created: change.created, writes: change.writes)
+            (expiresIn, lease) = (change.expiresIn.map { .seconds($0) }, change.lease.map(Lease.init))
         }
     }
 
@@ -69,7 +75,7 @@ extension VikClient {
     public enum Event: Hashable, Sendable {
         /// Discard what you have: the current state follows as ``item(_:)``, and ends with ``synced(_:)``.
         case reset
-        /// A key of that state, without its expiry or lease.
+        /// A key of that state.
         case item(Entry)
         case synced(Position)
         /// The changes of one write or transaction.
@@ -160,7 +166,9 @@ extension VikClient {
                 switch (line.type, position) {
                 case ("reset", _): return .reset
                 case ("item", _):
-                    let body = EntryBody(key: line.key, value: line.value, version: line.version)
+                    let body = EntryBody(
+                        key: line.key, value: line.value, version: line.version, expiresIn: line.expiresIn,
+                        lease: line.lease, created: line.created, writes: line.writes)
                     return .item(try body.entry(hasValue: source.watch.hasValues))
                 case ("synced", let position?): return .synced(position)
                 case ("change", let position?):

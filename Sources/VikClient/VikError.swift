@@ -30,6 +30,10 @@ public struct VikError: Error, Hashable, CustomStringConvertible {
         public static let unavailable = Code(rawValue: "unavailable")
         /// The precondition of a write did not hold. See ``VikError/currentVersion``.
         public static let preconditionFailed = Code(rawValue: "precondition_failed")
+        /// The key of a touch does not exist.
+        public static let keyNotFound = Code(rawValue: "key_not_found")
+        /// The key cannot be incremented or touched in its current state.
+        public static let conflict = Code(rawValue: "conflict")
         /// An argument is invalid, such as an empty key.
         public static let badRequest = Code(rawValue: "bad_request")
         /// A key, value or transaction exceeds a limit.

@@ -1,5 +1,20 @@
 import NIOCore
 
+/// What is known of a key besides its value and version.
+package struct KeyMetadata: Equatable, Sendable {
+    /// The index of the entry that created the key, and the number of writes since then. A plain put resets both.
+    package var created: LogIndex
+    package var writes: UInt64
+    /// When the key expires; nil if it never does.
+    package var ending: Ending?
+
+    package init(created: LogIndex, writes: UInt64 = 1, ending: Ending? = nil) {
+        self.created = created
+        self.writes = writes
+        self.ending = ending
+    }
+}
+
 /// A change that a log entry made to a key. The key and value share the entry's storage.
 package struct Change: Equatable, Sendable {
     package var key: ByteBuffer
@@ -7,6 +22,8 @@ package struct Change: Equatable, Sendable {
     package var value: ByteBuffer?
     /// Why it was deleted.
     package var cause: Cause
+    /// Nil for a delete, and for a transaction's put below ``Level/counters``, where it was not recorded.
+    package var metadata: KeyMetadata?
 
     package enum Cause: String, Sendable {
         /// A client deleted it.
@@ -19,9 +36,10 @@ package struct Change: Equatable, Sendable {
 
     /// Roughly the memory that the change takes.
     package var bytes: Int { Self.overhead + key.readableBytes + (value?.readableBytes ?? 0) }
-    package static let overhead = 96
+    package static let overhead = 128
 
-    package init(key: ByteBuffer, value: ByteBuffer?, cause: Cause = .delete) {
+    package init(key: ByteBuffer, value: ByteBuffer?, cause: Cause = .delete, metadata: KeyMetadata? = nil) {
+        self.metadata = metadata
         self.key = key
         self.value = value
         self.cause = cause
@@ -55,7 +73,9 @@ package struct ChangeBatch: Equatable, Sendable {
 
 extension Command {
     /// The operations of a command, in order.
-    package static func changes(in payload: ByteBuffer) throws(WireError) -> [Change] {
+    ///
+    /// - Parameter index: the index of its entry.
+    package static func changes(in payload: ByteBuffer, at index: LogIndex) throws(WireError) -> [Change] {
         var changes: [Change] = []
         var offset = payload.readerIndex + headerBytes
         try forEachOperation(in: payload) { _, key, value in
@@ -63,7 +83,8 @@ extension Command {
             changes.append(
                 Change(
                     key: payload.getSlice(at: offset, length: key.count)!,
-                    value: value.map { payload.getSlice(at: offset + key.count, length: $0.count)! }))
+                    value: value.map { payload.getSlice(at: offset + key.count, length: $0.count)! },
+                    metadata: value == nil ? nil : KeyMetadata(created: index)))
             offset += key.count + (value?.count ?? 0)
         }
         return changes

@@ -3,21 +3,25 @@ import NIOCore
 /// The encoding of a decision, both in replies to other nodes and in the state machine.
 ///
 ///     offset size
-///     0      1    outcome, plus 0x80 if a lease id is present, 0x40 if the index of the first run is, and 0x20 if
-///                 that replay is exact
+///     0      1    outcome, plus 0x80 if a lease id is present, 0x40 if the index of the first run is, 0x20 if that
+///                 replay is exact, and 0x10 if numbers are present
 ///     1      8    version that was found
 ///     9      2    number of deletions, then those optional fields (8 each), then for each deletion:
 ///     0      2    number of keys
 ///     2      2    length of the first remaining key, then that key
+///
+/// The results of increments follow: their count (2), and each number (8).
 extension Decision {
     private static let leaseFlag: UInt8 = 0x80
     private static let repetitionFlag: UInt8 = 0x40
     private static let exactFlag: UInt8 = 0x20
+    private static let numbersFlag: UInt8 = 0x10
+    private static let outcomeMask: UInt8 = 0x0F
 
     package func write(into buffer: inout ByteBuffer) {
         let flags =
             (lease == 0 ? 0 : Self.leaseFlag) | (firstRun == 0 ? 0 : Self.repetitionFlag)
-            | (isExactReplay ? Self.exactFlag : 0)
+            | (isExactReplay ? Self.exactFlag : 0) | (numbers.isEmpty ? 0 : Self.numbersFlag)
         buffer.writeMultipleIntegers(outcome.rawValue | flags, found, UInt16(deletions.count))
         if lease != 0 { buffer.writeInteger(lease) }
         if firstRun != 0 { buffer.writeInteger(firstRun) }
@@ -25,14 +29,16 @@ extension Decision {
             buffer.writeMultipleIntegers(UInt16(deletion.count), UInt16(deletion.next?.count ?? 0))
             buffer.writeBytes(deletion.next ?? [])
         }
+        guard !numbers.isEmpty else { return }
+        buffer.writeInteger(UInt16(numbers.count))
+        for number in numbers { buffer.writeInteger(number) }
     }
 
     package init(from body: inout ByteBuffer) throws(WireError) {
         guard let (rawOutcome, found, count) = body.readMultipleIntegers(as: (UInt8, UInt64, UInt16).self) else {
             throw .truncated("decision")
         }
-        guard let outcome = Outcome(rawValue: rawOutcome & ~(Self.leaseFlag | Self.repetitionFlag | Self.exactFlag))
-        else {
+        guard let outcome = Outcome(rawValue: rawOutcome & Self.outcomeMask) else {
             throw .unknown(field: "decision", value: UInt64(rawOutcome))
         }
         try checkIndex(found)
@@ -49,6 +55,15 @@ extension Decision {
             else { throw .truncated("decision") }
             guard next.count <= WireLimits.maxKeyBytes else { throw .invalid("a key of \(next.count) bytes") }
             deletions.append(Deletion(count: Int(deleted), next: next.isEmpty ? nil : next))
+        }
+        guard rawOutcome & Self.numbersFlag != 0 else { return }
+        guard let numberCount: UInt16 = body.readInteger() else { throw .truncated("decision") }
+        guard 1...WireLimits.maxOperationsPerCommand ~= Int(numberCount) else {
+            throw .invalid("\(numberCount) numbers in a decision")
+        }
+        for _ in 0..<numberCount {
+            guard let number: Int64 = body.readInteger() else { throw .truncated("decision") }
+            numbers.append(number)
         }
     }
 

@@ -88,6 +88,16 @@ package struct IdempotencyKey: Equatable, Sendable {
         return payload
     }
 
+    /// The size of the key at the front of a payload, without decoding it; 0 if there is none.
+    static func encodedBytes(in payload: ByteBuffer) -> Int {
+        let start = payload.readerIndex
+        guard hasFingerprint(payload) || payload.getInteger(at: start) == layout else { return 0 }
+        let count = headerBytes + Int(payload.getInteger(at: start + headerBytes - 1) ?? UInt8(0))
+        guard hasFingerprint(payload) else { return count }
+        let continuation: UInt16 = payload.getInteger(at: start + count + Fingerprint.digestBytes) ?? 0
+        return count + Fingerprint.digestBytes + 2 + Int(continuation)
+    }
+
     static func hasFingerprint(_ payload: ByteBuffer) -> Bool {
         payload.getInteger(at: payload.readerIndex) == fingerprintLayout
     }

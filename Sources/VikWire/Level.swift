@@ -14,6 +14,8 @@ package enum Level: UInt16, Comparable, CaseIterable, CustomStringConvertible, S
     case idempotencyKeys = 4
     /// Cleanup entries, and idempotency keys with a ``IdempotencyKey/Fingerprint``, which lease commands may have too.
     case cleanup = 5
+    /// Increments and touches, and a record of each put's metadata for watchers.
+    case counters = 6
 
     package static let newest = Level.allCases.last!
 

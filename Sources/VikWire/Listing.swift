@@ -58,7 +58,7 @@ package struct ListingPosition: Equatable, Sendable {
 /// encoded in Base64 separately.
 package struct ListingPage: Equatable, Sendable {
     /// Allows for the JSON around an item.
-    package static let itemOverhead = 48
+    package static let itemOverhead = 112
 
     package var items: [RangePage.Item] = []
     /// Nil if the listing is complete.

@@ -45,6 +45,8 @@ package struct RangeQuery: Equatable, Sendable {
     /// From the last key to the first.
     package var isDescending: Bool
     package var content: Content
+    /// Once a page has `limit` keys, up to this many more are included in its count.
+    package var maxCounted = 0
 
     package init(
         start: [UInt8], end: [UInt8], limit: Int, maxBytes: Int, isDescending: Bool = false,
@@ -84,7 +86,7 @@ package enum QueryResult: Equatable, Sendable {
 
 package struct StoredValue: Equatable, Sendable {
     package var bytes: [UInt8]
-    /// Index of the entry that wrote it.
+    /// Index of the entry that wrote it. A touch does not count.
     package var version: LogIndex
     /// The index of the entry that created the key, and the number of writes since then. A plain put resets both.
     package var created: LogIndex
@@ -103,6 +105,8 @@ package struct StoredValue: Equatable, Sendable {
         self.writes = writes
     }
 
+    package var metadata: KeyMetadata { KeyMetadata(created: created, writes: writes, ending: ending) }
+
     /// Returns the value with its expiry relative to `time`, for recipients that do not know the cluster's clock.
     package func told(at time: UInt64) -> StoredValue {
         var value = self
@@ -117,14 +121,14 @@ package struct RangePage: Equatable, Sendable {
         /// Empty if only keys were asked for.
         package var value: [UInt8]
         package var version: LogIndex
-        /// When the key expires; nil if it never does.
-        package var ending: Ending?
+        package var metadata: KeyMetadata
 
-        package init(key: [UInt8], value: [UInt8], version: LogIndex, ending: Ending? = nil) {
+        /// - Parameter metadata: nil for a value that a plain put wrote.
+        package init(key: [UInt8], value: [UInt8], version: LogIndex, metadata: KeyMetadata? = nil) {
             self.key = key
             self.value = value
             self.version = version
-            self.ending = ending
+            self.metadata = metadata ?? KeyMetadata(created: version)
         }
     }
 

@@ -19,6 +19,11 @@ package struct Transaction: Equatable, Sendable {
         self.otherwise = otherwise
     }
 
+    /// The operations that take effect with this outcome.
+    package func operations(for outcome: Decision.Outcome) -> [Operation] {
+        outcome == .then ? then : outcome == .otherwise ? otherwise : []
+    }
+
     /// Compares one key against the client's expectation.
     package struct Condition: Equatable, Sendable {
         package var key: [UInt8]
@@ -63,12 +68,47 @@ package struct Transaction: Equatable, Sendable {
         /// first `limit` keys. Without one it deletes them all, or rejects the whole transaction if there are more than
         /// ``Level/maxDeletedKeys``.
         case deleteRange(start: [UInt8], end: [UInt8], limit: Int?)
+        /// Adds to the key's value, which must be a ``Counter``. A missing key counts as 0 and gets a TTL of
+        /// `milliseconds`, if given; an existing key keeps its expiry.
+        case increment(key: [UInt8], by: Int64, milliseconds: UInt64? = nil)
+        /// Makes the key expire after `milliseconds`, without changing its value or version. Rejects the whole
+        /// transaction if the key is missing or leased, or does not have the given `version`.
+        case touch(key: [UInt8], milliseconds: UInt64, version: LogIndex?)
+
+        /// The key that it writes, or the start of its range.
+        package var key: [UInt8] {
+            switch self {
+            case .put(let key, _, _), .delete(let key), .deleteRange(let key, _, _), .increment(let key, _, _),
+                .touch(let key, _, _):
+                key
+            }
+        }
     }
+
+    /// The most touches in a branch. Each rewrites a value, so together they write no more than the largest entry.
+    package static let maxTouches = WireLimits.maxCommandPayloadBytes / WireLimits.maxValueBytes
+}
+
+/// The value of a counter: a signed 64-bit number in decimal digits.
+package enum Counter {
+    /// The length of `Int64.min`.
+    package static let maxBytes = 20
+
+    /// Returns nil unless `bytes` is an optional minus sign followed by digits, within the range and ``maxBytes``.
+    package static func number(_ bytes: [UInt8]) -> Int64? {
+        let digits = bytes.dropFirst(bytes.first == UInt8(ascii: "-") ? 1 : 0)
+        guard bytes.count <= maxBytes, digits.allSatisfy({ UInt8(ascii: "0")...UInt8(ascii: "9") ~= $0 }) else {
+            return nil
+        }
+        return Int64(String(decoding: bytes, as: UTF8.self))
+    }
+
+    package static func bytes(_ number: Int64) -> [UInt8] { Array(String(number).utf8) }
 }
 
 /// The result of a ``Transaction``, which is the same on every node.
 package struct Decision: Equatable, Sendable {
-    package enum Outcome: UInt8, Sendable {
+    package enum Outcome: UInt8, Sendable, CaseIterable {
         case then = 1
         case otherwise = 2
         /// It would have deleted more keys than a transaction may, so it changed nothing.
@@ -82,13 +122,24 @@ package struct Decision: Equatable, Sendable {
         case keyForgotten = 7
         /// Nothing changed, because the idempotency key limit has been reached and no key is old enough to evict.
         case tooManyKeys = 8
+        /// Nothing changed, because an increment found a value that is not a ``Counter``, or would overflow it.
+        case notANumber = 9
+        case overflow = 10
+        /// Nothing changed, because a touch found that its key is missing, is leased, or has another version.
+        case keyMissing = 11
+        case keyLeased = 12
+        case versionDiffers = 13
+
+        /// Whether neither branch took effect.
+        package var isRejection: Bool { self != .then && self != .otherwise }
 
         /// Whether the idempotency key kept the write from being evaluated, so that no result was stored.
         package var rejectsKey: Bool { self == .keyReused || self == .keyForgotten || self == .tooManyKeys }
     }
 
     package var outcome: Outcome
-    /// The version of the key of the first condition that did not hold; 0 if there was no such key, or all held.
+    /// The version of the key of the first condition that did not hold; 0 if there was no such key, or all held. For a
+    /// rejected increment or touch, the version of its key.
     package var found: LogIndex = 0
     /// That key's lease, or the lease that caused the transaction to be rejected; 0 if there is none.
     package var lease: LogIndex = 0
@@ -99,6 +150,11 @@ package struct Decision: Equatable, Sendable {
     package var isExactReplay = false
     /// One for each ``Transaction/Operation/deleteRange(start:end:limit:)`` that took effect, in order.
     package var deletions: [Deletion] = []
+    /// The result of each ``Transaction/Operation/increment(key:by:milliseconds:)`` that took effect, in order.
+    package var numbers: [Int64] = []
+
+    /// Whether only builds that support ``Level/counters`` can read it.
+    package var needsCounters: Bool { !numbers.isEmpty || outcome.rawValue >= Outcome.notANumber.rawValue }
 
     package struct Deletion: Equatable, Sendable {
         package var count: Int
@@ -129,11 +185,9 @@ package struct Decision: Equatable, Sendable {
 
     /// Whether `transaction` can have this result. One that was stored or sent by another node is not trusted to.
     package func fits(_ transaction: Transaction) -> Bool {
-        switch outcome {
-        case .then: deletions.count == transaction.then.deletedRanges
-        case .otherwise: !transaction.conditions.isEmpty && deletions.count == transaction.otherwise.deletedRanges
-        case .refused, .leaseOver, .leaseFull, .keyReused, .keyForgotten, .tooManyKeys: deletions.isEmpty
-        }
+        guard outcome != .otherwise || !transaction.conditions.isEmpty else { return false }
+        let operations = transaction.operations(for: outcome)
+        return deletions.count == operations.deletedRanges && numbers.count == operations.increments
     }
 
     package init(_ outcome: Outcome, found: LogIndex = 0, lease: LogIndex = 0, deletions: [Deletion] = []) {
@@ -170,6 +224,11 @@ package struct TransactionReads: Equatable, Sendable {
     }
 
     package var isEmpty: Bool { then.isEmpty && otherwise.isEmpty }
+
+    /// The reads that are made with this outcome.
+    package func reads(for outcome: Decision.Outcome) -> [Read] {
+        outcome == .then ? then : outcome == .otherwise ? otherwise : []
+    }
 
     var keyBytes: Int { (then + otherwise).reduce(0) { $0 + $1.key.count } }
 }

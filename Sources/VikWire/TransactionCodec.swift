@@ -8,6 +8,8 @@ extension Transaction {
     private static let layoutWithLifetimes: UInt8 = 2
     /// The layout of blind transactions.
     private static let blindLayout: UInt8 = 4
+    /// The layout of transactions with increments or touches.
+    private static let layoutWithCounters: UInt8 = 6
     private static let headerBytes = 7
     private static let thenCountOffset = 3
     private static let conditionHeaderBytes = 8
@@ -15,12 +17,18 @@ extension Transaction {
     private static let deleteRangeKind: UInt8 = 3
     /// The value follows a ``Lifetime``.
     private static let limitedPutKind: UInt8 = 4
+    /// Instead of a value, these have two numbers.
+    private static let incrementKind: UInt8 = 5
+    private static let touchKind: UInt8 = 6
+    private static let numberPairBytes = 16
     /// The size of the limit that precedes a range's end key.
     private static let limitBytes = 2
 
     /// The lowest level at which the log may contain this payload.
     package static func level(of payload: ByteBuffer) -> Level {
-        switch payload.getInteger(at: payload.readerIndex) as UInt8? {
+        let start = payload.readerIndex + IdempotencyKey.encodedBytes(in: payload)
+        if payload.getInteger(at: start) == layoutWithCounters { return .counters }
+        return switch payload.getInteger(at: payload.readerIndex) as UInt8? {
         case IdempotencyKey.fingerprintLayout: .cleanup
         case IdempotencyKey.layout, blindLayout: .idempotencyKeys
         case layoutWithLifetimes: .lifetimes
@@ -66,13 +74,15 @@ extension Transaction {
             return idempotencyKey.marking(transaction.encoded(room: room))
         }
         var buffer = ByteBufferAllocator().buffer(capacity: encodedBytes + room)
-        let hasLifetimes = (then + otherwise).contains { operation in
-            if case .put(_, _, let lifetime) = operation { lifetime != .unlimited } else { false }
-        }
-        precondition(!isBlind || !hasLifetimes, "a blind transaction cannot have lifetimes")
-        buffer.writeMultipleIntegers(
-            hasLifetimes ? Self.layoutWithLifetimes : isBlind ? Self.blindLayout : Self.layout,
-            UInt16(conditions.count), UInt16(then.count), UInt16(otherwise.count))
+        let level = max(then.level, otherwise.level)
+        precondition(!isBlind || level == .transactions, "a blind transaction has only plain puts and deletes")
+        let layout =
+            switch level {
+            case .counters: Self.layoutWithCounters
+            case .lifetimes: Self.layoutWithLifetimes
+            default: isBlind ? Self.blindLayout : Self.layout
+            }
+        buffer.writeMultipleIntegers(layout, UInt16(conditions.count), UInt16(then.count), UInt16(otherwise.count))
         for condition in conditions { condition.write(into: &buffer) }
         for operation in then { operation.write(into: &buffer) }
         for operation in otherwise { operation.write(into: &buffer) }
@@ -105,11 +115,12 @@ extension Transaction {
             let (layout, conditionCount, thenCount, otherwiseCount) = body.rest.readMultipleIntegers(
                 as: (UInt8, UInt16, UInt16, UInt16).self)
         else { throw .truncated("transaction") }
-        guard [Self.layout, Self.layoutWithLifetimes, Self.blindLayout].contains(layout) else {
+        guard [Self.layout, Self.layoutWithLifetimes, Self.blindLayout, Self.layoutWithCounters].contains(layout) else {
             throw .unknown(field: "transaction layout", value: UInt64(layout))
         }
         isBlind = layout == Self.blindLayout
-        body.hasLifetimes = layout == Self.layoutWithLifetimes
+        body.hasCounters = layout == Self.layoutWithCounters
+        body.hasLifetimes = layout == Self.layoutWithLifetimes || body.hasCounters
         try Self.check(conditionCount, "conditions in a transaction")
         try Self.check(thenCount, "operations in a transaction")
         try Self.check(otherwiseCount, "operations in a transaction")
@@ -121,6 +132,9 @@ extension Transaction {
         guard body.rest.readableBytes == 0 else { throw .invalid("bytes after the last operation") }
         guard idempotencyKey == nil || max(then.deletedRanges, otherwise.deletedRanges) <= Self.maxRememberedRanges
         else { throw .invalid("a transaction with an idempotency key deletes too many ranges") }
+        guard max(then.touches, otherwise.touches) <= Self.maxTouches else {
+            throw .invalid("a transaction touches too many keys")
+        }
     }
 
     /// The result of each deleted range is stored with the idempotency key, and all of them must fit in one record.
@@ -145,6 +159,19 @@ extension Transaction {
 
 extension [Transaction.Operation] {
     var deletedRanges: Int { count { if case .deleteRange = $0 { true } else { false } } }
+    var increments: Int { count { if case .increment = $0 { true } else { false } } }
+    package var touches: Int { count { if case .touch = $0 { true } else { false } } }
+
+    /// The lowest level that has all these operations.
+    fileprivate var level: Level {
+        reduce(.transactions) { level, operation in
+            switch operation {
+            case .put(_, _, .unlimited), .delete, .deleteRange: level
+            case .put: Swift.max(level, .lifetimes)
+            case .increment, .touch: .counters
+            }
+        }
+    }
 }
 
 extension Transaction.Condition {
@@ -214,6 +241,7 @@ extension Transaction.Operation {
             key.count + value.count + (lifetime == .unlimited ? 0 : Lifetime.byteCount)
         case .delete(let key): key.count
         case .deleteRange(let start, let end, _): start.count + Transaction.limitBytes + end.count
+        case .increment(let key, _, _), .touch(let key, _, _): key.count + Transaction.numberPairBytes
         }
     }
 
@@ -233,7 +261,17 @@ extension Transaction.Operation {
             buffer.writeBytes(start)
             buffer.writeInteger(UInt16(limit ?? 0))
             buffer.writeBytes(end)
+        case .increment(_, let amount, let milliseconds):
+            write(Transaction.incrementKind, (UInt64(bitPattern: amount), milliseconds ?? 0), into: &buffer)
+        case .touch(_, let milliseconds, let version):
+            write(Transaction.touchKind, (version ?? 0, milliseconds), into: &buffer)
         }
+    }
+
+    private func write(_ kind: UInt8, _ numbers: (UInt64, UInt64), into buffer: inout ByteBuffer) {
+        buffer.writeMultipleIntegers(kind, UInt16(key.count), UInt32(Transaction.numberPairBytes))
+        buffer.writeBytes(key)
+        buffer.writeMultipleIntegers(numbers.0, numbers.1)
     }
 
     fileprivate init(from body: inout PayloadReader) throws(WireError) {
@@ -266,6 +304,17 @@ extension Transaction.Operation {
             }
             guard let end = body.readBytes(length: endLength) else { throw .truncated("range") }
             self = .deleteRange(start: start, end: end, limit: limit == 0 ? nil : Int(limit))
+        case Transaction.incrementKind where body.hasCounters:
+            let key = try body.readKey(keyLength)
+            let (amount, milliseconds) = try body.readNumbers(valueLength)
+            if milliseconds != 0 { try WireLimits.checkLifetime(milliseconds) }
+            self = .increment(
+                key: key, by: Int64(bitPattern: amount), milliseconds: milliseconds == 0 ? nil : milliseconds)
+        case Transaction.touchKind where body.hasCounters:
+            let key = try body.readKey(keyLength)
+            let (version, milliseconds) = try body.readNumbers(valueLength)
+            try WireLimits.checkLifetime(milliseconds)
+            self = .touch(key: key, milliseconds: milliseconds, version: version == 0 ? nil : version)
         default: throw .unknown(field: "operation kind", value: UInt64(kind))
         }
     }
@@ -277,6 +326,14 @@ private struct PayloadReader {
     let keepsBytes: Bool
     /// Whether puts may have a lifetime.
     var hasLifetimes = false
+    /// Whether increments and touches may occur.
+    var hasCounters = false
+
+    mutating func readNumbers(_ length: UInt32) throws(WireError) -> (UInt64, UInt64) {
+        guard length == 2 * MemoryLayout<UInt64>.size else { throw .invalid("an operation has the wrong length") }
+        guard let numbers = rest.readMultipleIntegers(as: (UInt64, UInt64).self) else { throw .truncated("operation") }
+        return numbers
+    }
 
     mutating func readBytes(length: Int) -> [UInt8]? {
         keepsBytes ? rest.readBytes(length: length) : rest.readSlice(length: length).map { _ in [] }

@@ -49,6 +49,22 @@ def count_lease_requests(page, seconds):
     return sum("/lease" in url or "/kv/" in url for url in page.browser.run("return requests"))
 
 
+def increments_and_touches(page, cluster):
+    node = cluster.nodes[0]
+    put(node, b"counted", b"40")
+    page.open_key("counted")
+    page.browser.run("window.prompt = () => '2'; document.querySelector('#increment').click()")
+    deadline = time.monotonic() + 10
+    while page.browser.run("return document.querySelector('#value').value") != "42" and time.monotonic() < deadline:
+        time.sleep(0.05)
+    stored = json.loads(node.request("GET", path(b"counted")))
+    expect(stored["value"], encoded(b"42"))
+    page.browser.run("window.prompt = () => '600'; document.querySelector('#touch').click()")
+    page.wait("#expiry", "min left")
+    expect(json.loads(node.request("GET", path(b"counted")))["version"], stored["version"])
+    node.request("DELETE", path(b"counted") + "?forward=true")
+
+
 def shows_expiry(page, cluster):
     node = cluster.nodes[0]
     lease = grant(node, 9000)

@@ -44,6 +44,50 @@ extension ProcessTests {
             #expect(try Self.run(node, "get", "a/b c").exit == .code(1))
         }
 
+        @Test func incrementPrintsTheResultOrExitsWith5() throws {
+            let single = try SingleNode()
+            defer { extendLifetime(single) }
+            let node = single.process
+            #expect(try Self.run(node, "increment", "n").output == "1\n")
+            for _ in 0..<2 {
+                #expect(try Self.run(node, "increment", "n", "41", "-idempotency-key", "k").output == "42\n")
+            }
+            let directory = TemporaryDirectory()
+            defer { extendLifetime(directory) }
+            TextFile.write("increment n -2\ntouch n 1h any\nget n\n", to: directory.path + "/script")
+            #expect(try Self.run(node, "txn", directory.path + "/script").output == "n\t40\nn\t40\n")
+            _ = try Self.run(node, "put", "n", "many")
+            #expect(try Self.run(node, "increment", "n").exit == .code(5))
+        }
+
+        @Test func touchRequiresTheVersionOrAnOverride() throws {
+            let single = try SingleNode()
+            defer { extendLifetime(single) }
+            let node = single.process
+            #expect(try Self.run(node, "touch", "a", "-ttl", "1h", "-any-version").exit == .code(1))
+            let version = String(try Self.run(node, "put", "a", "x", "-ttl", "1m").output.dropLast())
+            #expect(try Self.run(node, "touch", "a", "-ttl", "1h").exit == .code(64))
+            #expect(try Self.run(node, "touch", "a", "-ttl", "1h", "-if-version", "1").exit == .code(2))
+            #expect(try Self.run(node, "touch", "a", "-ttl", "1h", "-if-version", version).exit == .code(0))
+            let line = try Self.run(node, "scan", "-output", "json").output
+            #expect(line.contains(/"created":\d+,"expires_in":3\d\d\d,/), "\(line)")
+        }
+
+        @Test func getWaitsForAKeyToAppear() throws {
+            let single = try SingleNode()
+            defer { extendLifetime(single) }
+            let node = single.process
+            #expect(try Self.run(node, "get", "a", "-wait", "1s").exit == .code(1))
+            let writer = Workers(1) { _ in
+                _ = try? poll(within: 10, for: "the waiting command") {
+                    try node.client().request("GET", "/metrics").text.contains("\nvikdb_watchers 1\n") ? () : nil
+                }
+                _ = try? node.client().request("PUT", "/raw/a", body: "here")
+            }
+            #expect(try Self.run(node, "get", "a", "-wait", "20s").output == "here\n")
+            try writer.wait(within: 10)
+        }
+
         /// Scans several pages of keys, forwards and backwards, in a store that also has non-text bytes.
         @Test func scanPagesReversesAndCountsKeys() throws {
             let single = try SingleNode()

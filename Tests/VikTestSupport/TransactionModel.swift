@@ -12,6 +12,8 @@ package struct ClusterModel {
     }
 
     package var values: [[UInt8]: StoredValue] = [:]
+    /// What watchers see of the last transaction.
+    package private(set) var changes: [Change] = []
     package private(set) var leases: [LogIndex: Lease] = [:]
     /// The runs of idempotent transactions that the cluster remembers, oldest first.
     package private(set) var runs: [Run] = []
@@ -91,6 +93,7 @@ package struct ClusterModel {
     // MARK: Entries
 
     package mutating func apply(_ transaction: Transaction, at index: LogIndex) -> Decision {
+        changes = []
         guard let key = transaction.idempotencyKey else { return decide(transaction, at: index) }
         var transaction = transaction
         transaction.idempotencyKey = nil
@@ -140,11 +143,16 @@ package struct ClusterModel {
         var decision = Decision(failed == nil ? .then : .otherwise)
         if let failed { decision.found = values[failed.key]?.version ?? 0 }
         if let failed, case .withLease(let lease) = values[failed.key]?.ending { decision.lease = lease }
-        var changed = values
+        var (changed, changes) = (values, [Change]())
+        func store(_ key: [UInt8], _ value: StoredValue?) {
+            changed[key] = value
+            let (bytes, metadata) = (value.map { ByteBuffer(bytes: $0.bytes) }, value?.told(at: time).metadata)
+            changes.append(Change(key: ByteBuffer(bytes: key), value: bytes, metadata: metadata))
+        }
         for operation in failed == nil ? transaction.then : transaction.otherwise {
             switch operation {
             case .put(let key, let value, _) where transaction.isBlind:
-                changed[key] = StoredValue(bytes: value, version: index)
+                store(key, StoredValue(bytes: value, version: index))
             case .put(let key, let value, let lifetime):
                 let before = changed[key]
                 let ending: Ending?
@@ -158,16 +166,39 @@ package struct ClusterModel {
                     }
                     ending = .withLease(lease)
                 }
-                changed[key] = StoredValue(
-                    bytes: value, version: index, created: before.map(\.created) ?? index,
-                    writes: before.map { $0.writes + 1 } ?? 1, ending: ending)
-            case .delete(let key): changed[key] = nil
+                store(
+                    key,
+                    StoredValue(
+                        bytes: value, version: index, created: before.map(\.created) ?? index,
+                        writes: before.map { $0.writes + 1 } ?? 1, ending: ending))
+            case .increment(let key, let amount, let milliseconds):
+                let ending = milliseconds.map { Ending.at(time + $0) }
+                var value =
+                    changed[key] ?? StoredValue(bytes: [0x30], version: 0, created: index, writes: 0, ending: ending)
+                let text = String(decoding: value.bytes, as: UTF8.self)
+                guard text.utf8.count <= 20, !text.hasPrefix("+"), let number = Int64(text) else {
+                    return Decision(.notANumber, found: value.version)
+                }
+                guard let sum = Int64(exactly: Int128(number) + Int128(amount)) else {
+                    return Decision(.overflow, found: value.version)
+                }
+                (value.bytes, value.version, value.writes) = (Array("\(sum)".utf8), index, value.writes + 1)
+                store(key, value)
+                decision.numbers.append(sum)
+            case .touch(let key, let milliseconds, let version):
+                guard let value = changed[key] else { return Decision(.keyMissing) }
+                if let version, version != value.version { return Decision(.versionDiffers, found: value.version) }
+                if case .withLease(let lease) = value.ending {
+                    return Decision(.keyLeased, found: value.version, lease: lease)
+                }
+                changed[key]?.ending = .at(time + milliseconds)
+            case .delete(let key): store(key, nil)
             case .deleteRange(let start, let end, let limit):
                 let found = changed.keys.filter {
                     !$0.lexicographicallyPrecedes(start) && (end.isEmpty || $0.lexicographicallyPrecedes(end))
                 }.sorted { $0.lexicographicallyPrecedes($1) }
                 let deleted = Array(found.prefix(limit ?? .max))
-                for key in deleted { changed[key] = nil }
+                for key in deleted { store(key, nil) }
                 decision.deletions.append(
                     Decision.Deletion(keys: deleted, next: found.count > deleted.count ? found[deleted.count] : nil))
             }
@@ -175,7 +206,7 @@ package struct ClusterModel {
         guard decision.deletions.reduce(0, { $0 + $1.keys.count }) <= 1_000 else {
             return Decision(.refused, found: decision.found)
         }
-        values = changed
+        (values, self.changes) = (changed, changes)
         return decision
     }
 
@@ -334,8 +365,21 @@ extension Transaction {
             }
             return Condition(key: key, .number(number, comparison, operands))
         }
+        var touches = 0
         func operation(_ random: inout SplitMix64) -> Operation {
-            switch Int.random(in: 0..<10, using: &random) {
+            switch Int.random(in: 0..<12, using: &random) {
+            case 10:
+                let amount = [1, -7, 1 << 62, .min].randomElement(using: &random)! as Int64
+                let milliseconds = Bool.random(using: &random) ? UInt64.random(in: 1_000...5_000, using: &random) : nil
+                let counter = Array("counter \(Int.random(in: 0..<4, using: &random))".utf8)
+                let isCounter = Int.random(in: 0..<8, using: &random) > 0
+                return .increment(key: isCounter ? counter : key(&random), by: amount, milliseconds: milliseconds)
+            case 11 where touches < Transaction.maxTouches:
+                touches += 1
+                let existing = values.keys.sorted { $0.lexicographicallyPrecedes($1) }.randomElement(using: &random)
+                let key = Int.random(in: 0..<8, using: &random) > 0 ? existing ?? key(&random) : key(&random)
+                let version = Bool.random(using: &random) ? values[key]?.version : nil
+                return .touch(key: key, milliseconds: .random(in: 1_000...5_000, using: &random), version: version)
             case 0..<6: return .put(key: key(&random), value: value(&random), lifetime(&random))
             case 6..<8: return .delete(key: key(&random))
             default:
@@ -355,8 +399,8 @@ extension Transaction {
         guard Int.random(in: 0..<3, using: &random) == 0 else { return transaction }
         if Bool.random(using: &random) {
             transaction.isBlind = true
-            transaction.then = transaction.then.map(\.withoutLifetime)
-            transaction.otherwise = transaction.otherwise.map(\.withoutLifetime)
+            transaction.then = transaction.then.map(\.forBlindTransaction)
+            transaction.otherwise = transaction.otherwise.map(\.forBlindTransaction)
         }
         // Half of the transactions with an idempotency key retry an earlier one.
         var key = Array("key \(Int.random(in: 0..<20, using: &random))".utf8)
@@ -372,8 +416,12 @@ extension Transaction {
 }
 
 extension Transaction.Operation {
-    fileprivate var withoutLifetime: Self {
-        if case .put(let key, let value, _) = self { .put(key: key, value: value) } else { self }
+    fileprivate var forBlindTransaction: Self {
+        switch self {
+        case .put(let key, let value, _): .put(key: key, value: value)
+        case .increment, .touch: .delete(key: key)
+        case .delete, .deleteRange: self
+        }
     }
 }
 

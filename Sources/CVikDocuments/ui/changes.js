@@ -1,7 +1,8 @@
 import { escaped, fromBase64, preview } from './bytes.js';
 import { byId, element, notify, warn } from './dom.js';
+import { timeToLive } from './expiry.js';
 import { Watch } from './watch.js';
-import { count } from './words.js';
+import { count, history } from './words.js';
 
 /** Older changes are discarded. */
 const mostChanges = 100;
@@ -104,8 +105,10 @@ export class Changes {
     }
 }
 
-function rowOf({ id, op, key, value }) {
+function rowOf({ id, op, key, value, lease, expires_in, ...state }) {
     const row = element('li');
+    row.title = [history(state), lease && `lease ${lease}`, expires_in && `TTL ${timeToLive(expires_in)}`]
+        .filter(Boolean).join(', ');
     row.append(element('span', op), element('span', escaped(fromBase64(key))),
         element('span', op === 'put' ? preview(value) : ''), element('span', id));
     return row;

@@ -9,6 +9,7 @@ import { size } from './words.js';
 const empty = new Uint8Array();
 /** The state of a key that does not exist. */
 const missing = { value: empty, version: null };
+const counter = /^-?\d{1,19}$/;
 
 async function stateOf(key) {
     try {
@@ -53,6 +54,8 @@ export class Editor {
         byId('close').addEventListener('click', () => this.#close());
         byId('formats').addEventListener('change', (event) => this.#switchTo(event.target.value));
         byId('show-lease').addEventListener('click', () => on.leaseChosen(this.#expiry.state.lease));
+        byId('touch').addEventListener('click', () => this.#touch());
+        byId('increment').addEventListener('click', () => this.#increment());
         keepCurrent(byId('editor'), () => [this.#expiry]);
         addEventListener('beforeunload', (event) => {
             if (this.#isChanged()) event.preventDefault();
@@ -113,6 +116,8 @@ export class Editor {
         this.#version = version;
         this.#expiry.show(key, state);
         byId('show-lease').hidden = lease === undefined;
+        byId('touch').hidden = version === null || lease !== undefined;
+        byId('increment').hidden = version === null || !counter.test(escaped(this.#before.subarray(0, 21)));
         byId('key').readOnly = version !== null;
         byId('delete').hidden = version === null;
         byId('version').textContent = version === null ? 'new' : `version ${version}`;
@@ -186,6 +191,44 @@ export class Editor {
             this.#follow(empty, missing);
             notify(byId('notice'), 'Deleted. The value is still shown here; save to recreate the key.');
         });
+    }
+
+    #touch() {
+        const ttl = this.#askForNumber('Seconds until the key expires:', '');
+        if (ttl !== null) this.#operate({ op: 'touch', ttl, version: this.#version });
+    }
+
+    #increment() {
+        const by = this.#askForNumber('Add to the stored number:', '1');
+        if (by !== null) this.#operate({ op: 'increment', by });
+    }
+
+    /** Returns null if the user cancels, or enters anything but a whole number. */
+    #askForNumber(question, suggestion) {
+        const text = this.#isSending ? undefined : prompt(question, suggestion)?.trim();
+        if (text === undefined) return null;
+        if (counter.test(text) && Number.isSafeInteger(Number(text))) return Number(text);
+        warn(byId('notice'), 'Nothing was changed: enter a whole number of at most 15 digits.');
+        return null;
+    }
+
+    /** Applies one operation to the stored key, and then shows the key again unless the user has edited it. */
+    async #operate(operation) {
+        const key = this.#expiry.key;
+        this.#isSending = true;
+        notify(byId('notice'), 'Sending…');
+        try {
+            const body = { then: [{ ...operation, key: toBase64(key) }] };
+            await json('kv/txn?forward=true', { method: 'POST', body });
+        } catch (failure) {
+            this.#explain(failure, key);
+            return;
+        } finally {
+            this.#isSending = false;
+        }
+        this.on.written();
+        if (this.#isChanged()) notify(byId('notice'), 'Done. Your text is not saved yet.');
+        else await this.open(key);
     }
 
     /** Writes only if the key has not changed since the user saw it. */

@@ -54,7 +54,7 @@ export class Expiry {
 
     /**
      * @param {Uint8Array} key
-     * @param {KeyState} state has no version if it comes from a watch, which does not report expiry
+     * @param {KeyState} state has no version if it comes from a watch, and is then read again
      */
     show(key, { version, expires_in, lease }) {
         this.key = key;

@@ -59,11 +59,14 @@ export class KeyList {
 
     /** Applies changes to the list in the order the node sent them. Each has the `id` of its log entry. */
     follow(changes) {
-        for (const { id, op, key: name, value } of changes) {
+        for (const { id, op, key: name, value, created, writes } of changes) {
             if (id <= this.#index) continue;
             const key = fromBase64(name);
-            if (op === 'delete') this.#rows.delete(key);
-            else if (this.#end === null || comesBefore(key, this.#end)) this.#rows.put({ key, text: preview(value) });
+            if (op === 'delete') {
+                this.#rows.delete(key);
+            } else if (this.#end === null || comesBefore(key, this.#end)) {
+                this.#rows.put({ key, text: preview(value), state: { created, writes } });
+            }
         }
         if (!byId('list-state').dataset.kind) {
             const sentence = byId('list-state').firstElementChild;

@@ -1,6 +1,7 @@
 import { areEqual, comesBefore, escaped, toPath } from './bytes.js';
 import { byId, element } from './dom.js';
 import { Expiry, keepCurrent } from './expiry.js';
+import { history } from './words.js';
 
 const list = byId('list');
 
@@ -46,6 +47,7 @@ export class Rows {
         const row = list.children[place];
         if (this.#isAt(place, item.key)) {
             row.querySelector('span + span').textContent = item.text;
+            row.firstElementChild.title = history(item.state);
             this.#expiries.get(row).show(item.key, {});
             return;
         }
@@ -100,6 +102,7 @@ export class Rows {
         const expiry = new Expiry(element('small'));
         expiry.show(key, state);
         const button = element('button', '', { 'type': 'button', 'data-key': toPath(key), 'tabindex': -1 });
+        button.title = history(state);
         button.append(element('span', escaped(key)), element('span', text), expiry.element);
         button.addEventListener('click', () => this.chosen(key));
         this.#showMark(button);

@@ -10,6 +10,9 @@ export const rate = (number) => number < 10 ? digits.format(number) : whole(numb
 /** `1 entry`, `2 entries`. */
 export const count = (number, one, many = `${one}s`) => `${whole(number)} ${number === 1 ? one : many}`;
 
+/** A key's `created` and `writes`, which some watch events lack. */
+export const history = ({ created, writes }) => writes ? `${count(writes, 'write')} since version ${created}` : '';
+
 /** A duration in a suitable unit, to three significant digits. */
 export function duration(seconds) {
     if (seconds < 0.001) return `${digits.format(seconds * 1e6)} µs`;

@@ -50,6 +50,10 @@ private struct ItemScanner {
         }
         guard skip(#","version":"#), let version = number() else { return nil }
         item.version = version
+        if skip(#","created":"#) {
+            guard let created = number(), skip(#","writes":"#), let writes = number() else { return nil }
+            (item.created, item.writes) = (created, writes)
+        }
         if skip(#","expires_in":"#) {
             guard let seconds = number() else { return nil }
             item.expiresIn = seconds

@@ -51,6 +51,7 @@ extension APIResponse {
     func settlesEarlierAttempts(of request: APIRequest) -> Bool {
         guard let refusal else { return status == 200 }
         guard request.isRoutedByClient else { return status < 500 }
-        return refusal.replayed == true || ["precondition_failed", "lease_not_found"].contains(refusal.code)
+        let verdicts = ["precondition_failed", "lease_not_found", "key_not_found", "conflict"]
+        return refusal.replayed == true || verdicts.contains(refusal.code)
     }
 }

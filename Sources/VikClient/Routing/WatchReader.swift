@@ -15,6 +15,10 @@ struct WatchLine: Sendable {
             let key: Data
             let value: Data?
             let reason: String?
+            let created: UInt64?
+            let writes: UInt64?
+            let expiresIn: UInt64?
+            let lease: UInt64?
         }
 
         let type: String
@@ -23,6 +27,10 @@ struct WatchLine: Sendable {
         let key: Data?
         let value: Data?
         let version: UInt64?
+        let created: UInt64?
+        let writes: UInt64?
+        let expiresIn: UInt64?
+        let lease: UInt64?
         let cluster: String?
         let retryMs: UInt64?
     }

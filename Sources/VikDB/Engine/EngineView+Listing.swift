@@ -15,6 +15,12 @@ extension EngineView {
     func sharesStorage(with other: EngineView) -> Bool { state === other.state }
 
     func page(_ query: ListingQuery) throws(StorageError) -> ListingPage {
+        var page = try storedPage(query)
+        try makeExpiriesRelative(&page.items)
+        return page
+    }
+
+    private func storedPage(_ query: ListingQuery) throws(StorageError) -> ListingPage {
         var page = ListingPage()
         var cursor = cursor(pausingAfter: Self.skippedPerStep)
         var (room, steps) = (query.maxBytes, Self.maxSteps)
@@ -37,7 +43,7 @@ extension EngineView {
                 room -= key.count + ListingPage.itemOverhead
                 let rest = cursor.value.dropFirst(query.isKeysOnly ? .max : offset)
                 let piece = rest.prefix((max(room, 0) / 3 + 1) * 3)
-                page.items.append(RangePage.Item(key: key, value: [UInt8](piece), version: cursor.index))
+                page.items.append(cursor.item(value: [UInt8](piece)))
                 guard piece.count == rest.count else {
                     return page.ending(
                         ListingPosition(index: index, range: range, key: key, valueOffset: offset + piece.count))

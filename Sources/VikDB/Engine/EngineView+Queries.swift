@@ -9,14 +9,19 @@ extension EngineView {
 
     package func page(_ query: RangeQuery) throws(StorageError) -> RangePage {
         var page = query.isDescending ? try descendingPage(query) : try ascendingPage(query)
-        let mayEnd = page.items.indices.filter { if case .at = page.items[$0].ending { true } else { false } }
-        guard !mayEnd.isEmpty else { return page }
+        try makeExpiriesRelative(&page.items)
+        return page
+    }
+
+    /// Clients do not know the cluster's clock.
+    func makeExpiriesRelative(_ items: inout [RangePage.Item]) throws(StorageError) {
+        let mayEnd = items.indices.filter { if case .at = items[$0].metadata.ending { true } else { false } }
+        guard !mayEnd.isEmpty else { return }
         let time = try clock().time
         for position in mayEnd {
-            let ending = page.items[position].ending
-            page.items[position].ending = ending?.told(at: time)
+            let ending = items[position].metadata.ending
+            items[position].metadata.ending = ending?.told(at: time)
         }
-        return page
     }
 
     private func ascendingPage(_ query: RangeQuery) throws(StorageError) -> RangePage {
@@ -78,18 +83,15 @@ private struct PageBuilder {
 
     /// - Returns: false if there is no room for another item.
     mutating func add(_ cursor: borrowing VisibleCursor) -> Bool {
-        guard query.content != .count else {
-            guard page.count < query.limit else { return false }
+        guard query.content != .count, page.count < max(query.limit, 1) else {
+            guard page.count - query.maxCounted < query.limit else { return false }
             page.count += 1
             return true
         }
         let value = query.content == .keys ? UnsafeRawBufferPointer(start: nil, count: 0) : cursor.value
         let itemBytes = cursor.userKey.count + value.count
-        let isFull = page.count > 0 && (page.count >= query.limit || bytes + itemBytes > query.maxBytes)
-        guard !isFull else { return false }
-        page.items.append(
-            RangePage.Item(
-                key: [UInt8](cursor.userKey), value: [UInt8](value), version: cursor.index, ending: cursor.ending))
+        guard page.count == 0 || bytes + itemBytes <= query.maxBytes else { return false }
+        page.items.append(cursor.item(value: [UInt8](value)))
         page.count += 1
         bytes += itemBytes
         return true

@@ -8,14 +8,16 @@ import VikWire
 ///     1      N    fields: tag (1), number (8)
 ///
 /// Tags: 1 = index of the entry that created the key, 2 = number of writes since then, 3 = expiry time in milliseconds
-/// on the cluster's clock, 4 = the lease that the key is attached to. A plain put has no head because it does not read
-/// the previous version, so the key counts as newly created and never expires.
+/// on the cluster's clock, 4 = the lease that the key is attached to, 5 = the version, if a touch has kept that of
+/// an earlier entry. A plain put has no head because it does not read the previous version, so the key counts as newly
+/// created and never expires.
 struct ValueHead: Equatable {
     private enum Tag: UInt8 {
         case created = 1
         case writes = 2
         case deadline = 3
         case lease = 4
+        case version = 5
     }
 
     private static let fieldBytes = 9
@@ -25,8 +27,11 @@ struct ValueHead: Equatable {
     var created: LogIndex
     var writes: UInt64
     var ending: Ending?
+    /// Nil if the version is the index of the entry that wrote this head.
+    var version: LogIndex?
 
-    init(created: LogIndex, writes: UInt64, ending: Ending? = nil) {
+    init(created: LogIndex, writes: UInt64, ending: Ending? = nil, version: LogIndex? = nil) {
+        self.version = version
         self.created = created
         self.writes = writes
         self.ending = ending
@@ -37,7 +42,7 @@ struct ValueHead: Equatable {
         guard let length = stored.first.map(Int.init), length % Self.fieldBytes == 0, length < stored.count else {
             return nil
         }
-        var (created, writes, ending): (LogIndex?, UInt64?, Ending?)
+        var (created, writes, ending, version): (LogIndex?, UInt64?, Ending?, LogIndex?)
         for field in stride(from: 1, to: 1 + length, by: Self.fieldBytes) {
             let number = stored.loadUnaligned(fromByteOffset: field + 1, as: UInt64.self).bigEndian
             switch Tag(rawValue: stored[field]) {
@@ -45,16 +50,23 @@ struct ValueHead: Equatable {
             case .writes: writes = number
             case .deadline where ending == nil && number <= 2 * WireLimits.maxTime: ending = .at(number)
             case .lease where ending == nil && 1...WireLimits.maxIndex ~= number: ending = .withLease(number)
-            case .deadline, .lease, nil: return nil
+            case .version where 1...WireLimits.maxIndex ~= number: version = number
+            case .deadline, .lease, .version, nil: return nil
             }
         }
         guard let created, let writes else { return nil }
-        self.init(created: created, writes: writes, ending: ending)
+        self.init(created: created, writes: writes, ending: ending, version: version)
     }
 
-    /// Whether this value's head can be read by every build that supports heads.
+    /// The oldest table format that can hold this value's head, judged by its number of fields.
     @inline(__always)
-    static func isOld(_ stored: UnsafeRawBufferPointer) -> Bool { stored[0] <= 2 * fieldBytes }
+    static func tableVersion(of stored: UnsafeRawBufferPointer) -> UInt32 {
+        switch Int(stored[0]) / fieldBytes {
+        case ...2: TableFooter.versionWithHeads
+        case 3: TableFooter.versionWithLifetimes
+        default: TableFooter.versionWithCounters
+        }
+    }
 
     /// The bytes after the head of a stored value, which must already have been validated.
     @inline(__always)
@@ -71,6 +83,7 @@ struct ValueHead: Equatable {
         case .after: preconditionFailure("stored expiry times are absolute")
         case nil: break
         }
+        if let version { fields.append((.version, version)) }
         var stored: [UInt8] = [UInt8(fields.count * Self.fieldBytes)]
         stored.reserveCapacity(1 + fields.count * Self.fieldBytes + value.count)
         for (tag, number) in fields {
@@ -94,7 +107,8 @@ extension StoredValue {
         }
         guard let head = ValueHead(of: stored) else { return nil }
         self.init(
-            bytes: Self.copy(ValueHead.value(of: stored), atMost: limit), version: InternalKey.index(key),
+            bytes: Self.copy(ValueHead.value(of: stored), atMost: limit),
+            version: head.version ?? InternalKey.index(key),
             created: head.created, writes: head.writes, ending: head.ending)
     }
 

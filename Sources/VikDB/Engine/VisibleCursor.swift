@@ -50,8 +50,14 @@ package struct VisibleCursor: ~Copyable {
         InternalKey.hasHead(key) ? ValueHead.value(of: storedValue) : storedValue
     }
     var index: LogIndex { InternalKey.index(key) }
-    /// When the current user key expires; nil if it never does.
-    var ending: Ending? { InternalKey.hasHead(key) ? ValueHead(of: storedValue)?.ending : nil }
+
+    /// The current user key, with this much of its value.
+    func item(value: [UInt8]) -> RangePage.Item {
+        let head = InternalKey.hasHead(key) ? ValueHead(of: storedValue) : nil
+        return RangePage.Item(
+            key: [UInt8](userKey), value: value, version: head?.version ?? index,
+            metadata: head.map { KeyMetadata(created: $0.created, writes: $0.writes, ending: $0.ending) })
+    }
 
     /// Moves to the first key at or after `key`.
     package mutating func seek(_ space: KeySpace, _ key: UnsafeRawBufferPointer) throws(StorageError) {

@@ -65,7 +65,7 @@ package struct PairBatch {
             var seen: UInt8 = 0
             var (key, value): (JSONReader.Token?, JSONReader.Token?) = (nil, nil)
             var (lifetime, isLeased): (UInt64?, Bool) = (nil, false)
-            let names: [StaticString] = ["key", "value", "version", "expires_in", "lease"]
+            let names: [StaticString] = ["key", "value", "version", "expires_in", "lease", "created", "writes"]
             try reader.beginObject(line)
             while let field = try reader.nextField(of: names, seen: &seen, in: line) {
                 switch field {
@@ -77,7 +77,7 @@ package struct PairBatch {
                 case 4:
                     guard case .number = try reader.readScalar(line) else { throw LifetimeFields.noLease }
                     isLeased = true
-                // The version is ignored, because writing a key gives it a new one.
+                // The version and history are ignored, because writing a key gives it new ones.
                 default: _ = try reader.readScalar(line)
                 }
             }

@@ -166,17 +166,11 @@ extension AuditRecord.Subject {
         }
     }
 
-    /// Lists the keys that the transaction writes, and the start key of each range that it deletes.
-    init(_ request: TransactionRequest) {
-        let operations = request.then.operations + request.otherwise.operations
+    /// Lists the keys that the operations write, and the start key of each range that they delete.
+    init(_ operations: [Transaction.Operation]) {
         var keys: [[UInt8]] = []
-        for operation in operations where keys.count < Self.maxKeys {
-            let key =
-                switch operation {
-                case .put(let key, _, _), .delete(let key): key
-                case .deleteRange(let start, _, _): start
-                }
-            if !keys.contains(key) { keys.append(key) }
+        for operation in operations where keys.count < Self.maxKeys && !keys.contains(operation.key) {
+            keys.append(operation.key)
         }
         self = .batch(operations: operations.count, firstKeys: keys)
     }

@@ -38,7 +38,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     /// In ticks, the unit of all deadlines: one sweep over the connections replaces a timer for each request.
     private(set) var now: UInt64 = 1
     let times: HTTPExchange.Times
-    private static let tick = TimeAmount.milliseconds(100)
+    private static let tick = TimeAmount.milliseconds(Int64(1_000 / RequestContext.ticksPerSecond))
     private static let slotBits = 24
     private static let ticksBetweenRenewals: UInt64 = 10
     /// A minute.

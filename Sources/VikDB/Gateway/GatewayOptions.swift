@@ -86,6 +86,8 @@ package struct GatewayOptions: Sendable, Equatable {
 
     /// `-forward-writes`: a follower forwards writes to the leader unless the request opts out.
     package var forwardsWrites = false
+    /// `-etcd-routes`: whether to serve etcd's JSON gateway.
+    package var servesEtcdRoutes = true
 
     package init() {}
 }
@@ -138,6 +140,8 @@ package struct GatewayLimits: Sendable, Equatable {
     static let readKey = Limit(WireLimits.maxKeyBytes, "-max-key-bytes at most")
     /// How many ranges one transaction may delete. Every node has to skip the existing tombstones in each range.
     static let deletedRanges = Limit(16, "fixed")
+    /// How many keys one transaction may touch. Every node has to rewrite their values.
+    static let touches = Limit(Transaction.maxTouches, "fixed")
     /// The body limit for membership changes, in bytes; far more than a name and an address need.
     static let adminBody = Limit(8_192, "fixed")
     /// The body limit for lease requests, in bytes, and the number of leases that one request may renew.

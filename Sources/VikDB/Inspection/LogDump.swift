@@ -135,6 +135,12 @@ extension FileDump {
                 case .put(let key, let value, let lifetime):
                     out("    \(word) put \(quoted(key)) \(quoted(value))" + text(of: lifetime))
                 case .delete(let key): out("    \(word) delete \(quoted(key))")
+                case .increment(let key, let amount, let milliseconds):
+                    let lifetime = milliseconds.map { ", if new for \($0) ms" } ?? ""
+                    out("    \(word) increment \(quoted(key)) by \(amount)" + lifetime)
+                case .touch(let key, let milliseconds, let version):
+                    let condition = version.map { " at version \($0)" } ?? ""
+                    out("    \(word) touch \(quoted(key))\(condition) for \(milliseconds) ms")
                 case .deleteRange(let start, let end, let limit):
                     out(
                         "    \(word) delete \(limit.map { "the first \($0)" } ?? "all") from \(quoted(start)) to "

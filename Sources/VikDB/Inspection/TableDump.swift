@@ -107,6 +107,7 @@ extension FileDump {
             case .after, nil: ""
             }
         return "put \(quoted(ValueHead.value(of: value))), created by entry \(head.created), write \(head.writes)" + end
+            + (head.version.map { ", touched at version \($0)" } ?? "")
     }
 
     /// Returns nil if the record's value adds no information to its key.
@@ -124,16 +125,13 @@ extension FileDump {
     }
 
     private func text(of effects: TransactionEffects) -> String {
-        let side =
-            switch effects.outcome {
-            case .then: "then"
-            case .otherwise: "else"
-            case .refused, .leaseOver, .leaseFull, .keyReused, .keyForgotten, .tooManyKeys: "refused"
-            }
+        let side = effects.outcome.isRejection ? "refused" : effects.outcome == .then ? "then" : "else"
         let deleted = effects.deletions.map { keys in
             "deleted \(count(keys.count, "key"))" + keys.prefix(limits.items ?? .max).map { " \(quoted($0))" }.joined()
         }
-        return ([side] + deleted).joined(separator: ", ")
+        let puts = effects.puts.prefix(limits.items ?? .max).map { "write \($0.writes) since entry \($0.created)" }
+        let numbers = effects.numbers.prefix(limits.items ?? .max).map { "counted to \($0)" }
+        return ([side] + deleted + puts + numbers).joined(separator: ", ")
     }
 
     func manifest() throws(StorageError) {

@@ -19,6 +19,7 @@ extension NodeShell {
             status.commitIndex = core.commit
             status.appliedIndex = applied
             status.lastIndex = core.lastIndex
+            status.forwardedIndex = forwarded.newestVersion
             status.isCatchingUp = !catchingUp.isComplete
             if status.clusterToken == 0, core.clusterID != .zero {
                 status.clusterToken = Hash64.fold(core.clusterID.high ^ Hash64.fold(core.clusterID.low))

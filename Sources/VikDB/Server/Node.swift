@@ -85,6 +85,7 @@ package final class Node: KeyValueService {
     }
 
     package func observeWatchers(_ change: Int) { board.observeWatchers(change) }
+    package func observeEtcdRequest() { board.observeEtcdRequest() }
     package func observeLostWatcher() { board.observeLostWatcher() }
 
     package var status: NodeStatus { board.status }

@@ -109,11 +109,11 @@ package enum ClusterRecord: Equatable {
     /// The lowest level at which the record with this internal key and value can exist.
     static func level(ofKey key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Level {
         switch Tag(rawValue: key[1]) {
-        case .firstRun where IdempotencyRecord(value)?.digest != nil: .cleanup
+        case .firstRun: IdempotencyRecord(value)?.level ?? .idempotencyKeys
         case .configuration: .first
         case .deadline where key[2 + MemoryLayout<UInt64>.size] == Deadline.idempotencyKind: .idempotencyKeys
         case .deadline, .leasedKey, .lease, .clock: .lifetimes
-        case .firstRun, .idempotencyKey, .idempotencyMemory, nil: .idempotencyKeys
+        case .idempotencyKey, .idempotencyMemory, nil: .idempotencyKeys
         }
     }
 

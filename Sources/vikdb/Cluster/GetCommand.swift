@@ -4,6 +4,7 @@ import Glibc
 import NIOCore
 import VikClient
 import VikDB
+import VikWire
 
 /// `vikdb get`: prints the value of a key.
 struct GetCommand: RemoteCommand {
@@ -29,16 +30,34 @@ struct GetCommand: RemoteCommand {
     @Flag(name: .both("stale"), help: "Allow a stale read, which needs no majority.")
     var stale = false
 
+    @Option(
+        name: .both("wait"), help: .value("time", "Wait this long for a missing key to appear, such as 30s or 5m."),
+        transform: FlagValues.duration(WireLimits.lifetimes))
+    var wait: UInt64?
+
     @OptionGroup var cluster: ClusterFlags
+
+    func validate() throws {
+        if stale, wait != nil { throw ValidationError("-stale and -wait are mutually exclusive") }
+    }
 
     func run(_ db: VikClient) async throws {
         let (key, consistency): (Data, VikClient.Consistency) = (try keys.key(key), stale ? .stale : .linearizable)
+        let wait = wait.map { Duration.milliseconds($0) }
+        let notFound = CommandFailure("key not found", status: ClusterStatus.notFound)
         if output == .json {
-            return try StandardOutput.write(line: String(buffer: await db.send(.get(key, consistency))))
+            let body: ByteBuffer? =
+                if let wait { try await db.body(of: key, waitingUpTo: wait) } else {
+                    try await db.send(.get(key, consistency))
+                }
+            guard let body else { throw notFound }
+            return try StandardOutput.write(line: String(buffer: body))
         }
-        guard let value = try await db.get(key, consistency: consistency)?.value.data else {
-            throw CommandFailure("key not found", status: ClusterStatus.notFound)
-        }
+        let entry =
+            if let wait { try await db.get(key, waitingUpTo: wait) } else {
+                try await db.get(key, consistency: consistency)
+            }
+        guard let value = entry?.value.data else { throw notFound }
         switch output {
         case .raw: try StandardOutput.write(value)
         // Values are escaped only on a terminal, where control characters could spoof other output.

@@ -64,6 +64,8 @@ struct ScanCommand: RemoteCommand {
         let key: Data
         let value: Data?
         let version: UInt64
+        let created: UInt64?
+        let writes: UInt64?
         let expiresIn: Int64?
         let lease: UInt64?
 
@@ -71,6 +73,7 @@ struct ScanCommand: RemoteCommand {
             key = entry.key.data
             self.value = value
             version = entry.version
+            (created, writes) = (entry.history?.firstVersion, entry.history?.writeCount)
             expiresIn = entry.expiresIn?.components.seconds
             lease = entry.lease?.id
         }

@@ -25,8 +25,9 @@ struct TransactionCommand: RemoteCommand {
             A condition is "if exists KEY", "if missing KEY" or "if TARGET KEY OP VALUE", where TARGET is version, \
             created, writes or value, and OP is ==, !=, < or >.
 
-            An operation is "put KEY VALUE", "get KEY", "delete KEY" or "delete-prefix KEY". Each get prints one line. \
-            Use double quotes around keys and values that contain spaces.
+            An operation is "put KEY VALUE", "get KEY", "delete KEY", "delete-prefix KEY", "increment KEY BY" or \
+            "touch KEY TTL VERSION", where VERSION may be "any". Each get and increment prints one line. Use double \
+            quotes around keys and values that contain spaces.
 
             The exit status is 2 if a condition fails.
             """)
@@ -63,17 +64,7 @@ struct TransactionCommand: RemoteCommand {
         if output == .json {
             try StandardOutput.write(line: String(buffer: outcome.json))
         } else {
-            for case (.get(let key), let result) in zip(
-                outcome.succeeded ? script.then : script.otherwise, outcome.results)
-            {
-                let value =
-                    switch result {
-                    case .found(let entry): output.encoding.text(of: entry.value.data)
-                    case .omitted: "(omitted)"
-                    default: "(none)"
-                    }
-                try StandardOutput.write(line: keys.keyEncoding.text(of: key) + "\t" + value)
-            }
+            try print(outcome, of: outcome.succeeded ? script.then : script.otherwise)
         }
         if outcome.isReplayed, outcome.results.contains(.omitted) {
             throw CommandFailure(
@@ -81,6 +72,20 @@ struct TransactionCommand: RemoteCommand {
                 status: ClusterStatus.unknown)
         }
         if !outcome.succeeded { throw CommandFailure("", status: ClusterStatus.conditionFailed) }
+    }
+
+    private func print(_ outcome: VikClient.TransactionResult, of operations: [TransactionScript.Operation]) throws {
+        var numbers = outcome.numbers[...]
+        for (operation, result) in zip(operations, outcome.results) {
+            let (key, value): (Data, String)
+            switch (operation, result) {
+            case (.get(let name), .found(let entry)): (key, value) = (name, output.encoding.text(of: entry.value.data))
+            case (.get(let name), _): (key, value) = (name, result == .omitted ? "(omitted)" : "(none)")
+            case (.increment(let name, _), _): (key, value) = (name, "\(numbers.popFirst() ?? 0)")
+            default: continue
+            }
+            try StandardOutput.write(line: keys.keyEncoding.text(of: key) + "\t" + value)
+        }
     }
 
     private func text() throws(CommandFailure) -> String {

@@ -1,5 +1,6 @@
 import FoundationEssentials
 import VikClient
+import VikWire
 
 /// The text form of a transaction, with one condition or operation per line:
 ///
@@ -23,6 +24,8 @@ struct TransactionScript {
         case put(Data, value: String)
         case delete(Data)
         case deletePrefix(Data)
+        case increment(Data, by: Int64)
+        case touch(Data, milliseconds: UInt64, version: UInt64?)
 
         func add(to operations: inout VikClient.Operations) {
             switch self {
@@ -30,6 +33,9 @@ struct TransactionScript {
             case .put(let key, let value): operations.put(key, value)
             case .delete(let key): operations.delete(key)
             case .deletePrefix(let prefix): operations.delete(prefix: prefix)
+            case .increment(let key, let amount): operations.increment(key, by: amount)
+            case .touch(let key, let milliseconds, let version):
+                operations.touch(key, expiresAfter: .milliseconds(milliseconds), version: version)
             }
         }
     }
@@ -66,9 +72,18 @@ struct TransactionScript {
         case ("get", 1): operation = .get(try key(words[0]))
         case ("delete", 1): operation = .delete(try key(words[0]))
         case ("delete-prefix", 1): operation = .deletePrefix(try key(words[0]))
+        case ("increment", 2):
+            guard let amount = Int64(words[1]) else { throw Failure(sentence: "\"\(words[1])\" is not a whole number") }
+            operation = .increment(try key(words[0]), by: amount)
+        case ("touch", 3):
+            let version = UInt64(words[2])
+            guard version != nil || words[2] == "any" else { throw Failure(sentence: "expected a version, or any") }
+            let milliseconds = try FlagValues.duration(WireLimits.lifetimes)(words[1])
+            operation = .touch(try key(words[0]), milliseconds: milliseconds, version: version)
         default:
             throw Failure(
-                sentence: "expected if …, put KEY VALUE, get KEY, delete KEY, delete-prefix KEY, or a single else")
+                sentence: "expected if …, put KEY VALUE, get KEY, delete KEY, delete-prefix KEY, increment KEY BY, "
+                    + "touch KEY TTL VERSION, or a single else")
         }
         if isInElse { otherwise.append(operation) } else { then.append(operation) }
     }

@@ -146,6 +146,11 @@ enum FlagValues {
         return consistency
     }
 
+    static func onOrOff(_ text: String) throws -> Bool {
+        guard text == "on" || text == "off" else { throw ValidationError("expected on or off") }
+        return text == "on"
+    }
+
     static func plainPeers(_ text: String) throws -> PlainPeers {
         guard let peers = PlainPeers(rawValue: text) else { throw ValidationError("expected proved or any") }
         return peers

@@ -44,7 +44,8 @@ struct AllCommands: ParsableCommand {
             CommandGroup(
                 name: "Keys",
                 subcommands: [
-                    GetCommand.self, PutCommand.self, DeleteCommand.self, ScanCommand.self, WatchCommand.self,
+                    GetCommand.self, PutCommand.self, IncrementCommand.self, TouchCommand.self, DeleteCommand.self,
+                    ScanCommand.self, WatchCommand.self,
                     TransactionCommand.self, LockCommand.self, LeaseCommands.self,
                 ]),
             CommandGroup(

@@ -48,7 +48,7 @@ struct Model {
             .map {
                 RangePage.Item(
                     key: $0.key, value: $0.value.bytes, version: $0.value.version,
-                    ending: $0.value.ending?.told(at: cluster.time))
+                    metadata: $0.value.told(at: cluster.time).metadata)
             }
             .sorted { $0.key.lexicographicallyPrecedes($1.key) }
     }
@@ -194,4 +194,19 @@ func expectEqual(_ engine: Engine, _ model: Model, _ comment: Comment? = nil) th
     }
     let configuration = try engine.storedConfiguration()
     try #require(configuration == model.configuration, comment)
+}
+
+extension TableBytes {
+    /// The format of the table that a cluster at `level` writes after these transactions.
+    static func version(after transactions: [ByteBuffer], at level: Level) throws -> UInt32 {
+        let disk = MemoryFileSystem()
+        let engine = try Engine.open(disk)
+        let member = Member(id: MemberID(rawValue: 1), store: .zero, address: "a:1", nodeName: "a")
+        let configuration = Configuration(clusterID: ClusterID(high: 1, low: 1), members: [member], level: level)
+        _ = try engine.apply(
+            [Entry(index: 1, term: 1, kind: .configuration, payload: configuration.encoded())]
+                + Entry.batch(from: 2, term: 1, kind: .transaction, payloads: transactions))
+        try engine.flush()
+        return try TableBytes(in: "/db", disk).version
+    }
 }

@@ -159,7 +159,7 @@ struct ModelRun {
                 switch decision.outcome {
                 case .then: covered[.conditionsMet] += 1
                 case .otherwise: covered[.conditionsFailed] += 1
-                case .refused, .leaseOver, .leaseFull, .keyReused, .keyForgotten, .tooManyKeys: break
+                default: break
                 }
             }
         }

@@ -7,7 +7,7 @@ import VikWire
 
 /// Writes fixtures in the current formats after a format has changed. It is not part of a normal test run.
 ///
-///     VIK_NEW_FIXTURES=store-log1-tables6-manifest1 swift test --filter FixtureWriting
+///     VIK_NEW_FIXTURES=store-log1-tables7-manifest1 swift test --filter FixtureWriting
 ///
 /// Existing fixtures are never overwritten.
 struct FixtureWriting {
@@ -314,6 +314,7 @@ final class StoreMaker {
         var random = SplitMix64(seed: index)
         return switch index % 10 {
         case 2, 7: Proposal(transaction(index, lease: model.leases.keys.max()))
+        case 0 where index % 20 == 0: Proposal(counting(index))
         case 1: once(command(index), index)
         case 4 where index % 20 == 4: Proposal(LeaseCommand.random(on: model, &random))
         case 6: Proposal(ClockEntry.random(on: model, in: term, &random))
@@ -334,6 +335,20 @@ final class StoreMaker {
 
     private static func once(_ command: LeaseCommand, _ index: LogIndex) -> Proposal {
         Proposal(.lease, IdempotencyKey("lease \(index)", fingerprinting: command.encoded()).marking(command.encoded()))
+    }
+
+    /// Increments a counter, and touches the one of the previous such entry.
+    private static func counting(_ index: LogIndex) -> Transaction {
+        var transaction = Transaction(then: [
+            .increment(key: Array("counter".utf8), by: -Int64(index)),
+            .increment(key: Array("window\(index)".utf8), by: 1, milliseconds: 1_000 * index),
+        ])
+        if index > 20 {
+            let key = Array("window\(index - 20)".utf8)
+            transaction.then.append(.touch(key: key, milliseconds: 2_000 * index, version: index - 20))
+        }
+        transaction.idempotencyKey = IdempotencyKey("count \(index)", fingerprinting: transaction.encoded())
+        return transaction
     }
 
     /// Its condition holds for every other index. Some delete a range.

@@ -67,7 +67,7 @@ struct FileDumpTests {
         try engine.flush()
         let table = try #require(try fileSystem.list("/db").first { $0.hasSuffix(".sst") })
         let lines = try dump("/db/\(table)", of: fileSystem)
-        #expect(lines.contains("  effects of entry 2 else"), "\(lines)")
+        #expect(lines.contains("  effects of entry 2 else, write 1 since entry 2"), "\(lines)")
         #expect(lines.contains(#"  effects of entry 3 then, deleted 2 keys "a" "b""#), "\(lines)")
     }
 

@@ -31,10 +31,19 @@ import VikWire
         #expect(try blind.view().stateHash() == younger.view().stateHash())
     }
 
+    /// A store must stay readable by the previous build for as long as its level is held.
+    @Test(arguments: [(Level.cleanup, 3), (.counters, 7)] as [(Level, UInt32)])
+    func metadataOfPutsIsRecordedOnlyFromLevel6(level: Level, version: UInt32) throws {
+        let put = Transaction(then: [.put(key: Self.key, value: [8])]).encoded()
+        #expect(try TableBytes.version(after: [put, put], at: level) == version)
+    }
+
     /// If a transaction's conditions held, its log entry fully describes its effects, unless it deleted keys in a
-    /// range.
+    /// range, or its puts depend on the keys' earlier state.
     @Test(arguments: [
-        (Transaction(then: [.put(key: key, value: [8])]), 0),
+        (Transaction(then: [.delete(key: key)]), 0),
+        (try! Transaction(from: Transaction.encoded(Command.put(key: key, value: [8]))), 0),
+        (Transaction(then: [.put(key: key, value: [8])]), 1),
         (Transaction(conditions: [missing], then: [], otherwise: [.delete(key: key)]), 1),
         (Transaction(then: [.deleteRange(start: [], end: [], limit: nil)]), 1),
     ])

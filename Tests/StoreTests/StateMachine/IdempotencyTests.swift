@@ -100,13 +100,7 @@ import VikWire
 
     @Test(arguments: [(Level.idempotencyKeys, 5), (.cleanup, 6)] as [(Level, UInt32)])
     func onlyADigestNeedsVersion6Tables(level: Level, version: UInt32) throws {
-        let disk = MemoryFileSystem()
-        let engine = try Engine.open(disk)
-        _ = try engine.apply([
-            Entry(index: 1, term: 1, kind: .transaction, payload: Self.marked(Self.colliding[0], at: level))
-        ])
-        try engine.flush()
-        #expect(try TableBytes(in: "/db", disk).version == version)
+        #expect(try TableBytes.version(after: [Self.marked(Self.colliding[0], at: level)], at: level) == version)
     }
 
     /// A plain write behaves the same with an idempotency key.
@@ -179,11 +173,7 @@ import VikWire
         for (key, version) in [(nil, 2), (IdempotencyKey([1], for: ByteBuffer()), 5)] as [(IdempotencyKey?, UInt32)] {
             var transaction = Transaction(then: [.put(key: [1], value: [])])
             transaction.idempotencyKey = key
-            let disk = MemoryFileSystem()
-            let engine = try Engine.open(disk)
-            _ = try engine.apply([Entry(index: 1, term: 1, kind: .transaction, payload: transaction.encoded())])
-            try engine.flush()
-            #expect(try TableBytes(in: "/db", disk).version == version)
+            #expect(try TableBytes.version(after: [transaction.encoded()], at: .cleanup) == version)
         }
     }
 }

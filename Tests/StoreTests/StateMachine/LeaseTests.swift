@@ -52,11 +52,7 @@ import VikWire
     /// A store without expiring keys keeps the older table format, so that an earlier build can read it.
     @Test func onlyStoresWithExpiringKeysNeedVersion4Tables() throws {
         for (payload, version) in [(Self.put(0..<1, .unlimited), 2), (Self.put(0..<1, .limited(1_000)), 4)] {
-            let disk = MemoryFileSystem()
-            let engine = try Engine.open(disk)
-            _ = try engine.apply([Entry(index: 1, term: 1, kind: .transaction, payload: payload)])
-            try engine.flush()
-            #expect(try TableBytes(in: "/db", disk).version == UInt32(version))
+            #expect(try TableBytes.version(after: [payload], at: .cleanup) == UInt32(version))
         }
     }
 

@@ -15,6 +15,7 @@ import VikDB
     @Test(arguments: [
         [pair], [pair + "\r", "\r", "", "  \t\r"], ["\u{FEFF}" + pair], ["\u{FEFF}", pair], [" " + pair + " "],
         [#"{"key":"YQ==","value":"MQ==","version":18446744073709551615}"#],
+        [#"{"created":5,"key":"YQ==","value":"MQ==","version":7,"writes":2}"#],
         [#"{ "version": 7, "value": "MQ==", "key": "YQ==" }"#],
     ])
     func whitespaceByteOrderMarksAndVersionsAreIgnored(lines: [String]) {

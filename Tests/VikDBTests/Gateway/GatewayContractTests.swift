@@ -25,8 +25,8 @@ import VikWire
             let range = try #require(client.request("GET", "/kv/range?start=key2&end=key4"))
             #expect(
                 range.text
-                    == #"{"success":true,"items":[{"key":"a2V5Mg==","value":"dmFsdWUy","version":3},"#
-                    + #"{"key":"a2V5Mw==","value":"","version":4}],"index":5}"#)
+                    == #"{"success":true,"items":[{"key":"a2V5Mg==","value":"dmFsdWUy","version":3,"created":3,"writes":1},"#
+                    + #"{"key":"a2V5Mw==","value":"","version":4,"created":4,"writes":1}],"index":5}"#)
             let posted = try #require(
                 client.request("POST", "/kv/range", #"{"start_key":"a2V5Mg==","end_key":"a2V5NA=="}"#))
             #expect(posted.text == range.text)

@@ -140,7 +140,7 @@ struct SafetyOracle {
         switch entry.kind {
         case .noOp, .cleanup: break
         case .command: try model.apply(entry.payload, at: index)
-        case .transaction: try model.decide(entry.payload, at: index)
+        case .transaction: try model.decide(entry.payload, at: index, configuration?.level ?? .first)
         case .clock: try model.advance(entry.payload, in: term, at: index)
         case .lease: try model.carryOut(entry.payload, at: index)
         case .configuration: try recordConfiguration(entry)
@@ -208,14 +208,14 @@ struct TrueLifetimes {
         case .transaction:
             guard let transaction = try? Transaction(from: entry.payload) else { return }
             guard let decision = model.decisions[entry.index], decision.firstRun == 0 else { return }
-            let operations: [Transaction.Operation]
-            switch decision.outcome {
-            case .then: operations = transaction.then
-            case .otherwise: operations = transaction.otherwise
-            default: return
-            }
-            for case .put(let key, _, .limited(let milliseconds)) in operations {
-                keys[key] = since + milliseconds * 1_000
+            for operation in transaction.operations(for: decision.outcome) {
+                let isNew = model.get(String(decoding: operation.key, as: UTF8.self), at: entry.index - 1) == nil
+                switch operation {
+                case .put(let key, _, .limited(let milliseconds)), .touch(let key, let milliseconds, _):
+                    keys[key] = since + milliseconds * 1_000
+                case .increment(let key, _, let milliseconds?) where isNew: keys[key] = since + milliseconds * 1_000
+                default: break
+                }
             }
         case .lease:
             let renewed: [LogIndex]

@@ -40,22 +40,12 @@ extension Simulation {
             return ends.map { Change(key: .init(bytes: $0.key), value: nil, cause: $0.cause) }
         }
         guard entry.kind == .transaction else {
-            return entry.kind == .command ? (try? Command.changes(in: entry.payload)) ?? [] : []
+            return entry.kind == .command ? (try? Command.changes(in: entry.payload, at: entry.index)) ?? [] : []
         }
         guard let decision = oracle.model.decisions[entry.index], [.then, .otherwise].contains(decision.outcome),
-            decision.firstRun == 0, let transaction = try? Transaction(from: entry.payload)
+            decision.firstRun == 0
         else { return [] }
         if decision.outcome == .otherwise || !decision.deletions.isEmpty { coverage[.changesOfTransactions] += 1 }
-        var deletions = decision.deletions.map(\.keys)[...]
-        var changes: [Change] = []
-        for operation in decision.outcome == .then ? transaction.then : transaction.otherwise {
-            switch operation {
-            case .put(let key, let value, _): changes.append(Change(key: .init(bytes: key), value: .init(bytes: value)))
-            case .delete(let key): changes.append(Change(key: .init(bytes: key), value: nil))
-            case .deleteRange:
-                changes += deletions.removeFirst().map { Change(key: .init(bytes: $0), value: nil) }
-            }
-        }
-        return changes
+        return oracle.model.changes[entry.index] ?? []
     }
 }

@@ -17,6 +17,7 @@ struct StateModel {
     private var keysOfRuns: Set<[UInt8]> = []
     /// The outcome of each transaction and each lease command.
     private(set) var decisions: [LogIndex: Decision] = [:]
+    private(set) var changes: [LogIndex: [Change]] = [:]
     private(set) var leaseOutcomes: [LogIndex: LeaseOutcome] = [:]
     /// The keys that ended through entries other than transactions.
     private(set) var ends: [LogIndex: [(key: [UInt8], cause: Change.Cause)]] = [:]
@@ -44,7 +45,7 @@ struct StateModel {
         for (key, value) in writes { write(key, value.map { StoredValue(bytes: $0, version: index) }, at: index) }
     }
 
-    mutating func decide(_ payload: ByteBuffer, at index: LogIndex) throws(Violation) {
+    mutating func decide(_ payload: ByteBuffer, at index: LogIndex, _ level: Level) throws(Violation) {
         let transaction: Transaction
         do throws(WireError) {
             transaction = try Transaction(from: payload)
@@ -53,15 +54,12 @@ struct StateModel {
         }
         let decision = newest.apply(transaction, at: index)
         decisions[index] = decision
-        let named = (transaction.then + transaction.otherwise).compactMap { operation -> [UInt8]? in
-            switch operation {
-            case .put(let key, _, _), .delete(let key): key
-            case .deleteRange: nil
-            }
-        }
+        let isRecorded = level >= .counters || transaction.isBlind
+        changes[index] = newest.changes.map { isRecorded ? $0 : Change(key: $0.key, value: $0.value) }
+        let named = (transaction.then + transaction.otherwise).map(\.key)
         adopt(named + decision.deletions.flatMap(\.keys), at: index)
         guard let key = transaction.idempotencyKey, key.since != 0, decision.firstRun == 0,
-            [.then, .otherwise, .refused, .leaseOver, .leaseFull].contains(decision.outcome)
+            !decision.outcome.rejectsKey
         else { return }
         guard keysOfRuns.insert(key.bytes).inserted else {
             throw Violation("the transaction with the idempotency key \(key.bytes) runs twice, now as entry \(index)")

@@ -151,7 +151,7 @@ enum GoldenSamples {
             ("configuration", .configuration(configuration)),
             ("configuration-alone", .configuration(alone)),
             ("configuration-fifteen", .configuration(fifteen)),
-        ] + messages + ofVersion2 + questions + ofVersion3 + ofVersion4 + ofVersion5
+        ] + messages + ofVersion2 + questions + ofVersion3 + ofVersion4 + ofVersion5 + ofVersion6
 
     private static let ofVersion2: [(name: String, value: GoldenValue)] = {
         let key = Array("key1".utf8)
@@ -310,6 +310,33 @@ enum GoldenSamples {
                 "forwarded-reply-exact-replay",
                 .message(.forwardedReply(ForwardedReply(id: transfer, outcome: .decided(1_003, replay, []))))
             ),
+        ]
+    }()
+
+    private static let ofVersion6: [(name: String, value: GoldenValue)] = {
+        func reply(_ decision: Decision) -> GoldenValue {
+            .message(.forwardedReply(ForwardedReply(id: transfer, outcome: .decided(1_003, decision, []))))
+        }
+        let key = Array("a".utf8)
+        let transaction = Transaction(
+            then: [.increment(key: key, by: -5), .increment(key: key, by: .max, milliseconds: 60_000)],
+            otherwise: [
+                .touch(key: key, milliseconds: 1_000, version: 7), .touch(key: key, milliseconds: 1_000, version: nil),
+            ])
+        var counted = Decision(.then)
+        counted.numbers = [-5, .max - 5]
+        return [
+            (
+                "entry-counters",
+                .entry(Entry(index: 1_003, term: 7, kind: .transaction, payload: transaction.encoded()))
+            ),
+            ("configuration-level-6", .configuration(configuration.raising(to: .counters))),
+            ("forwarded-reply-numbers", reply(counted)),
+            ("forwarded-reply-not-a-number", reply(Decision(.notANumber, found: 7))),
+            ("forwarded-reply-overflow", reply(Decision(.overflow, found: 7))),
+            ("forwarded-reply-key-missing", reply(Decision(.keyMissing))),
+            ("forwarded-reply-key-leased", reply(Decision(.keyLeased, found: 7, lease: 5))),
+            ("forwarded-reply-version-differs", reply(Decision(.versionDiffers, found: 7))),
         ]
     }()
 

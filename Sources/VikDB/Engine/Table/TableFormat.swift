@@ -44,7 +44,11 @@ struct TableFooter: Equatable {
     /// The version of tables with idempotency key records.
     static let versionWithIdempotencyKeys: UInt32 = 5
     /// The version of tables in which such records have a SHA-256 digest, or with trimmed effects.
-    static let version: UInt32 = 6
+    static let versionWithDigests: UInt32 = 6
+    /// The version of tables with touched keys, effects with metadata, or stored results of increments and touches.
+    static let versionWithCounters: UInt32 = 7
+    /// The newest version.
+    static let version = versionWithCounters
     private static let checksummedBytes = 48
     static let magic: UInt64 = 0x5649_4b54_4142_4c45
 

@@ -71,17 +71,16 @@ final class TableWriter {
     @inline(__always)
     private func noteVersion(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
         if InternalKey.hasHead(key) {
-            version = max(
-                version, ValueHead.isOld(value) ? TableFooter.versionWithHeads : TableFooter.versionWithLifetimes)
+            version = max(version, ValueHead.tableVersion(of: value))
         } else if key[0] == KeySpace.effects.rawValue {
-            let isTrimmed = value.elementsEqual(TransactionEffects.trimmed)
-            version = max(version, isTrimmed ? TableFooter.version : TableFooter.versionWithHeads)
+            version = max(version, TransactionEffects.tableVersion(of: value))
         } else if key[0] == KeySpace.system.rawValue {
             switch ClusterRecord.level(ofKey: key, value) {
             case .first, .transactions: break
             case .lifetimes: version = max(version, TableFooter.versionWithLifetimes)
             case .idempotencyKeys: version = max(version, TableFooter.versionWithIdempotencyKeys)
-            case .cleanup: version = TableFooter.version
+            case .cleanup: version = max(version, TableFooter.versionWithDigests)
+            case .counters: version = TableFooter.versionWithCounters
             }
         }
     }

@@ -249,7 +249,7 @@ struct JSONReader {
     }
 
     /// After an element: true at `closing`, false at a comma.
-    private mutating func endsList(_ closing: UInt8, in bytes: Span<UInt8>) throws(HTTPFailure) -> Bool {
+    mutating func endsList(_ closing: UInt8, in bytes: Span<UInt8>) throws(HTTPFailure) -> Bool {
         switch peek(bytes) {
         case closing:
             offset += 1
@@ -262,13 +262,13 @@ struct JSONReader {
         }
     }
 
-    private mutating func expect(_ byte: UInt8, in bytes: Span<UInt8>) throws(HTTPFailure) {
+    mutating func expect(_ byte: UInt8, in bytes: Span<UInt8>) throws(HTTPFailure) {
         guard peek(bytes) == byte else { throw unexpected("\"\(Unicode.Scalar(byte))\"", in: bytes) }
         offset += 1
     }
 
     /// The next byte that is not a space.
-    private mutating func peek(_ bytes: Span<UInt8>) -> UInt8? {
+    mutating func peek(_ bytes: Span<UInt8>) -> UInt8? {
         while offset < bytes.count {
             switch bytes[offset] {
             case UInt8(ascii: " "), UInt8(ascii: "\n"), UInt8(ascii: "\r"), UInt8(ascii: "\t"): offset += 1

@@ -68,16 +68,26 @@ extension Response {
         guard let text else { return write("null") }
         body.writeQuoted(text)
     }
+}
 
-    /// Appends the key's expiry or lease as a JSON field with a leading comma.
+/// JSON fields that describe a key, each with a leading comma.
+extension ByteBuffer {
+    mutating func writeMetadata(_ metadata: KeyMetadata) {
+        writeStaticString(#","created":"#)
+        writeString(String(metadata.created))
+        writeStaticString(#","writes":"#)
+        writeString(String(metadata.writes))
+        writeEnding(metadata.ending)
+    }
+
     mutating func writeEnding(_ ending: Ending?) {
         switch ending {
         case .after(let milliseconds):
-            write(#","expires_in":"#)
-            write(Seconds.roundedUp(milliseconds: milliseconds))
+            writeStaticString(#","expires_in":"#)
+            writeString(String(Seconds.roundedUp(milliseconds: milliseconds)))
         case .withLease(let lease):
-            write(#","lease":"#)
-            write(lease)
+            writeStaticString(#","lease":"#)
+            writeString(String(lease))
         case .at: preconditionFailure("clients do not know the clock")
         case nil: break
         }

@@ -60,8 +60,10 @@ extension HTTPConnection {
         var failure = failure
         if failure.outcome == nil, request?.endpoint.isWrite ?? isRefusedWrite { failure.outcome = .notApplied }
         if request?.hasOpenAttempt == true { failure.outcome = .unknown }
-        answer(.failed(failure), closes: failure.closes, because: failure.message)
+        answer(response(to: failure), closes: failure.closes, because: failure.message)
     }
+
+    private func response(to failure: HTTPFailure) -> Response { isEtcd ? .etcdFailed(failure) : .failed(failure) }
 
     private func answer(
         _ response: Response, withoutValues: (() -> Response)? = nil, closes: Bool = false,
@@ -73,13 +75,13 @@ extension HTTPConnection {
         var bytes = response.encoded(framing, loop.commonFields, allowing: allowedOrigin)
         guard let slot else { return close() }
         if !hold(bytes, slot: slot) {
-            let shorter = withoutValues?() ?? .failed(.tooManyAnswers)
+            let shorter = withoutValues?() ?? self.response(to: .tooManyAnswers)
             bytes = shorter.encoded(framing, loop.commonFields, allowing: allowedOrigin)
         }
         write(bytes)
         if framing.connection == .close { return linger() }
         request = nil
-        isRefusedWrite = false
+        (isRefusedWrite, isEtcd) = (false, false)
         allowedOrigin = nil
         _ = takeBody()
     }
@@ -95,10 +97,14 @@ extension HTTPConnection {
         }
         if isFirst, var head = request?.head(at: index) {
             head.extent = isHTTP10 ? .untilClose : .chunked
-            write(head.encoded(ResponseFraming(.close), loop.commonFields, allowing: allowedOrigin))
+            // After "Connection: close", Python's http.client detaches the socket from its connection. Patroni then
+            // cannot interrupt a watch at a hung node, and demotes its primary.
+            let framing = ResponseFraming(isEtcd && !isHTTP10 ? .keep : .close)
+            write(head.encoded(framing, loop.commonFields, allowing: allowedOrigin))
         }
         if !exchange.omitsBody {
-            let bytes = isHTTP10 ? part : part.asChunk(isLast: isLast)
+            // etcd's watch messages are framed by their encoder.
+            let bytes = isHTTP10 || isEtcd ? part : part.asChunk(isLast: isLast)
             guard hold(bytes, slot: slot) else { return close() }
             write(bytes, isPart: !isEnd)
         }

@@ -35,6 +35,8 @@ final class HTTPConnection: ChannelDuplexHandler {
     /// The request in progress is a write whose header fields were rejected.
     var isRefusedWrite = false
     var isHTTP10 = false
+    /// The request in progress is for one of etcd's routes, so errors have etcd's shape.
+    var isEtcd = false
     /// Times the request in progress; nil without `-slow-request`.
     var timer: RequestTimer?
     /// The source of the response being streamed. While it is set, no other response can be sent.
@@ -304,6 +306,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     /// Makes every decision that needs only the head: redirects, rejections, and the response to `Expect`.
     private func begin(_ head: HTTPRequestHead) {
         isHTTP10 = head.version.minor == 0
+        isEtcd = loop.options.servesEtcdRoutes && EtcdRoutes.contains(head.uri)
         pieces = (0, 0)
         var framing = ResponseFraming(omitsBody: head.method == .HEAD)
         framing.connection = head.isKeepAlive ? (isHTTP10 ? .keepAlive : .keep) : .close
@@ -335,7 +338,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         hasHadTurn = true
         do throws(HTTPFailure) {
             let fields = try fields.get()
-            let request = try ClientRequest(RequestMethod(head.method), head.uri, fields, loop)
+            let request = try ClientRequest(RequestMethod(head.method), head.uri, isEtcd: isEtcd, fields, loop)
             self.request = request
             let terms = try request.terms(fields, isReserved: isReserved, isLocal: isLocal)
             perform(report(.accepted(terms)))

@@ -199,7 +199,7 @@ package struct HTTPExchange: Sendable {
         case .body(let bytes): return receive(bytes)
         case .end: return end(now, taken())
         case .longWait:
-            if case .waiting = state { deadline = TransferDeadline(fixed: now + times.longAnswer) }
+            if case .waiting = state, !isStopping { deadline = TransferDeadline(fixed: now + times.longAnswer) }
             return .none
         case .answer(let closes): return answer(closes: closes, now, taken())
         case .part: return sendPart(now, taken())

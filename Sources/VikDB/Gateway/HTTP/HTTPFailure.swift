@@ -30,6 +30,8 @@ package struct HTTPFailure: Error, Equatable, Sendable {
     var lease: LogIndex?
     /// Whether this replays the result of an earlier request with the same idempotency key.
     var isReplay = false
+    /// Set by etcd's routes if the code and message are already those that etcd's clients expect.
+    var etcdCode: EtcdCode?
 
     package var status: HTTPStatus { code.status }
 

@@ -2,6 +2,7 @@
 package struct RequestFields: Equatable {
     /// In bytes. Nil: the body is chunked, or there is none.
     package private(set) var contentLength: Int?
+    let isHTTP10: Bool
     var isChunked = false
     var expectsContinue = false
     /// The `Content-Type` is not JSON. Browsers must declare JSON explicitly, because a page can send a form or an
@@ -29,6 +30,7 @@ package struct RequestFields: Equatable {
     package init(
         _ fields: some Sequence<(name: String, value: String)>, isHTTP10: Bool
     ) throws(HTTPFailure) {
+        self.isHTTP10 = isHTTP10
         var bytes = 0
         var hosts = 0
         var unknownExpectation = false

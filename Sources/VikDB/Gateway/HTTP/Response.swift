@@ -53,7 +53,7 @@ struct Response {
         /// A backup of the state at this index.
         case backup(LogIndex)
         /// A stream of change lines, which proxies must not buffer.
-        case changes(isEvents: Bool)
+        case changes(WatchFormat)
     }
 
     /// How the client knows where the body ends.
@@ -88,9 +88,13 @@ struct Response {
             prepend(
                 "Content-Type: application/octet-stream\r\nX-Content-Type-Options: nosniff\r\n"
                     + "Content-Security-Policy: default-src 'none'; sandbox\r\n")
-        case .changes(let isEvents):
+        case .changes(let format):
             prepend("X-Accel-Buffering: no\r\n")
-            prepend(isEvents ? "Content-Type: text/event-stream\r\n" : "Content-Type: application/x-ndjson\r\n")
+            switch format {
+            case .events: prepend("Content-Type: text/event-stream\r\n")
+            case .objects: prepend("Content-Type: application/x-ndjson\r\n")
+            case .elements, .etcd: prepend("Content-Type: application/json\r\n")
+            }
         case .backup(let index):
             prepend(
                 "Content-Type: application/octet-stream\r\nX-Content-Type-Options: nosniff\r\n"

@@ -24,13 +24,18 @@ struct ClientRequest {
     /// The body is chunked, as it is when a client streams its input.
     private let isStream: Bool
 
+    /// - Parameter isEtcd: whether the target belongs to ``EtcdRoutes``.
     /// - Throws: an error response if the path is unknown or does not support the method.
     init(
-        _ method: RequestMethod, _ target: String, _ fields: RequestFields, _ host: any RequestHost
+        _ method: RequestMethod, _ target: String, isEtcd: Bool, _ fields: RequestFields, _ host: any RequestHost
     ) throws(HTTPFailure) {
         let (target, authority) = try RequestTarget.originForm(target)
         if method == .other, fields.source.isPreflight, fields.source.origin != nil {
             endpoint = EndpointTable.preflight
+            handler = try endpoint.parse(Span(), Span(), host.options.limits)
+        } else if isEtcd {
+            host.service.observeEtcdRequest()
+            endpoint = try EtcdRoutes.find(method, target)
             handler = try endpoint.parse(Span(), Span(), host.options.limits)
         } else {
             (endpoint, handler) = try EndpointTable.find(method, target, host.options.limits)
@@ -91,7 +96,7 @@ struct ClientRequest {
         guard limit == nil || !fields.isPartial else {
             throw .malformed("the header says that the body is partial, expected no \"Content-Range\"")
         }
-        guard !mustBeJSON || !fields.isNotJSON else {
+        guard !mustBeJSON || !fields.isNotJSON || endpoint.traits.contains(.ignoresContentType) else {
             throw HTTPFailure(
                 .unsupportedMediaType,
                 "the header does not say that the body is plain JSON, expected \"Content-Type: application/json\"")

@@ -33,6 +33,8 @@ final class Endpoint: Sendable {
         static let isNeverRedirected = Traits(rawValue: 1 << 6)
         /// A write that has parameters besides `forward`, and reads them itself.
         static let hasParameters = Traits(rawValue: 1 << 5)
+        /// The body is JSON whatever `Content-Type` says, as etcd's clients expect.
+        static let ignoresContentType = Traits(rawValue: 1 << 7)
     }
 
     /// How `If-Match` and `If-None-Match` are handled.

@@ -50,6 +50,10 @@ enum EndpointTable {
             name, query, _ throws(HTTPFailure) in
             try GetHandler(key: try RequestTarget.key(asItIs: name), query: query, isRaw: true)
         },
+        Endpoint("/raw/:key", [.post], .write, [.isForwarded, .hasParameters], preconditions: .ofOneKey) {
+            name, query, _ throws(HTTPFailure) in
+            try IncrementHandler(key: try RequestTarget.key(asItIs: name), query: query)
+        },
         Endpoint("/raw/:key", [.delete], .write, .isForwarded, preconditions: .ofOneKey) {
             name, _, _ throws(HTTPFailure) in DeleteHandler(key: try RequestTarget.key(asItIs: name))
         },

@@ -81,6 +81,8 @@ protocol RequestHost: AnyObject {
 
 /// A request's details other than target and body. Bound to the connection's loop.
 struct RequestContext {
+    static let ticksPerSecond: UInt64 = 10
+
     let host: any RequestHost
     let origin: LeaderRedirect.Request
     let preconditions: Preconditions
@@ -88,6 +90,7 @@ struct RequestContext {
     var isIdempotent: Bool { !idempotency.isEmpty }
     private let idempotency: IdempotencyFields
     /// See ``RequestFields``.
+    let isHTTP10: Bool
     let acceptsEvents: Bool
     let lastEventID: String?
     /// The node may forward the request to the leader instead of redirecting the client.
@@ -104,6 +107,7 @@ struct RequestContext {
         self.origin = origin
         preconditions = fields.preconditions
         idempotency = fields.idempotency
+        isHTTP10 = fields.isHTTP10
         acceptsEvents = fields.acceptsEvents
         lastEventID = fields.lastEventID
         self.mayBeForwarded = mayBeForwarded

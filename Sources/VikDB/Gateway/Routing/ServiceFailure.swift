@@ -84,6 +84,13 @@ extension HTTPFailure {
             .leaseNotFound, "there is no lease \(lease), or it has ended, so nothing was changed", outcome: .notApplied)
     }
 
+    private static func touched(otherVersion version: LogIndex) -> HTTPFailure {
+        var failure = HTTPFailure(
+            .preconditionFailed, "a key to touch has version \(version), so nothing was changed", outcome: .notApplied)
+        failure.version = version
+        return failure
+    }
+
     /// The response to a transaction that was rejected as a whole, or nil if it was not rejected.
     static func refusal(_ decision: Decision) -> HTTPFailure? {
         switch decision.outcome {
@@ -96,6 +103,21 @@ extension HTTPFailure {
                 "lease \(decision.lease) cannot hold more keys, the limit is \(WireLimits.maxOperationsPerCommand) "
                     + "(fixed); use another lease",
                 outcome: .notApplied)
+        case .notANumber:
+            HTTPFailure(
+                .conflict,
+                "a value to increment is not a whole decimal number of 64 bits, so nothing was changed; it must have "
+                    + "no spaces and no newline",
+                outcome: .notApplied)
+        case .overflow:
+            HTTPFailure(.conflict, "an increment would overflow 64 bits, so nothing was changed", outcome: .notApplied)
+        case .keyMissing:
+            HTTPFailure(.keyNotFound, "a key to touch does not exist, so nothing was changed", outcome: .notApplied)
+        case .keyLeased:
+            HTTPFailure(
+                .conflict, "a key to touch belongs to lease \(decision.lease), so nothing was changed; renew the lease",
+                outcome: .notApplied)
+        case .versionDiffers: touched(otherVersion: decision.found)
         case .keyReused: idempotencyKeyReused
         case .keyForgotten:
             HTTPFailure(
@@ -145,7 +167,8 @@ extension HTTPFailure {
         case .notEnabled:
             HTTPFailure(
                 .notEnabled,
-                "not every member of the cluster runs a vikdb that supports this request yet, so it is disabled")
+                "not every member of the cluster runs a vikdb that supports this request yet, so it is disabled; "
+                    + "upgrade all members, and remove -hold-level")
         case .failed(let why): HTTPFailure(.nodeFailed, "the node has failed: \(why)")
         case .notLeader, .noQuorum: preconditionFailure("a write and a read each say this in their own way")
         case .behind: preconditionFailure("a write does not wait for the engine")

@@ -61,7 +61,17 @@ extension Proposal {
             return 0
         }
         return [transaction.then, transaction.otherwise].reduce(0) { most, branch in
-            max(most, branch.count { if case .put(_, _, .limited) = $0 { true } else { false } })
+            max(most, branch.count(where: \.mayAddDeadline))
+        }
+    }
+}
+
+extension Transaction.Operation {
+    /// A touch only moves a deadline, and like a renewal it must not wait.
+    fileprivate var mayAddDeadline: Bool {
+        switch self {
+        case .put(_, _, .limited), .increment(_, _, .some): true
+        case .put, .increment, .touch, .delete, .deleteRange: false
         }
     }
 }

@@ -25,6 +25,8 @@ package protocol KeyValueService: AnyObject, Sendable {
     func observeWatchers(_ change: Int)
     /// Records that a watcher was disconnected because it stopped reading.
     func observeLostWatcher()
+    /// Counts a request to one of etcd's routes.
+    func observeEtcdRequest()
     /// What the node last published about itself; a copy, taken under a short lock.
     var status: NodeStatus { get }
     var counters: NodeCounters { get }
@@ -35,6 +37,7 @@ extension KeyValueService {
     package func handOver() {}
     package func observeWatchers(_ change: Int) {}
     package func observeLostWatcher() {}
+    package func observeEtcdRequest() {}
 }
 
 /// How fresh the state must be to serve a read.

@@ -59,6 +59,8 @@ package struct NodeMetrics: Sendable, Equatable {
     /// The number of watchers, and how many were disconnected because they stopped reading.
     package var watchers = 0
     package var lostWatchers: UInt64 = 0
+    package var etcdRequests: UInt64 = 0
+    package var increments: UInt64 = 0
     /// How late this leader detected the most recently expired keys and leases, and how long the cluster clock was
     /// paused during its leadership.
     package var endsLateMilliseconds: UInt64 = 0

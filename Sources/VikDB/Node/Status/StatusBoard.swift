@@ -13,6 +13,7 @@ package final class StatusBoard: Sendable {
         var answerTime = Histogram.times
         var watchers = 0
         var lostWatchers: UInt64 = 0
+        var etcdRequests: UInt64 = 0
     }
 
     private let state: Mutex<State>
@@ -30,6 +31,7 @@ package final class StatusBoard: Sendable {
             metrics.answerTime = state.answerTime
             metrics.watchers = state.watchers
             metrics.lostWatchers = state.lostWatchers
+            metrics.etcdRequests = state.etcdRequests
             return metrics
         }
     }
@@ -66,6 +68,10 @@ package final class StatusBoard: Sendable {
 
     func observeLostWatcher() {
         state.withLock { $0.lostWatchers += 1 }
+    }
+
+    func observeEtcdRequest() {
+        state.withLock { $0.etcdRequests += 1 }
     }
 
     func count(_ change: (inout NodeCounters) -> Void) {

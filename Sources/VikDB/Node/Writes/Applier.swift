@@ -74,6 +74,7 @@ struct Applier {
             if case .decided(let decision, _) = result {
                 if decision.firstRun == 0 {
                     metrics.transactions[decision.outcome, default: 0] += 1
+                    metrics.increments += UInt64(decision.numbers.count)
                 } else {
                     metrics.repeatedTransactions += 1
                 }

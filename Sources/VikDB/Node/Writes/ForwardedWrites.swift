@@ -25,6 +25,8 @@ struct ForwardedWrites {
     private var lastID: UInt64
     /// The last leader that this node knew.
     private var leader: MemberID?
+    /// The highest version that a leader has reported for these writes.
+    private(set) var newestVersion: LogIndex = 0
     private var sinks: [MemberID: ReplySink<WriteOutcome>] = [:]
 
     init(firstID: UInt64) {
@@ -65,6 +67,7 @@ struct ForwardedWrites {
         guard let write = waiting[reply.id], write.leader == member else { return nil }
         var violation: PeerViolation?
         if !write.proposal.mayBeAnswered(by: reply.outcome) { violation = .answersOtherwise(reply.id) }
+        if violation == nil, case .written(let version, _) = outcome { newestVersion = max(newestVersion, version) }
         replies.append(violation == nil ? outcome : .unknown(.connectionLost), to: write.caller)
         remove(reply.id)
         return violation
@@ -139,12 +142,7 @@ extension Proposal {
         case .decided(_, let decision, let results):
             if kind == .lease { return level == .cleanup && results.isEmpty }
             guard kind == .transaction, let transaction = try? Transaction(from: payload) else { return false }
-            let reads =
-                switch decision.outcome {
-                case .then: reads?.then.count ?? 0
-                case .otherwise: reads?.otherwise.count ?? 0
-                case .refused, .leaseOver, .leaseFull, .keyReused, .keyForgotten, .tooManyKeys: 0
-                }
+            let reads = reads?.reads(for: decision.outcome).count ?? 0
             // A correct leader replays the result of another request whose checksum is the same.
             return (decision.firstRun != 0 || decision.fits(transaction)) && results.count == reads
         }

@@ -113,8 +113,10 @@ extension Proposal {
             guard let transaction = try? Transaction(from: payload), transaction.otherwise.isEmpty,
                 transaction.then.count == 1
             else { return false }
-            if case .put = transaction.then[0] { return false }
-            return true
+            switch transaction.then[0] {
+            case .delete, .deleteRange: return true
+            case .put, .increment, .touch: return false
+            }
         case .lease:
             if case .grant = try? LeaseCommand(from: payload) { return false }
             return true

@@ -18,13 +18,7 @@ extension TransactionEvaluation {
         }
         guard decision.firstRun != 0 else { return decision }
         // Read results are not stored, so a replay omits them.
-        let reads: Int? =
-            switch decision.outcome {
-            case .then: along?.then.count
-            case .otherwise: along?.otherwise.count
-            default: nil
-            }
-        results = [ReadAlong](repeating: .omitted, count: reads ?? 0)
+        results = [ReadAlong](repeating: .omitted, count: along?.reads(for: decision.outcome).count ?? 0)
         return decision
     }
 

@@ -21,8 +21,8 @@ extension Engine {
         let decision = try evaluation.decideOnce(transaction, along)
         swap(&evaluation.gaps, &writer.gaps)
         // Large results end the run early too, because all of them wait in memory until their clients take them.
-        reads += evaluation.resultBytes / Self.resultBytesPerRead
-        write(evaluation, TransactionEffects(decision), &writer)
+        reads += evaluation.resultBytes / TransactionEvaluation.bytesPerRead
+        write(evaluation, TransactionEffects(decision, puts: evaluation.puts), &writer)
         writer.clientWrites += UInt64(evaluation.writes.count)
         reads += evaluation.reads
         return .decided(decision, evaluation.results)
@@ -137,9 +137,6 @@ extension Engine {
         }
     }
 
-    /// This many bytes of read results count as one key lookup.
-    private static let resultBytesPerRead = 8_192
-
     private func insert(_ write: TransactionEvaluation.Write, at index: LogIndex, into memtable: Memtable) {
         write.key.withUnsafeBytes { key in
             guard let value = write.value else {
@@ -150,7 +147,10 @@ extension Engine {
             let stored =
                 isFirst
                 ? value.bytes
-                : ValueHead(created: value.created, writes: value.writes, ending: value.ending).with(value.bytes)
+                : ValueHead(
+                    created: value.created, writes: value.writes, ending: value.ending,
+                    version: value.version == index ? nil : value.version
+                ).with(value.bytes)
             stored.withUnsafeBytes {
                 memtable.insert(.user, key, $0, index: index, ordinal: write.ordinal, hasHead: !isFirst)
             }
@@ -166,7 +166,12 @@ extension Engine {
             for condition in transaction.conditions {
                 try view.warm(condition.key, valueBytes: condition.test.neededBytes)
             }
-            for case .put(let key, _, _) in transaction.then { try view.warm(key, valueBytes: 0) }
+            for operation in transaction.then {
+                switch operation {
+                case .put, .increment, .touch: try view.warm(operation.key, valueBytes: 0)
+                case .delete, .deleteRange: break
+                }
+            }
         }
     }
 
@@ -189,7 +194,7 @@ extension Engine {
         do throws(WireError) {
             switch entry.kind {
             case .noOp, .configuration, .cleanup: return []
-            case .command: return try Command.changes(in: entry.payload)
+            case .command: return try Command.changes(in: entry.payload, at: entry.index)
             case .transaction, .clock, .lease: break
             }
             let stored: StoredValue?
@@ -203,7 +208,7 @@ extension Engine {
             if case .some(nil) = effects { throw .invalid("the record of its effects is damaged") }
             guard entry.kind == .transaction else { return effects??.ends ?? [] }
             let transaction = try Transaction(from: entry.payload)
-            return transaction.changes(effects??.outcome ?? .then, effects??.deletions ?? [])
+            return (effects.flatMap(\.self) ?? TransactionEffects()).changes(of: transaction, at: entry.index)
         } catch {
             throw unreadable(entry, error)
         }
@@ -218,25 +223,5 @@ extension Engine {
     /// time, and its effects are as large as the deleted keys. Thread-safe.
     package func trimEffects(_ isOn: Bool) {
         trimsEffects.store(isOn, ordering: .relaxed)
-    }
-}
-
-extension Transaction {
-    /// - Parameter deletions: the keys of each range that was deleted.
-    fileprivate func changes(_ outcome: Decision.Outcome, _ deletions: [[[UInt8]]]) -> [Change] {
-        var deletions = deletions[...]
-        let operations =
-            switch outcome {
-            case .then: then
-            case .otherwise: otherwise
-            case .refused, .leaseOver, .leaseFull, .keyReused, .keyForgotten, .tooManyKeys: [Operation]()
-            }
-        return operations.flatMap { operation -> [Change] in
-            switch operation {
-            case .put(let key, let value, _): [Change(key: ByteBuffer(bytes: key), value: ByteBuffer(bytes: value))]
-            case .delete(let key): [Change(key: ByteBuffer(bytes: key), value: nil)]
-            case .deleteRange: (deletions.popFirst() ?? []).map { Change(key: ByteBuffer(bytes: $0), value: nil) }
-            }
-        }
     }
 }

@@ -1,20 +1,32 @@
 import NIOCore
 import VikWire
 
-/// The effects of a transaction that its entry does not show: which branch ran, and which keys its range deletes
-/// removed. Later readers of the log need this record, because merges drop the versions it could be derived from. Most
-/// transactions have none, because they did exactly what their entry says.
+/// The effects of a transaction that its entry does not show: which branch ran, which keys its range deletes removed,
+/// and what its puts and increments produced. Later readers of the log need this record, because merges drop the
+/// versions it could be derived from. A transaction that did exactly what its entry says has none.
 ///
 /// For any other entry that removed keys, the first deletion lists the keys that expired, and the second the keys whose
 /// lease ended.
 ///
 ///     offset size
-///     0      1    layout, 1
+///     0      1    layout: 1, or 3 with metadata
 ///     1      1    outcome, see ``Decision/Outcome``
 ///     2      2    number of deletions, then for each:
 ///     0      2    number of keys, then for each its length (2) and bytes
+///     then in layout 3
+///     0      2    number of puts and increments, then for each: created (8), writes (8), kind of expiry (1), and the
+///                 TTL in milliseconds or the lease (8) unless that kind is 0
+///     0      2    number of increments, then for each its result (8)
 struct TransactionEffects: Equatable {
     private static let layout: UInt8 = 1
+    private static let layoutWithMetadata: UInt8 = 3
+
+    private enum ExpiryKind: UInt8 {
+        case never = 0
+        case ttl = 1
+        case lease = 2
+    }
+
     /// Replaces a record of at least ``largeBytes`` on a full disk. Watchers cannot resume before its entry.
     static let trimmed: [UInt8] = [2]
     static let largeBytes = 1_024
@@ -24,18 +36,33 @@ struct TransactionEffects: Equatable {
         key[0] == KeySpace.effects.rawValue && value.count >= largeBytes
     }
 
-    var outcome: Decision.Outcome
+    /// The oldest table format that can hold this record.
+    static func tableVersion(of stored: UnsafeRawBufferPointer) -> UInt32 {
+        switch stored.first {
+        case layout: TableFooter.versionWithHeads
+        case trimmed[0]: TableFooter.versionWithDigests
+        default: TableFooter.versionWithCounters
+        }
+    }
+
+    var outcome = Decision.Outcome.then
     /// The keys of each range that was deleted.
-    var deletions: [[[UInt8]]]
+    var deletions: [[[UInt8]]] = []
+    /// The metadata of the key after each put and increment; empty if it was not recorded.
+    var puts: [KeyMetadata] = []
+    var numbers: [Int64] = []
+
+    /// The effects of a transaction without a record.
+    init() {}
 
     /// Returns nil unless the bytes are valid in the layout that this build knows.
     init?(_ stored: UnsafeRawBufferPointer) {
         var bytes = ByteBuffer(bytes: stored)
         guard let (layout, outcome, count) = bytes.readMultipleIntegers(as: (UInt8, UInt8, UInt16).self),
-            layout == Self.layout, let outcome = Decision.Outcome(rawValue: outcome)
+            layout == Self.layout || layout == Self.layoutWithMetadata,
+            let outcome = Decision.Outcome(rawValue: outcome)
         else { return nil }
         self.outcome = outcome
-        deletions = []
         for _ in 0..<count {
             guard let keyCount: UInt16 = bytes.readInteger() else { return nil }
             var keys: [[UInt8]] = []
@@ -47,25 +74,40 @@ struct TransactionEffects: Equatable {
             }
             deletions.append(keys)
         }
-        guard bytes.readableBytes == 0 else { return nil }
+        guard layout == Self.layout || readMetadata(&bytes), bytes.readableBytes == 0 else { return nil }
     }
 
-    /// - Returns: nil if the conditions held and no range was deleted.
-    init?(_ decision: Decision) {
-        // A retry has no effects: they belong to the first run.
-        guard decision.firstRun == 0 else {
-            (outcome, deletions) = (.refused, [])
+    /// - Returns: false if the bytes are invalid.
+    private mutating func readMetadata(_ bytes: inout ByteBuffer) -> Bool {
+        guard let putCount: UInt16 = bytes.readInteger() else { return false }
+        for _ in 0..<putCount {
+            guard let (created, writes, rawKind) = bytes.readMultipleIntegers(as: (UInt64, UInt64, UInt8).self),
+                let kind = ExpiryKind(rawValue: rawKind), let number: UInt64 = kind == .never ? 0 : bytes.readInteger(),
+                number <= WireLimits.maxIndex
+            else { return false }
+            let ending: Ending? = kind == .never ? nil : kind == .ttl ? .after(number) : .withLease(number)
+            puts.append(KeyMetadata(created: created, writes: writes, ending: ending))
+        }
+        guard let numberCount: UInt16 = bytes.readInteger() else { return false }
+        numbers = (0..<numberCount).compactMap { _ in bytes.readInteger() }
+        return numbers.count == numberCount
+    }
+
+    /// - Returns: nil if the conditions held, no range was deleted, and there is no metadata to record.
+    init?(_ decision: Decision, puts: [KeyMetadata]) {
+        // A retry has no effects: they belong to the first run. Layout 1 has no codes for the newer rejections.
+        guard decision.firstRun == 0, !(decision.outcome.isRejection && decision.needsCounters) else {
+            outcome = .refused
             return
         }
-        guard decision.outcome != .then || !decision.deletions.isEmpty else { return nil }
-        outcome = decision.outcome
-        deletions = decision.deletions.map(\.keys)
+        guard decision.outcome != .then || !decision.deletions.isEmpty || !puts.isEmpty else { return nil }
+        (outcome, deletions, numbers) = (decision.outcome, decision.deletions.map(\.keys), decision.numbers)
+        self.puts = puts
     }
 
     /// - Returns: nil if no key was removed.
     init?(expired: [[UInt8]], leased: [[UInt8]]) {
         guard !expired.isEmpty || !leased.isEmpty else { return nil }
-        outcome = .then
         deletions = [expired, leased]
     }
 
@@ -76,8 +118,30 @@ struct TransactionEffects: Equatable {
         }
     }
 
+    /// The changes made by the transaction in the entry at `index`. A touch makes none: value and version stay.
+    func changes(of transaction: Transaction, at index: LogIndex) -> [Change] {
+        var (deletions, puts, numbers) = (deletions[...], puts[...], numbers[...])
+        func put(_ key: [UInt8], _ value: [UInt8]) -> Change {
+            let metadata = transaction.isBlind ? KeyMetadata(created: index) : puts.popFirst()
+            return Change(key: ByteBuffer(bytes: key), value: ByteBuffer(bytes: value), metadata: metadata)
+        }
+        return transaction.operations(for: outcome).flatMap { operation -> [Change] in
+            switch operation {
+            case .put(let key, let value, _): [put(key, value)]
+            case .increment(let key, _, _): [put(key, Counter.bytes(numbers.popFirst() ?? 0))]
+            case .touch: []
+            case .delete(let key): [Change(key: ByteBuffer(bytes: key), value: nil)]
+            case .deleteRange: (deletions.popFirst() ?? []).map { Change(key: ByteBuffer(bytes: $0), value: nil) }
+            }
+        }
+    }
+
     func encoded() -> [UInt8] {
-        var bytes = [Self.layout, outcome.rawValue]
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(8 + 25 * puts.count + 8 * numbers.count)
+        bytes.append(puts.isEmpty ? Self.layout : Self.layoutWithMetadata)
+        bytes.append(outcome.rawValue)
+        func append(number: UInt64) { withUnsafeBytes(of: number.bigEndian) { bytes.append(contentsOf: $0) } }
         func append(_ count: Int) {
             bytes.append(UInt8(truncatingIfNeeded: count >> 8))
             bytes.append(UInt8(truncatingIfNeeded: count))
@@ -90,6 +154,23 @@ struct TransactionEffects: Equatable {
                 bytes += key
             }
         }
+        guard !puts.isEmpty else { return bytes }
+        append(puts.count)
+        for put in puts {
+            append(number: put.created)
+            append(number: put.writes)
+            let (kind, number): (ExpiryKind, UInt64?) =
+                switch put.ending {
+                case nil: (.never, nil)
+                case .after(let milliseconds): (.ttl, milliseconds)
+                case .withLease(let lease): (.lease, lease)
+                case .at: preconditionFailure("watchers do not know the clock")
+                }
+            bytes.append(kind.rawValue)
+            if let number { append(number: number) }
+        }
+        append(numbers.count)
+        for number in numbers { append(number: UInt64(bitPattern: number)) }
         return bytes
     }
 }

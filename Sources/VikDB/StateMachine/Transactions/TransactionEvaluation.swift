@@ -41,10 +41,14 @@ struct TransactionEvaluation {
     var reads = 0
     /// Skipping this many deleted keys costs as much as one lookup.
     private static let stepsPerRead = 4
+    /// So does copying this many bytes of a value.
+    static let bytesPerRead = 8_192
     private static let recordSteps = 1_000
     /// The results of the transaction's reads.
     var results: [ReadAlong] = []
     private(set) var resultBytes = 0
+    /// The metadata of the key after each put and increment, for watchers. Empty below ``/VikWire/Level/counters``.
+    private(set) var puts: [KeyMetadata] = []
 
     /// - Parameter level: the cluster's level before the entry, which determines what a transaction may do.
     init(_ state: ReadState, at index: LogIndex, _ level: Level, time: UInt64 = 0) {
@@ -78,18 +82,21 @@ struct TransactionEvaluation {
             case .put(let key, let value, _) where transaction.isBlind:
                 write(key, StoredValue(bytes: value, version: index), ordinal)
             case .put(let key, let value, let lifetime):
-                let before = try find(key, bytes: 0)
-                var stored = StoredValue(
-                    bytes: value, version: index, created: before?.created ?? index, writes: (before?.writes ?? 0) + 1)
-                if lifetime != .unlimited || before?.ending != nil {
-                    switch try ending(of: key, before: before?.ending, lifetime) {
-                    case .success(let ending): stored.ending = ending
-                    case .failure(let refusal):
-                        takeBack(counted)
-                        return Decision(refusal.outcome, found: decision.found, lease: refusal.lease)
-                    }
+                if let refusal = try put(key, value, lifetime, ordinal) {
+                    return reject(Decision(refusal.outcome, found: decision.found, lease: refusal.lease))
                 }
-                write(key, stored, ordinal)
+            case .increment(let key, let amount, let milliseconds):
+                let before = try find(key, bytes: Counter.maxBytes + 1)
+                guard let number = before.map({ Counter.number($0.bytes) }) ?? 0 else {
+                    return reject(Decision(.notANumber, found: before?.version ?? 0))
+                }
+                let (sum, overflows) = number.addingReportingOverflow(amount)
+                guard !overflows else { return reject(Decision(.overflow, found: before?.version ?? 0)) }
+                let lifetime = before == nil ? milliseconds.map(Lifetime.limited) ?? .unlimited : .kept
+                _ = try put(key, Counter.bytes(sum), lifetime, ordinal)
+                decision.numbers.append(sum)
+            case .touch(let key, let milliseconds, let version):
+                if let rejection = try touch(key, milliseconds, version, ordinal) { return reject(rejection) }
             case .delete(let key): write(key, nil, ordinal)
             case .deleteRange(let start, let end, let limit):
                 let most = limit ?? level.maxDeletedKeys
@@ -97,8 +104,7 @@ struct TransactionEvaluation {
                 let next = keys.count > most ? keys.removeLast() : nil
                 deletedKeys += keys.count
                 guard limit != nil || next == nil, deletedKeys <= level.maxDeletedKeys else {
-                    takeBack(counted)
-                    return Decision(.refused, found: decision.found)
+                    return reject(Decision(.refused, found: decision.found))
                 }
                 for key in keys { write(key, nil, ordinal) }
                 decision.deletions.append(Decision.Deletion(keys: keys, next: next))
@@ -108,9 +114,48 @@ struct TransactionEvaluation {
         return decision
     }
 
-    /// Rolls back a rejected entry, keeping only `counted`.
-    private mutating func takeBack(_ counted: [[UInt8]: [UInt8]?]) {
-        (writes, results, records, firstDeadline) = ([], [], counted, .max)
+    /// - Returns: why the key cannot have this lifetime, if so.
+    private mutating func put(
+        _ key: [UInt8], _ value: [UInt8], _ lifetime: Lifetime, _ ordinal: UInt32
+    ) throws(StorageError) -> LeaseRefusal? {
+        let before = try find(key, bytes: 0)
+        var stored = StoredValue(
+            bytes: value, version: index, created: before?.created ?? index, writes: (before?.writes ?? 0) + 1)
+        if lifetime != .unlimited || before?.ending != nil {
+            switch try ending(of: key, before: before?.ending, lifetime) {
+            case .success(let ending): stored.ending = ending
+            case .failure(let refusal): return refusal
+            }
+        }
+        write(key, stored, ordinal)
+        if level >= .counters { puts.append(stored.told(at: time).metadata) }
+        return nil
+    }
+
+    /// - Returns: the rejection, if the key must not be touched.
+    private mutating func touch(
+        _ key: [UInt8], _ milliseconds: UInt64, _ version: LogIndex?, _ ordinal: UInt32
+    ) throws(StorageError) -> Decision? {
+        guard var stored = try find(key, bytes: .max) else { return Decision(.keyMissing) }
+        reads += stored.bytes.count / Self.bytesPerRead
+        guard version ?? stored.version == stored.version else {
+            return Decision(.versionDiffers, found: stored.version)
+        }
+        if case .withLease(let lease) = stored.ending {
+            return Decision(.keyLeased, found: stored.version, lease: lease)
+        }
+        // Only a lease can refuse a key.
+        if case .success(let new) = try ending(of: key, before: stored.ending, .limited(milliseconds)) {
+            stored.ending = new
+        }
+        write(key, stored, ordinal)
+        return nil
+    }
+
+    /// Rolls back a rejected entry, keeping only ``counted``.
+    private mutating func reject(_ decision: Decision) -> Decision {
+        (writes, results, puts, records, firstDeadline) = ([], [], [], counted, .max)
+        return decision
     }
 
     private mutating func readAlong(_ key: [UInt8], _ along: TransactionReads?) throws(StorageError) {
@@ -251,7 +296,7 @@ extension Transaction.Test {
     }
 
     /// - Parameter found: nil if there is no such key.
-    fileprivate func holds(for found: StoredValue?) -> Bool {
+    func holds(for found: StoredValue?) -> Bool {
         switch self {
         case .number(let number, let comparison, let operands):
             let left =

@@ -72,6 +72,12 @@ struct APIFlags: ParsableArguments {
     var forwardWrites = false
 
     @Option(
+        name: .both("etcd-routes"),
+        help: .value("on|off", "Serve the routes of etcd's JSON gateway, under /v3.", default: "on"),
+        transform: FlagValues.onOrOff)
+    var etcdRoutes = true
+
+    @Option(
         name: .both("max-key-bytes"),
         help: .value(
             "size", "Maximum key size. Cannot exceed the default.",

@@ -50,6 +50,7 @@ extension Flags {
         settings.gateway.limits.maxKeyBytes = api.maxKeyBytes
         settings.gateway.limits.maxValueBytes = api.maxValueBytes
         settings.gateway.forwardsWrites = api.forwardWrites
+        settings.gateway.servesEtcdRoutes = api.etcdRoutes
         settings.gateway.limits.maxBatchPairs = api.maxBatchPairs
         settings.gateway.limits.maxTransactionOperations = api.maxTransactionOperations
         settings.gateway.limits.idempotencyMemory.maxKeys = UInt32(api.maxIdempotencyKeys)

@@ -1,4 +1,5 @@
 import Foundation
+import NIOCore
 import Testing
 import VikDB
 import VikTestSupport

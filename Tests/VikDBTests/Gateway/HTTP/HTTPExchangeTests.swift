@@ -344,7 +344,7 @@ import VikDB
     @Test func evictedConnectionStillGetsItsPendingResponse() {
         var prompt = Script(Name.waiting.path + [.displaced])
         #expect(prompt.report(.answer(closes: false)) == .respond(Self.last))
-        var slow = Script(Name.waiting.path + [.displaced])
+        var slow = Script(Name.waiting.path + [.displaced, .longWait])
         #expect(slow.expire() == .refuse(.noReply))
         #expect(slow.now == 3)
     }

@@ -190,7 +190,10 @@ final class ScriptedService: KeyValueService {
                         let next = range.isDescending ? items.last!.key : key
                         return .served(.page(RangePage(items: items, next: next)), index: state.index)
                     }
-                    items.append(RangePage.Item(key: key, value: value, version: state.values[key]!.version))
+                    items.append(
+                        RangePage.Item(
+                            key: key, value: value, version: state.values[key]!.version,
+                            metadata: state.values[key]!.metadata))
                 }
                 return .served(.page(RangePage(items: items, next: nil)), index: state.index)
             }

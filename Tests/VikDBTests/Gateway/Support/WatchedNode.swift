@@ -19,6 +19,12 @@ struct WatchedNode: Sendable {
         return WatchingClient(client: client)
     }
 
+    func waitForWatchers(_ count: Int) throws {
+        try poll(within: 60, for: "\(count) watchers") {
+            client().request("GET", "/metrics")?.text.contains("\nvikdb_watchers \(count)\n") == true ? () : nil
+        }
+    }
+
     /// - Returns: the version of the write.
     @discardableResult
     func write(_ method: String, _ target: String, _ body: String? = nil) throws -> UInt64 {
@@ -64,10 +70,13 @@ struct WatchingClient {
     }
 }
 
-func withNode(stopsItself: Bool = false, _ body: (WatchedNode) throws -> Void) throws {
+func withNode(stopsItself: Bool = false, limits: GatewayLimits = GatewayLimits(), _ body: (WatchedNode) throws -> Void)
+    throws
+{
     try withTemporaryDirectory { directory in
         var settings = NodeSettings(logDirectory: directory + "/wal", tableDirectory: directory + "/tables")
         settings.apiListen = try HostPort.parse("127.0.0.1:0", forListening: true)
+        settings.gateway.limits = limits
         let node = try Node.start(settings, logger: Logger(label: "node") { _ in SwiftLogNoOpLogHandler() })
         defer { if !stopsItself { node.stop() } }
         let port = try #require(node.api.port)

@@ -55,7 +55,9 @@ extension SimulationProfile {
             http.fillsDisks = chance(30)
         }
         usesCodec = chance(50)
-        if chance(25) { (http.firstLevel, http.raisesLevel) = (pick(.transactions, .idempotencyKeys), chance(60)) }
+        if chance(25) {
+            (http.firstLevel, http.raisesLevel) = (pick(.transactions, .idempotencyKeys, .cleanup), chance(60))
+        }
 
         switch Int.random(in: 0..<10, using: &random) {
         case 0: (http.bulkKeys, http.watchers) = (pick(3_000, 6_000), 6)

@@ -98,8 +98,9 @@ final class HTTPReader {
             }
             let expected = workload.model.range(from: prefix, to: prefix + "~", at: index)
             guard items.count == expected.count,
-                zip(items, expected).allSatisfy({
+                zip(items, expected).allSatisfy({ [workload] in
                     $0.string("key") == $1.key.base64 && $0.string("value") == $1.value.base64
+                        && $0.hasSuffix(workload.model.get($1.key, at: index)?.metadata.json ?? "?")
                 })
             else { return workload.fail(call, response, "but the state has \(expected.count) keys") }
             next()

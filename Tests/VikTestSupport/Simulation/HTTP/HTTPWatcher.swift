@@ -234,8 +234,8 @@ final class HTTPWatcher {
             guard let value = change.value else {
                 return #"{"op":"delete","key":"\#(key)","reason":"\#(change.cause)"}"#
             }
-            return
-                #"{"op":"put","key":"\#(key)"\#(isKeysOnly ? "" : #","value":"\#(value.readableBytesView.base64)""#)}"#
+            let field = isKeysOnly ? "" : #","value":"\#(value.readableBytesView.base64)""#
+            return #"{"op":"put","key":"\#(key)"\#(field)\#(change.metadata?.json ?? "")}"#
         }
         return changes.isEmpty
             ? nil : #"{"type":"change","id":\#(index),"changes":[\#(changes.joined(separator: ","))]}"#
@@ -245,8 +245,21 @@ final class HTTPWatcher {
         workload.model.allKeys.filter(includes).compactMap { key in
             workload.model.get(key, at: index).map { stored in
                 let value = isKeysOnly ? "" : #","value":"\#(stored.bytes.base64)""#
-                return #"{"type":"item","key":"\#(key.base64)"\#(value),"version":\#(stored.version)}"#
+                let rest = #""version":\#(stored.version)"# + stored.metadata.json
+                return #"{"type":"item","key":"\#(key.base64)"\#(value),\#(rest)}"#
             }
+        }
+    }
+}
+
+extension KeyMetadata {
+    /// Its fields in a watch line or a range item.
+    var json: String {
+        let fields = #","created":\#(created),"writes":\#(writes)"#
+        return switch ending {
+        case .after(let milliseconds): fields + #","expires_in":\#((milliseconds + 999) / 1_000)"#
+        case .withLease(let lease): fields + #","lease":\#(lease)"#
+        case .at, nil: fields
         }
     }
 }

@@ -35,7 +35,10 @@ final class HTTPWorkload {
         let watchers = (0..<profile.watchers).map { HTTPWatcher(number: $0, self) }
         let (bulk, reader) = (BulkWriter(self), HTTPReader(self))
         let holders = (0..<3).map { LeaseHolder(number: $0, self) }
+        let (counter, etcdWatcher) = (CounterClient(self), EtcdWatcher(self))
+        let etcdClients = (0..<2).map { EtcdClient(number: $0, self) }
         for start in writers.map({ $0.next }) + holders.map({ $0.acquire }) + [bulk.next, reader.next] { start() }
+        for start in etcdClients.map({ $0.next }) + [counter.next, etcdWatcher.connect] { start() }
         // A fleet starts at once, here or when the keys have been loaded.
         simulation.schedule(after: pick(0, 1_000_000)) { for watcher in watchers { watcher.connect() } }
         if profile.isTimely { timeliness.start() }
@@ -56,10 +59,11 @@ final class HTTPWorkload {
             simulation.fail("watchers do not reach entry \(committed): \(watchers.map(\.position))")
         }
         for writer in writers { writer.checkOutcomes() }
+        etcdWatcher.finish()
         for watcher in watchers { watcher.stop() }
         proveEveryNodeServes()
         proveNothingIsLeft()
-        withExtendedLifetime((writers, watchers, bulk, reader, holders)) {}
+        withExtendedLifetime((writers, watchers, bulk, reader, holders, counter, etcdClients, etcdWatcher)) {}
     }
 
     // MARK: Requests
@@ -199,6 +203,8 @@ final class HTTPWorkload {
             HTTPCall("PUT", "/raw/calm", "1"), HTTPCall("PUT", "/raw/calm?ttl=1", "1", level: .lifetimes),
             HTTPCall("POST", "/lease", #"{"ttl":1}"#, level: .lifetimes).withKey("calm", level: .lifetimes),
             HTTPCall("PUT", "/raw/once", "1").withKey("once"), HTTPCall("GET", "/raw/calm"), HTTPCall("GET", "/lease"),
+            HTTPCall("POST", "/raw/count?increment=1", level: .counters),
+            HTTPCall("POST", "/v3/kv/put", #"{"key":"\#("calm".base64)"}"#, level: .counters),
             HTTPCall("GET", "/readyz"), HTTPCall("GET", "/health"), HTTPCall("GET", "/cluster/members"),
         ]
         for node in simulation.nodes {
@@ -242,7 +248,7 @@ final class HTTPWorkload {
         waitUntilEmpty { process in
             // Effects stay as long as the log has their entries.
             let effects = (process.log.base.index..<simulation.oracle.committedIndex).reduce(0) { sum, index in
-                sum + 64 + changes(at: index + 1).reduce(0) { $0 + ($1.value == nil ? $1.key.readableBytes + 2 : 0) }
+                sum + 64 + changes(at: index + 1).reduce(0) { $0 + ($1.value == nil ? $1.key.readableBytes + 2 : 25) }
             }
             let bytes = process.engine.statistics.tableBytes
             if bytes > 4_096 + 2 * effects { simulation.ask(.mergeTables, at: process.node.position) }

@@ -90,6 +90,12 @@ final class TimelinessCheck {
         {
             keys.append((key, index, promise(in: ttl)))
         }
+        if let decision = workload.model.decisions[index], decision.outcome == .then,
+            case .touch(let key, let ttl, let version?)? = try? Transaction(from: entry.payload).then.last
+        {
+            keys.removeAll { $0.key == key }
+            keys.append((key, version, promise(in: ttl)))
+        }
         guard entry.kind == .lease else { return }
         var renewed = [index]
         if case .renew(let ids)? = try? LeaseCommand(from: entry.payload) { renewed = ids }

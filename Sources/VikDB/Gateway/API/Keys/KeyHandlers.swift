@@ -78,19 +78,25 @@ struct GetHandler: RequestHandler {
     let isRaw: Bool
     /// How many seconds the client waits for the value to change.
     private var wait: UInt16 = 0
+    /// Whether it also waits for a missing key to appear.
+    private var awaitsKey = false
+    /// The tick at which the wait ends, once it has begun.
+    private var deadline: UInt64?
 
     init(key: [UInt8], query: Span<UInt8>, isRaw: Bool) throws(HTTPFailure) {
         self.key = key
         self.isRaw = isRaw
         guard !query.isEmpty else { return }
-        var names = QueryParameters(ReadParameters.names + ["wait"])
+        var names = QueryParameters(ReadParameters.names + ["wait", "until"])
         while let parameter = try names.next(in: query) {
-            if parameter.name == "wait" {
-                wait = UInt16(try WatchRequest.seconds(parameter))
-            } else {
-                try parameters.note(parameter)
+            switch parameter.name {
+            case "wait": wait = UInt16(try WatchRequest.seconds(parameter))
+            case "until" where parameter.value.span.isEqual(to: "exists"): awaitsKey = true
+            case "until": throw .malformed("parameter \"until\" is unknown, expected \"exists\"")
+            default: try parameters.note(parameter)
             }
         }
+        if awaitsKey, wait == 0 { throw .malformed("\"until\" needs \"wait\", as in ?wait=30&until=exists") }
     }
 
     var subject: AuditRecord.Subject? { .key(key) }
@@ -99,28 +105,35 @@ struct GetHandler: RequestHandler {
         .read(.get(key), context.readOptions(parameters), then: respond)
     }
 
-    /// The key was written or the wait timed out. Either way, the result of this read is final.
-    private func readAgain(after changes: WatchResult, _ context: RequestContext) -> RequestStep {
-        var last = self
-        last.wait = 0
-        // Many clients may want the value at the same moment.
-        return .read(.get(key, isLarge: true), ReadOptions(.stale, minIndex: changes.id), then: last.respond)
+    /// Reads the key again once it has been written after `index`, or the wait has timed out.
+    ///
+    /// - Parameter isFinal: whether that read ends the request. A key that is awaited may only have been deleted again.
+    private func awaitChange(after index: LogIndex, isFinal: Bool, _ context: RequestContext) -> RequestStep {
+        var request = WatchRequest()
+        (request.filter, request.isKeysOnly, request.format) = (WatchFilter(keys: [key]), true, .elements)
+        (request.since, request.wait, request.isHint) = (index, Int(wait), true)
+        let deadline = deadline ?? context.host.now + UInt64(wait) * RequestContext.ticksPerSecond
+        return .watch(request, head: nil) { changes, context in
+            let ticksLeft = isFinal || changes.lines.readableBytes == 0 ? 0 : deadline - min(deadline, context.host.now)
+            var next = self
+            next.deadline = deadline
+            next.wait = UInt16((ticksLeft + RequestContext.ticksPerSecond - 1) / RequestContext.ticksPerSecond)
+            // Many clients may want the value at the same moment.
+            return .read(.get(key, isLarge: true), ReadOptions(.stale, minIndex: changes.id), then: next.respond)
+        }
     }
 
     private func respond(to read: Served<StoredValue?>, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
         let (found, index) = (read.value, read.index)
         guard let found else {
+            if awaitsKey, wait > 0 { return awaitChange(after: index, isFinal: false, context) }
             var failure = HTTPFailure(.keyNotFound, "key not found")
             failure.hint = RequestTarget.hint(on: context.origin.target)
             throw failure
         }
         switch context.preconditions.answer(for: found.version) {
         case .whole: return .respond(isRaw ? .raw(found, index: index) : .value(found, index: index))
-        case .notModified where wait > 0:
-            var request = WatchRequest()
-            (request.filter, request.isKeysOnly, request.format) = (WatchFilter(keys: [key]), true, .elements)
-            (request.since, request.wait, request.isHint) = (index, Int(wait), true)
-            return .watch(request, head: nil, then: readAgain)
+        case .notModified where wait > 0: return awaitChange(after: index, isFinal: true, context)
         case .notModified: return .respond(.notModified(found, isRaw ? .bytes(index) : .json))
         case .failed: throw context.preconditions.failure(at: found.version)
         }
@@ -142,7 +155,7 @@ extension Preconditions {
     /// The version produced by a single-key write.
     ///
     /// - Throws: a 412 if the precondition did not hold.
-    fileprivate func version(of written: Written) throws(HTTPFailure) -> LogIndex {
+    func version(of written: Written) throws(HTTPFailure) -> LogIndex {
         guard case .decided(let decision, _) = written.result, decision.outcome != .then else { return written.version }
         if let refusal = HTTPFailure.refusal(decision) { throw refusal }
         var failure = failure(at: decision.found)

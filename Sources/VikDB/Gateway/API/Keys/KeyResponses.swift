@@ -38,7 +38,7 @@ extension Response {
         Base64.encode(value.bytes.span, into: &response.body)
         response.write(#"","version":"#)
         response.write(value.version)
-        response.writeEnding(value.ending)
+        response.body.writeEnding(value.ending)
         response.write(#","index":"#)
         response.write(index)
         response.write("}")

@@ -15,6 +15,9 @@ struct LifetimeFields {
         return lifetimes.first ?? .unlimited
     }
 
+    /// The `ttl`, in milliseconds, for requests that take none of the other fields.
+    var ttl: UInt64? { if case .limited(let milliseconds) = lifetimes.first { milliseconds } else { nil } }
+
     /// - Parameter field: the position in ``names``.
     mutating func read(_ field: Int, _ reader: inout JSONReader, _ bytes: Span<UInt8>) throws(HTTPFailure) {
         switch field {

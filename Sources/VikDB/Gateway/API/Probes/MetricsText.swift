@@ -78,13 +78,15 @@ struct MetricsText {
         header(name, "Transactions and conditional writes from this node's clients, by outcome.", "counter")
         let outcomes: [(label: String, outcomes: [Decision.Outcome])] = [
             ("then", [.then]), ("else", [.otherwise]),
-            ("refused", [.refused, .leaseOver, .leaseFull, .keyReused, .keyForgotten, .tooManyKeys]),
+            ("refused", Decision.Outcome.allCases.filter(\.isRejection)),
         ]
         for (label, outcomes) in outcomes {
             let count = outcomes.reduce(0) { $0 + (metrics.transactions[$1] ?? 0) }
             text += "\(name){outcome=\"\(label)\"} \(count)\n"
         }
         text += "\(name){outcome=\"replayed\"} \(metrics.repeatedTransactions)\n"
+        counter("vikdb_increments_total", "Increments applied for this node's clients.", metrics.increments)
+        counter("vikdb_etcd_requests_total", "Requests to the routes of etcd's JSON gateway.", metrics.etcdRequests)
         counter("vikdb_forwarded_writes_total", "Writes forwarded to the leader.", metrics.forwardedWrites)
         gauge("vikdb_idempotency_keys", "Idempotency keys that the cluster remembers.", metrics.idempotencyKeys)
         gauge(

@@ -4,7 +4,7 @@ import VikWire
 extension Response {
     static func page(_ page: RangePage, of request: RangeRequest, index: LogIndex) -> Response {
         let bytes = page.items.reduce(0) {
-            $0 + 56 + Base64.encodedCount($1.key.count) + Base64.encodedCount($1.value.count)
+            $0 + 88 + Base64.encodedCount($1.key.count) + Base64.encodedCount($1.value.count)
         }
         let pathBytes = page.next.map { 2 * Base64.encodedCount($0.count + request.end.count) + 160 } ?? 0
         var response = Response(.ok, bodyCapacity: 64 + bytes + pathBytes)
@@ -23,7 +23,7 @@ extension Response {
                 }
                 response.write(#"","version":"#)
                 response.write(item.version)
-                response.writeEnding(item.ending)
+                response.body.writeMetadata(item.metadata)
                 response.write("}")
                 separator = #",{"key":""#
             }

@@ -9,9 +9,13 @@ struct TransactionHandler: RequestHandler {
     mutating func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
         let request = try TransactionRequest(body, context.limits)
         guard request.writes else { return Self.evaluate(request, context) }
-        if context.host.auditLog?.includesWrites == true { subject = AuditRecord.Subject(request) }
+        if context.host.auditLog?.includesWrites == true {
+            subject = AuditRecord.Subject(request.then.operations + request.otherwise.operations)
+        }
         try context.redirectIfFollower()
-        return try Self.propose(request, afterScanning: request.deletedRanges[...], context)
+        return try .afterScanning(request.transaction.deletedRanges[...], context) { context throws(HTTPFailure) in
+            try Self.propose(request, context)
+        }
     }
 
     /// A transaction that only reads needs no log entry.
@@ -24,19 +28,9 @@ struct TransactionHandler: RequestHandler {
         }
     }
 
-    /// The ranges that it deletes are scanned first, because every node that applies the entry has to skip the
-    /// tombstones already in them.
     private static func propose(
-        _ request: TransactionRequest, afterScanning ranges: ArraySlice<KeyRange>, _ context: RequestContext
+        _ request: TransactionRequest, _ context: RequestContext
     ) throws(HTTPFailure) -> RequestStep {
-        if let range = ranges.last {
-            let limit = WireLimits.maxOperationsPerCommand
-            let keys = RangeQuery(start: range.start, end: range.end, limit: limit + 1, maxBytes: .max, content: .count)
-            return .read(.page(keys), .stale) { scan, context throws(HTTPFailure) in
-                guard scan.value.next == nil || scan.value.count > limit else { throw .manyDeletedKeys }
-                return try propose(request, afterScanning: ranges.dropLast(), context)
-            }
-        }
         let reads = request.reads(context.limits)
         let proposal = try context.prepare(Proposal(request.transaction, reads: reads.isEmpty ? nil : reads))
         return .write(proposal) { written, _ throws(HTTPFailure) in
@@ -45,6 +39,32 @@ struct TransactionHandler: RequestHandler {
                 .transactionDone(decision, reads, of: request, version: written.version, index: written.version)
             }
             return .respond(response(reads)) { response(reads.map { _ in .omitted }) }
+        }
+    }
+}
+
+extension RequestStep {
+    /// Scans the ranges that a transaction deletes before it is proposed, because every node that applies the entry has
+    /// to skip the tombstones already in them.
+    static func afterScanning(
+        _ ranges: ArraySlice<KeyRange>, _ context: RequestContext,
+        then propose: @escaping (RequestContext) throws(HTTPFailure) -> RequestStep
+    ) throws(HTTPFailure) -> RequestStep {
+        guard let range = ranges.last else { return try propose(context) }
+        let limit = WireLimits.maxOperationsPerCommand
+        let keys = RangeQuery(start: range.start, end: range.end, limit: limit + 1, maxBytes: .max, content: .count)
+        return .read(.page(keys), .stale) { scan, context throws(HTTPFailure) in
+            guard scan.value.next == nil || scan.value.count > limit else { throw .manyDeletedKeys }
+            return try afterScanning(ranges.dropLast(), context, then: propose)
+        }
+    }
+}
+
+extension Transaction {
+    /// The ranges deleted by either branch.
+    var deletedRanges: [KeyRange] {
+        (then + otherwise).compactMap {
+            if case .deleteRange(let start, let end, _) = $0 { KeyRange(start: start, end: end) } else { nil }
         }
     }
 }

@@ -8,6 +8,8 @@ package struct TransactionRequest: Equatable {
         case put(returnsPrevious: Bool)
         case delete(returnsPrevious: Bool)
         case deleteRange
+        case increment
+        case touch
         case get
     }
 
@@ -24,13 +26,6 @@ package struct TransactionRequest: Equatable {
 
     /// Any node can serve a read-only transaction, and nothing enters the log.
     var writes: Bool { !then.operations.isEmpty || !otherwise.operations.isEmpty }
-
-    /// The ranges deleted by either branch.
-    var deletedRanges: [KeyRange] {
-        (then.operations + otherwise.operations).compactMap {
-            if case .deleteRange(let start, let end, _) = $0 { KeyRange(start: start, end: end) } else { nil }
-        }
-    }
 
     package var transaction: Transaction {
         Transaction(conditions: conditions, then: then.operations, otherwise: otherwise.operations)
@@ -189,13 +184,18 @@ private struct TransactionParser {
         var returnsPrevious = false
         var isAll = false
         var lifetime = LifetimeFields()
+        var amount: Int64 = 1
+        var version: LogIndex?
+        var isAnyVersion = false
 
         static let names: [StaticString] = [
             "op", "key", "value", "start_key", "end_key", "prefix", "previous", "all", "ttl", "lease", "keep_ttl",
+            "by", "version", "any_version",
         ]
         /// The fields valid for each kind, as a bit set of their positions in `names`.
         static let ofKind: [String: UInt16] = [
             "put": 0b0111_0100_0111, "delete": 0b0100_0011, "get": 0b0000_0011, "delete_range": 0b1011_1001,
+            "increment": 0b1001_0000_0011, "touch": 0b11_0001_0000_0011,
         ]
     }
 
@@ -215,13 +215,22 @@ private struct TransactionParser {
             case 5: fields.prefix = try bound("\(name).prefix", &reader, bytes)
             case 6: fields.returnsPrevious = try reader.readBoolean(bytes)
             case 7: fields.isAll = try reader.readBoolean(bytes)
-            default: try fields.lifetime.read(field - 8, &reader, bytes)
+            case 8...10: try fields.lifetime.read(field - 8, &reader, bytes)
+            case 11:
+                let digits = bytes.extracting(reader.readDigits(bytes)).withUnsafeBufferPointer { Array($0) }
+                fields.amount = try IncrementHandler.amount(digits, name: "\(name).by")
+            case 12:
+                guard case .number(let version) = try reader.readScalar(bytes), version > 0 else {
+                    throw .malformed("\(name).version is not the \"version\" of a key")
+                }
+                fields.version = version
+            default: fields.isAnyVersion = try reader.readBoolean(bytes)
             }
         }
         guard let known = Fields.ofKind[fields.kind] else {
             throw .malformed(
                 "\(name).op is \(fields.kind.isEmpty ? "missing" : "unknown"), expected \"put\", \"delete\", "
-                    + "\"delete_range\" or \"get\"")
+                    + "\"delete_range\", \"increment\", \"touch\" or \"get\"")
         }
         guard seen & ~known == 0 else {
             let extra = Fields.names[(seen & ~known).trailingZeroBitCount]
@@ -253,14 +262,32 @@ private struct TransactionParser {
         case "delete":
             side.items.append(.delete(returnsPrevious: fields.returnsPrevious))
             side.operations.append(.delete(key: key))
+        case "touch":
+            side.items.append(.touch)
+            side.operations.append(try Self.touch(key, fields, name))
+            guard side.operations.touches <= GatewayLimits.touches.value else {
+                throw .tooLarge("\(name) touches one key too many for a transaction", GatewayLimits.touches)
+            }
+        case _ where key.count > limits.maxKeyBytes: throw .tooLarge("\(name).key is \(key.count) bytes", limits.key)
+        case "increment":
+            side.items.append(.increment)
+            side.operations.append(.increment(key: key, by: fields.amount, milliseconds: fields.lifetime.ttl))
         default:
             guard let value = fields.value else { throw .malformed("\(name).value is missing") }
-            guard key.count <= limits.maxKeyBytes else {
-                throw .tooLarge("\(name).key is \(key.count) bytes", limits.key)
-            }
             side.items.append(.put(returnsPrevious: fields.returnsPrevious))
             side.operations.append(.put(key: key, value: value, try fields.lifetime.lifetime()))
         }
+    }
+
+    private static func touch(
+        _ key: [UInt8], _ fields: Fields, _ name: String
+    ) throws(HTTPFailure) -> Transaction.Operation {
+        guard let milliseconds = fields.lifetime.ttl else { throw .malformed("\(name).ttl is missing") }
+        // Without a version, a client could extend a claim that has expired and been taken by another.
+        guard (fields.version == nil) == fields.isAnyVersion else {
+            throw .malformed("\(name) needs either the key's \"version\" or \"any_version\":true")
+        }
+        return .touch(key: key, milliseconds: milliseconds, version: fields.version)
     }
 
     // MARK: Keys and values

@@ -16,7 +16,7 @@ extension Response {
         response.write(version == nil ? #","index":"# : #","version":"#)
         response.write(version ?? index)
         response.write(#","results":["#)
-        var (reads, deletions) = (reads[...], decision.deletions[...])
+        var (reads, deletions, numbers) = (reads[...], decision.deletions[...], decision.numbers[...])
         for (position, item) in items.enumerated() {
             if position > 0 { response.write(",") }
             switch item {
@@ -29,6 +29,10 @@ extension Response {
                 response.write(#","previous":{"#)
                 response.writeFields(of: reads.popFirst() ?? .omitted)
                 response.write("}")
+            case .increment:
+                response.write(#"{"op":"increment","number":"#)
+                response.body.writeString(String(numbers.popFirst() ?? 0))
+            case .touch: response.write(#"{"op":"touch""#)
             case .deleteRange:
                 response.write(#"{"op":"delete_range","deleted":"#)
                 response.write(UInt64(deletions.popFirst()?.count ?? 0))
@@ -48,11 +52,7 @@ extension Response {
             Base64.encode(value.bytes.span, into: &body)
             write(#"","version":"#)
             write(value.version)
-            write(#","created":"#)
-            write(value.created)
-            write(#","writes":"#)
-            write(value.writes)
-            writeEnding(value.ending)
+            body.writeMetadata(value.metadata)
         }
     }
 }

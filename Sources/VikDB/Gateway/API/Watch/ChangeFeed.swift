@@ -87,6 +87,8 @@ final class ChangeFeed {
     private var isTailBusy = false
     /// The last entry that the node is known to have applied.
     private var latest: LogIndex = 0
+    /// As of the node's last reply.
+    private var node = EtcdHeader()
     private var history = (waiting: [(subscription: Subscription, position: LogIndex)](), isBusy: false)
     private var pages = (waiting: CircularBuffer<Subscription>(), deferred: [Subscription](), reading: 0)
     /// When and at which index the node last confirmed that it was not behind, and whether idle watchers are due a
@@ -224,6 +226,7 @@ final class ChangeFeed {
     private func end(_ subscription: Subscription, _ reason: WatchEnd, _ failure: HTTPFailure? = nil) {
         guard !subscription.isOver else { return }
         wake(subscription)
+        subscription.watcher.node = node
         // Scattered, so that the clients do not all arrive at another node at once.
         let pause = 100 + Int((UInt64(subscription.slot) + now) &* 1_237 % 1_901)
         perform(subscription.watcher.end(reason, pause: pause, failure: failure), for: subscription)
@@ -260,6 +263,7 @@ final class ChangeFeed {
         switch job {
         case .start(let subscription, let position):
             guard !subscription.isOver else { return }
+            subscription.watcher.node = node
             perform(subscription.watcher.start(at: position, inCluster: service.status.clusterToken), for: subscription)
         case .page(let subscription, let page, let index):
             pages.reading -= 1
@@ -267,6 +271,7 @@ final class ChangeFeed {
         case .changes(let subscription, let window):
             guard !subscription.isOver else { return }
             var comparisons = 0
+            subscription.watcher.node = node
             var action = subscription.watcher.render(window, partBytes: memory.partBytes, comparisons: &comparisons)
             work += comparisons * Cost.comparison
             // The watcher may have to pass a long stretch of the log without a match.
@@ -277,6 +282,7 @@ final class ChangeFeed {
         case .progress(let subscription):
             guard subscription.isIdle || !subscription.isOver && subscription.watcher.isPoll else { return }
             wake(subscription)
+            subscription.watcher.node = node
             perform(subscription.watcher.reportProgress(), for: subscription)
         case .end(let subscription, let reason, let failure): end(subscription, reason, failure)
         case .unindex(let id, let filter):
@@ -294,7 +300,7 @@ final class ChangeFeed {
     }
 
     private func isQuiet(_ subscription: Subscription) -> Bool {
-        !subscription.watcher.isPoll && now >= subscription.activeAt + Self.quietTicks
+        !subscription.watcher.isPoll && !subscription.watcher.isSilent && now >= subscription.activeAt + Self.quietTicks
     }
 
     /// Wakes the idle watchers that may want one of the window's changes.
@@ -367,6 +373,7 @@ final class ChangeFeed {
         var refusal = Refusal.overloaded
         if case .notServed(let reason) = reply.outcome { refusal = reason }
         if case .served(_, let index) = reply.outcome { latest = max(latest, index) }
+        node = EtcdHeader(service.status, revision: latest)
         switch (read, reply.outcome) {
         case (.start(let subscription), .served(.changes(let batch), _)):
             jobs.append(.start(subscription, at: batch?.through))
@@ -443,13 +450,16 @@ final class ChangeFeed {
 
     private func checkWatchers() {
         let isInDoubt = now >= confirmation.tick + Self.maxDoubtTicks
-        for case let subscription? in subscriptions where isInDoubt || subscription.deadline < .max {
+        for case let subscription? in subscriptions
+        where isInDoubt || subscription.deadline < .max || subscription.watcher.isSilent {
             let isChecked = (now + UInt64(subscription.slot)) % Self.presenceTicks == 0
             if isInDoubt || isChecked && subscription.connection.hasGivenUp {
                 jobs.append(.end(subscription, .unavailable, nil))
             } else if now >= subscription.deadline {
                 subscription.deadline = .max
                 jobs.append(.progress(subscription))
+            } else if isChecked, subscription.watcher.isSilent {
+                subscription.connection.waitsForOthers()
             }
         }
         if isInDoubt { confirmation.tick = now }

@@ -44,6 +44,8 @@ protocol WatcherConnection: AnyObject {
     /// Ends a long poll, or a stream that has not begun.
     func end(_ outcome: Result<WatchResult, HTTPFailure>)
     func close()
+    /// Postpones the timeout for the node's next reply.
+    func waitsForOthers()
     /// Whether the client has stopped waiting.
     var hasGivenUp: Bool { get }
 }

@@ -1,8 +1,25 @@
 import NIOCore
 import VikWire
 
-/// Encodes one part of a watch's response. Items and changes are written in pieces, so a part may end anywhere in them.
-struct WatchEncoder {
+/// Encodes one part of a watch's response. Changes are written in pieces, so a part may end anywhere in them.
+protocol ChangeEncoder {
+    var bytes: ByteBuffer { get }
+
+    /// - Parameter changes: all that follow before ``finishEntry()``, in this part or a later one.
+    mutating func beginEntry(_ id: LogIndex, _ changes: some Sequence<Change>)
+    mutating func beginChange(_ change: Change, at id: LogIndex, isFirst: Bool, hasValue: Bool)
+    /// - Parameter piece: a multiple of three bytes, unless the value ends with it.
+    mutating func value(_ piece: Span<UInt8>)
+    mutating func finishChange(_ change: Change)
+    mutating func finishEntry()
+}
+
+extension ChangeEncoder {
+    var count: Int { bytes.readableBytes }
+}
+
+/// The lines of `GET /kv/watch`. Like changes, the items of an initial state are written in pieces.
+struct WatchEncoder: ChangeEncoder {
     private let format: WatchFormat
     private let cluster: UInt64
     private(set) var bytes = ByteBuffer()
@@ -12,12 +29,10 @@ struct WatchEncoder {
         self.cluster = cluster
     }
 
-    var count: Int { bytes.readableBytes }
-
     /// - Parameter id: where a client can resume after this message; nil if it cannot.
     private mutating func begin(_ start: StaticString, resumingAt id: LogIndex?) {
         switch format {
-        case .objects: break
+        case .objects, .etcd: break
         case .events:
             if let id { bytes.writeString("id: \(id)@\(WatchPlace.text(ofCluster: cluster))\n") }
             bytes.writeStaticString("data: ")
@@ -28,7 +43,7 @@ struct WatchEncoder {
 
     private mutating func finish() {
         switch format {
-        case .objects: bytes.writeStaticString("}\n")
+        case .objects, .etcd: bytes.writeStaticString("}\n")
         case .events: bytes.writeStaticString("}\n\n")
         case .elements: bytes.writeStaticString("}")
         }
@@ -81,13 +96,14 @@ struct WatchEncoder {
         write(key, hasValue: hasValue)
     }
 
-    mutating func finishItem(version: LogIndex) {
+    mutating func finishItem(_ item: RangePage.Item) {
         bytes.writeStaticString(#"","version":"#)
-        bytes.writeString(String(version))
+        bytes.writeString(String(item.version))
+        bytes.writeMetadata(item.metadata)
         finish()
     }
 
-    mutating func beginEntry(_ id: LogIndex) {
+    mutating func beginEntry(_ id: LogIndex, _ changes: some Sequence<Change>) {
         begin(#"{"type":"change","id":"#, resumingAt: id)
         bytes.writeString(String(id))
         bytes.writeStaticString(#","changes":["#)
@@ -98,7 +114,7 @@ struct WatchEncoder {
         finish()
     }
 
-    mutating func beginChange(_ change: Change, isFirst: Bool, hasValue: Bool) {
+    mutating func beginChange(_ change: Change, at id: LogIndex, isFirst: Bool, hasValue: Bool) {
         if !isFirst { bytes.writeStaticString(",") }
         bytes.writeStaticString(change.value == nil ? #"{"op":"delete","key":""# : #"{"op":"put","key":""#)
         write(change.key.readableBytesUInt8Span, hasValue: hasValue)
@@ -109,10 +125,11 @@ struct WatchEncoder {
             bytes.writeStaticString(#"","reason":""#)
             bytes.writeString(change.cause.rawValue)
         }
-        bytes.writeStaticString(#""}"#)
+        bytes.writeStaticString("\"")
+        if let metadata = change.metadata { bytes.writeMetadata(metadata) }
+        bytes.writeStaticString("}")
     }
 
-    /// - Parameter piece: a multiple of three bytes, unless the value ends with it.
     mutating func value(_ piece: Span<UInt8>) {
         Base64.encode(piece, into: &bytes)
     }

@@ -2,8 +2,17 @@ import VikWire
 
 /// The keys that a watcher wants.
 struct WatchFilter {
-    /// Disjoint, and in ascending order. Each holds one key, or the keys with one prefix.
+    /// Disjoint, and in ascending order.
     let ranges: [KeyRange]
+    /// What the ``FilterIndex`` lists for the ranges: single keys, and prefixes.
+    fileprivate let terms: [KeyRange]
+
+    /// Any range that is not empty. It is indexed under the prefix that its keys share.
+    init(_ range: KeyRange) {
+        ranges = [range]
+        let isTerm = range.end == range.start + [0] || range == KeyRange(prefix: range.start)
+        terms = isTerm ? ranges : [KeyRange(prefix: zip(range.start, range.end).prefix { $0 == $1 }.map(\.0))]
+    }
 
     /// With neither prefixes nor keys, all keys match.
     init(prefixes: [[UInt8]] = [], keys: [[UInt8]] = []) {
@@ -16,11 +25,12 @@ struct WatchFilter {
             if let last = ranges.last, last.end.isEmpty || range.start.lexicographicallyPrecedes(last.end) { return }
             ranges.append(range)
         }
+        terms = ranges
     }
 }
 
 extension KeyRange {
-    /// For a range of a ``WatchFilter``: the end of a prefix is never longer than the prefix.
+    /// For a term of a ``WatchFilter``: the end of a prefix is never longer than the prefix.
     var isSingleKey: Bool { end.count > start.count }
 }
 
@@ -44,7 +54,7 @@ struct FilterIndex<Element> {
 
     /// - Parameter id: higher than all earlier ones.
     mutating func insert(_ element: Element, id: UInt64, _ filter: WatchFilter) {
-        for range in filter.ranges {
+        for range in filter.terms {
             terms[Self.term(of: range), default: Postings()].entries.append((id, element))
             guard !range.isSingleKey else { continue }
             let length = range.start.count
@@ -54,7 +64,7 @@ struct FilterIndex<Element> {
     }
 
     mutating func remove(id: UInt64, _ filter: WatchFilter) {
-        for range in filter.ranges {
+        for range in filter.terms {
             let term = Self.term(of: range)
             guard var postings = terms.removeValue(forKey: term) else { continue }
             postings.entries.remove(at: postings.entries.partitionPoint { $0.id < id })

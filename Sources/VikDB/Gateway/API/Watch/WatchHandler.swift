@@ -14,7 +14,7 @@ struct WatchHandler: RequestHandler {
         // A reconnecting browser resends its original request.
         if let place = context.lastEventID.flatMap({ WatchPlace($0) }) { request.goOn(after: place) }
         var head = Response(.ok, bodyCapacity: 0)
-        head.content = .changes(isEvents: request.format == .events)
+        head.content = .changes(request.format)
         return .watch(request, head: head) { changes, context in
             .respond(.changes(changes, cluster: context.host.status.clusterToken))
         }

@@ -1,13 +1,15 @@
 import NIOCore
 import VikWire
 
-package enum WatchFormat: Sendable {
+package enum WatchFormat: Equatable, Sendable {
     /// One object per line (NDJSON).
     case objects
     /// Server-Sent Events, whose `id:` a browser sends back when it reconnects.
     case events
     /// Elements of an array.
     case elements
+    /// The messages of etcd's `/v3/watch`.
+    indirect case etcd(EtcdWatchOptions)
 }
 
 /// A resume position: the last entry seen, optionally with its cluster, as in `57@8c1d0b7b2f4e9a60`.
@@ -53,6 +55,8 @@ package struct WatchRequest {
     /// The caller only needs a wake-up, and then reads the data itself. It is also woken if the changes are
     /// unavailable.
     var isHint = false
+
+    var etcd: EtcdWatchOptions? { if case .etcd(let options) = format { options } else { nil } }
 
     static let maxWait = 300
     private static let names = ["prefix", "key", "since", "initial", "keys_only", "wait", "cluster", "encoding"]

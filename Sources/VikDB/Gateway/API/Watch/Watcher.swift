@@ -53,12 +53,16 @@ package struct Watcher {
     private var cluster: UInt64 = 0
     /// Whether any part of the stream has been sent.
     private var hasBegun = false
+    /// The node's identity, term and applied index, which etcd's messages carry. Set before each input.
+    var node = EtcdHeader()
 
     package init(_ request: WatchRequest) {
         self.request = request
     }
 
     var isPoll: Bool { request.wait != nil }
+    /// Whether its stream has no progress lines, which would reveal that the client is gone.
+    var isSilent: Bool { request.etcd?.reportsProgress == false }
 
     /// Whether it has sent only whole lines.
     var isBetweenLines: Bool {
@@ -86,6 +90,7 @@ package struct Watcher {
 
     /// - Parameter position: the result of ``Need/start(_:)``; nil if the node does not have the position.
     package mutating func start(at position: LogIndex?, inCluster cluster: UInt64) -> Action {
+        if let options = request.etcd, let position { return start(options, at: position) }
         self.cluster = cluster
         let position = request.cluster ?? cluster == cluster ? position : nil
         if request.wantsState, position == nil || request.since == nil {
@@ -97,6 +102,15 @@ package struct Watcher {
         guard !isPoll else { return .none }
         var encoder = makeEncoder()
         encoder.created(at: position, isResumable: true)
+        return send(encoder)
+    }
+
+    /// etcd confirms a watch before it knows whether it has the history, and waits for a revision in the future.
+    private mutating func start(_ options: EtcdWatchOptions, at current: LogIndex) -> Action {
+        let position = options.startRevision == 0 ? current : min(current, options.startRevision - 1)
+        phase = .following(position: position, nil)
+        var encoder = EtcdWatchEncoder(options, node)
+        encoder.created(at: position)
         return send(encoder)
     }
 
@@ -112,7 +126,7 @@ package struct Watcher {
             if place > 0 || isBetweenLines { encoder.beginItem(item.key.span, hasValue: !request.isKeysOnly) }
             encoder.value(item.value.span)
             let isCut = place == page.items.count - 1 && page.next?.valueOffset ?? 0 > 0
-            if !isCut { encoder.finishItem(version: item.version) }
+            if !isCut { encoder.finishItem(item) }
         }
         if page.next == nil { encoder.synced(at: index) }
         phase = page.next.map { .listing($0) } ?? .following(position: index, nil)
@@ -128,6 +142,16 @@ package struct Watcher {
         guard case .following(let position, let line) = phase, window.continues(position) else { return .none }
         let first = window.firstChange(after: position) + (line?.change ?? 0)
         let matches = window.matches(request.filter, from: first, comparisons: &comparisons)
+        if let options = request.etcd {
+            let wanted = matches.filter { options.wants(window.changes[$0], at: window.indexes[$0]) }
+            // etcd's events cannot do without the metadata.
+            guard wanted.allSatisfy({ window.changes[$0].value == nil || window.changes[$0].metadata != nil }) else {
+                return end(.gone, pause: 0)
+            }
+            var encoder = EtcdWatchEncoder(options, node)
+            phase = write(wanted, of: window, continuing: line, partBytes: partBytes, to: &encoder)
+            return send(encoder)
+        }
         var encoder = makeEncoder()
         phase = write(matches, of: window, continuing: line, partBytes: partBytes, to: &encoder)
         guard isPoll, encoder.count > 0, case .following(let id, _) = phase else { return send(encoder) }
@@ -137,13 +161,13 @@ package struct Watcher {
     /// - Returns: the phase after the part.
     private func write(
         _ matches: [Int], of window: ChangeWindow, continuing line: OpenLine?, partBytes: Int,
-        to encoder: inout WatchEncoder
+        to encoder: inout some ChangeEncoder
     ) -> Phase {
         // Most parts end between lines, where a stream can end properly.
         let (wanted, limit) = isPoll ? (Self.pollBytes, Int.max / 2) : (partBytes / 4 * 3, partBytes)
         var open = line == nil ? nil : matches.first.map { window.indexes[$0] }
         var valueOffset = line?.valueOffset
-        for match in matches {
+        for (place, match) in matches.enumerated() {
             let (change, index) = (window.changes[match], window.indexes[match])
             func inLine(valueOffset: Int?) -> Phase {
                 let change = match - window.firstChange(after: index - 1)
@@ -153,13 +177,14 @@ package struct Watcher {
             if isFirst {
                 if open != nil { encoder.finishEntry() }
                 guard encoder.count < wanted else { return .following(position: index - 1, nil) }
-                encoder.beginEntry(index)
+                encoder.beginEntry(
+                    index, matches[place...].lazy.prefix { window.indexes[$0] == index }.map { window.changes[$0] })
                 open = index
             } else if encoder.count >= limit {
                 return inLine(valueOffset: nil)
             }
             let value = request.isKeysOnly ? nil : change.value
-            if valueOffset == nil { encoder.beginChange(change, isFirst: isFirst, hasValue: value != nil) }
+            if valueOffset == nil { encoder.beginChange(change, at: index, isFirst: isFirst, hasValue: value != nil) }
             if let value {
                 let start = valueOffset ?? 0
                 let end = min(value.readableBytes, start + (max(0, limit - encoder.count) / 4 + 1) * 3)
@@ -182,6 +207,11 @@ package struct Watcher {
     package mutating func reportProgress() -> Action {
         guard case .following(let position, nil) = phase else { return isPoll ? end(.unavailable, pause: 0) : .none }
         guard !isPoll else { return .respond(WatchResult(id: position, lines: ByteBuffer())) }
+        if let options = request.etcd {
+            var encoder = EtcdWatchEncoder(options, node)
+            encoder.progress(at: position)
+            return send(encoder)
+        }
         var encoder = makeEncoder()
         encoder.progress(at: position)
         return send(encoder)
@@ -202,6 +232,11 @@ package struct Watcher {
         guard isBetweenLines else { return .abort }
         // A client must not resume in the middle of the initial state.
         let position: LogIndex? = if case .following(let position, _) = phase { position } else { nil }
+        if let options = request.etcd {
+            var encoder = EtcdWatchEncoder(options, node)
+            encoder.end(reason, at: position ?? 0)
+            return .finish(encoder.bytes)
+        }
         var encoder = makeEncoder()
         encoder.end(reason, at: position, pause: pause)
         return .finish(encoder.bytes)
@@ -209,7 +244,7 @@ package struct Watcher {
 
     private func makeEncoder() -> WatchEncoder { WatchEncoder(request.format, cluster: cluster) }
 
-    private mutating func send(_ encoder: WatchEncoder) -> Action {
+    private mutating func send(_ encoder: some ChangeEncoder) -> Action {
         guard encoder.count > 0 else { return .none }
         hasBegun = true
         return .send(encoder.bytes)

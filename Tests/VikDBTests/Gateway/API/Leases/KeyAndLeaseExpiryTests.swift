@@ -23,7 +23,7 @@ import VikTestSupport
             let watch = node.watch("?prefix=k")
             _ = try watch.begin()
             let time = try Self.seconds {
-                try node.write("PUT", "/kv/a2V5", #"{"value":"MQ==","ttl":1.2}"#)
+                try node.write("PUT", "/kv/a2V5", #"{"value":"MQ==","ttl":1.9}"#)
                 let value = try #require(node.client().request("GET", "/kv/a2V5"))
                 #expect(value.text.contains(#","expires_in":2,"#), "\(value.text)")
                 let page = try #require(node.client().request("GET", "/kv/range"))
@@ -31,7 +31,7 @@ import VikTestSupport
                 #expect(node.client().request("GET", "/raw/key")?.headers["vik-expires-in"] == "2")
                 try Self.waitForEnd(of: "key", node)
             }
-            #expect(1.2...5 ~= time)
+            #expect(1.9...6 ~= time)
             #expect(
                 watch.lines(2).last?.hasSuffix(#""changes":[{"op":"delete","key":"a2V5","reason":"expired"}]}"#) == true
             )

@@ -82,7 +82,8 @@ import VikWire
                 #expect(try watch.begin().id == ids[299])
                 #expect(
                     watch.lines(3) == [
-                        #"{"type":"reset"}"#, #"{"type":"item","key":"aw==","version":\#(ids[299])}"#,
+                        #"{"type":"reset"}"#,
+                        #"{"type":"item","key":"aw==","version":\#(ids[299]),"created":\#(ids[299]),"writes":1}"#,
                         #"{"type":"synced","id":\#(ids[299])}"#,
                     ])
             }
@@ -108,7 +109,9 @@ import VikWire
                 default:
                     #expect(try Self.id(of: line) > #require(place))
                     place = Self.id(of: line)
-                    for change in object["changes"] as! [[String: String]] { state[change["key"]!] = change["value"] }
+                    for change in try #require(object["changes"] as? [[String: Any]]) {
+                        state[try #require(change["key"] as? String)] = change["value"] as? String
+                    }
                 }
             }
             #expect(state.count == 1_500)
@@ -170,7 +173,7 @@ import VikWire
             let poll = node.client()
             poll.send("GET /kv/watch?wait=100 HTTP/1.1\r\nHost: a\r\n\r\n")
             _ = watch.line()
-            usleep(100_000)
+            try node.waitForWatchers(2)
             node.stop()
             last = (watch.lines(1), poll.response())
         }
@@ -234,8 +237,9 @@ import VikWire
             let client = node.client()
             let unchanged = client.request("GET", "/kv/YQ==?wait=1", headers: [#"If-None-Match: "\#(first)""#])
             #expect(unchanged?.status == 304)
+            try node.waitForWatchers(0)
             let writer = Thread {
-                usleep(200_000)
+                try? node.waitForWatchers(1)
                 _ = try? node.put("b", "2")
                 _ = try? node.put("a", "3")
             }
@@ -270,8 +274,12 @@ import VikWire
         }
     }
 
+    /// The line of an entry whose puts are all plain, or of new keys.
     private static func change(_ id: UInt64, _ changes: String...) -> String {
-        #"{"type":"change","id":\#(id),"changes":[\#(changes.joined(separator: ","))]}"#
+        let changes = changes.map {
+            $0.hasPrefix(#"{"op":"put""#) ? $0.dropLast() + #","created":\#(id),"writes":1}"# : $0
+        }
+        return #"{"type":"change","id":\#(id),"changes":[\#(changes.joined(separator: ","))]}"#
     }
 
     private static func id(of line: String) -> UInt64 {

@@ -1,0 +1,67 @@
+import NIOCore
+
+extension EtcdCode {
+    fileprivate var status: HTTPStatus {
+        switch self {
+        case .invalidArgument, .failedPrecondition, .outOfRange: .badRequest
+        case .notFound: .notFound
+        case .permissionDenied: .forbidden
+        case .resourceExhausted: .tooManyRequests
+        case .unimplemented: .notImplemented
+        case .unavailable: .serviceUnavailable
+        }
+    }
+}
+
+/// Clients recognize errors by their text, so those that etcd has too are worded exactly as it words them.
+extension HTTPFailure {
+    static func etcd(_ code: EtcdCode, _ message: String) -> HTTPFailure {
+        var failure = HTTPFailure(.badRequest, message)
+        failure.etcdCode = code
+        return failure
+    }
+
+    static func etcdUnsupported(_ what: String) -> HTTPFailure {
+        etcd(.unimplemented, "vikdb does not support \(what); see docs/etcd.md")
+    }
+
+    static let etcdKeyMissing = etcd(.invalidArgument, "etcdserver: key is not provided")
+    static let etcdCompacted = etcd(.outOfRange, "etcdserver: mvcc: required revision has been compacted")
+    static let etcdFutureRevision = etcd(.outOfRange, "etcdserver: mvcc: required revision is a future revision")
+
+    fileprivate var translated: (code: EtcdCode, message: String) {
+        if let etcdCode { return (etcdCode, message) }
+        return switch code {
+        case .badRequest, .unsupportedMediaType, .expectationFailed, .headTooLarge, .bodyTooSlow, .keyNotFound:
+            (.invalidArgument, message)
+        case .tooLarge: (.invalidArgument, "etcdserver: request is too large")
+        case .forbidden: (.permissionDenied, message)
+        case .leaseNotFound: (.notFound, "etcdserver: requested lease not found")
+        case .pathNotFound, .methodNotAllowed, .notEnabled: (.unimplemented, message)
+        case .overloaded where outcome != .unknown: (.resourceExhausted, "etcdserver: too many requests")
+        case .diskFull: (.resourceExhausted, "etcdserver: mvcc: database space exceeded")
+        case .noLeader, .notLeader, .leaderUnreachable: (.unavailable, "etcdserver: no leader")
+        case .outcomeUnknown, .timedOut, .behind: (.unavailable, "etcdserver: request timed out")
+        default: (.unavailable, message)
+        }
+    }
+}
+
+extension Response {
+    /// Has both `error` and `message`, because clients of etcd 3.5 read the first and those of 3.6 the second.
+    static func etcdFailed(_ failure: HTTPFailure) -> Response {
+        let (code, message) = failure.translated
+        var response = Response(code.status, bodyCapacity: 256)
+        (response.allow, response.retriesSoon) = (failure.allow, failure.retriesSoon)
+        response.write(#"{"error":"#)
+        response.writeQuoted(message)
+        response.write(#","code":"#)
+        response.write(UInt64(code.rawValue))
+        response.write(#","message":"#)
+        response.writeQuoted(message)
+        // The native wording names the limit or the cause.
+        response.writeHint(message == failure.message ? nil : failure.message)
+        response.write("}")
+        return response
+    }
+}

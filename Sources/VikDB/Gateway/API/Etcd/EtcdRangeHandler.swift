@@ -1,0 +1,136 @@
+import NIOCore
+import VikWire
+
+/// `POST /v3/kv/range`.
+struct EtcdRangeHandler: RequestHandler {
+    func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
+        let request = try ProtoJSONReader.read(body, EtcdRangeRequest.init)
+        let status = try context.requireEtcdSupport()
+        // An etcd node applies a write before it responds, so its clients expect to read their own writes there.
+        let options: ReadOptions =
+            request.isSerializable && status.appliedIndex >= status.forwardedIndex ? .stale : .linearizable
+        if request.keys.isSingle {
+            return .read(.get(request.keys.key), options) { read, context throws(HTTPFailure) in
+                try Self.respond(to: request, read.value.items(at: request.keys.key), at: read.index, context)
+            }
+        }
+        guard request.needsAllKeys else { return EtcdRangeScan(request).nextPage(nil, options, context) }
+        let (range, limits) = (request.keys.range, context.limits)
+        let query = RangeQuery(
+            start: range.start, end: range.end, limit: limits.maxRangeLimit, maxBytes: limits.maxRangeBytes,
+            content: request.needsValues ? .keysAndValues : .keys)
+        return .read(.page(query), options) { read, context throws(HTTPFailure) in
+            guard read.value.next == nil else {
+                throw .etcd(
+                    .resourceExhausted,
+                    "a range that is filtered, or sorted by anything but its keys, may have \(limits.maxRangeLimit) keys "
+                        + "(-max-range-limit) and \(limits.maxRangeBytes) bytes")
+            }
+            return try Self.respond(to: request, read.value.items, at: read.index, context)
+        }
+    }
+
+    private static func respond(
+        to request: EtcdRangeRequest, _ all: [RangePage.Item], at index: LogIndex, _ context: RequestContext
+    ) throws(HTTPFailure) -> RequestStep {
+        try request.check(readAt: index)
+        let bytes = all.reduce(256) { $0 + 128 + Base64.encodedCount($1.key.count + $1.value.count) }
+        return .respond(try .etcd(at: index, context, bodyCapacity: bytes) { $0.writeRange(request, all) })
+    }
+}
+
+/// Reads a range page by page from one state, into one response. etcd's clients do not page, and would take a short
+/// list to mean that the other keys were deleted. Bound to its connection's loop.
+///
+/// A scan of several pages holds a pinned view, of which a node has only a few. That bounds their memory.
+private final class EtcdRangeScan {
+    /// The most keys that one page counts without returning them.
+    private static let countedPerPage = 100_000
+
+    private let request: EtcdRangeRequest
+    private var rest: KeyRange
+    private var response: Response?
+    /// The keys in the response, and those in the range, so far.
+    private var returned = 0
+    private var count = 0
+
+    init(_ request: EtcdRangeRequest) {
+        self.request = request
+        rest = request.keys.range
+    }
+
+    func nextPage(_ pin: UInt64?, _ options: ReadOptions, _ context: RequestContext) -> RequestStep {
+        let wanted = request.isCountOnly ? 0 : request.limit - returned
+        var query = RangeQuery(
+            start: rest.start, end: rest.end, limit: min(wanted, context.limits.maxRangeLimit),
+            maxBytes: context.limits.maxRangeBytes, isDescending: request.isDescending,
+            content: wanted == 0 ? .count : request.isKeysOnly ? .keys : .keysAndValues)
+        if query.limit == wanted { query.maxCounted = Self.countedPerPage }
+        return .read(.page(query, pin: pin.map(Pin.kept) ?? .new), options, then: add)
+    }
+
+    private func add(_ read: Served<RangePage>, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
+        do throws(HTTPFailure) {
+            return try append(read, context)
+        } catch {
+            guard let pin = read.value.pin else { throw error }
+            // A last page frees the pin for other scans, so an empty one is read.
+            let nothing = RangeQuery(start: [0], end: [0], limit: 1, maxBytes: 0)
+            return .read(.page(nothing, pin: .kept(pin)), .stale) { _, _ throws(HTTPFailure) in throw error }
+        }
+    }
+
+    private func append(_ read: Served<RangePage>, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
+        try request.check(readAt: read.index)
+        let page = read.value
+        var response = response.take() ?? begin(read, context)
+        for item in page.items {
+            response.write(returned == 0 ? #","kvs":["# : ",")
+            response.body.writeKeyValue(item)
+            returned += 1
+        }
+        count += page.count
+        let maxBytes = context.host.options.maxUnsentBytes / 4
+        guard response.body.readableBytes <= maxBytes else {
+            throw .etcd(
+                .resourceExhausted,
+                "the response would have more than \(maxBytes) bytes (a quarter of -max-answer-memory); set a limit")
+        }
+        if let next = page.next {
+            if request.isDescending { rest.end = next } else { rest.start = next }
+            self.response = response
+            return nextPage(page.pin, .stale, context)
+        }
+        if returned > 0 { response.write("]") }
+        response.body.writeProtoField("more", !request.isCountOnly && count > returned)
+        response.body.writeProtoField("count", UInt64(count))
+        response.write("}")
+        return .respond(response)
+    }
+
+    private func begin(_ read: Served<RangePage>, _ context: RequestContext) -> Response {
+        let bytes = read.value.items.reduce(256) { $0 + 128 + Base64.encodedCount($1.key.count + $1.value.count) }
+        var response = Response(.ok, bodyCapacity: bytes)
+        EtcdHeader(context.host.service.status, revision: read.index).open(&response.body)
+        return response
+    }
+}
+
+extension ByteBuffer {
+    /// The fields of a `RangeResponse`.
+    ///
+    /// - Parameter all: the whole range, in ascending order.
+    mutating func writeRange(_ request: EtcdRangeRequest, _ all: [RangePage.Item]) {
+        let (items, hasMore) = request.select(from: all)
+        writeProtoList("kvs", items) { $1.writeKeyValue($0) }
+        writeProtoField("more", hasMore)
+        writeProtoField("count", UInt64(all.count))
+    }
+}
+
+extension StoredValue? {
+    /// The range that has only this key.
+    func items(at key: [UInt8]) -> [RangePage.Item] {
+        map { [RangePage.Item(key: key, value: $0.bytes, version: $0.version, metadata: $0.metadata)] } ?? []
+    }
+}

@@ -1,0 +1,116 @@
+import VikWire
+
+/// etcd's `key` and `range_end`: one key, the keys in `[key, range_end)`, or all keys from `key` on.
+struct EtcdKeys {
+    var key: [UInt8] = []
+    private var end: [UInt8] = []
+
+    /// A client may append a zero byte to the longest key.
+    private static let endLimit = GatewayLimits.Limit(WireLimits.maxKeyBytes + 1, GatewayLimits.readKey.flag)
+
+    /// Reads one of the two fields, and skips any other.
+    mutating func read(_ name: String, _ reader: inout ProtoJSONReader) throws(HTTPFailure) {
+        switch name {
+        case "key": key = try reader.bytes(name, GatewayLimits.readKey)
+        case "range_end": end = try reader.bytes(name, Self.endLimit)
+        default: try reader.skip()
+        }
+    }
+
+    var isSingle: Bool { end.isEmpty }
+
+    /// The same keys, with bounds no longer than a key may be. It is empty if its end does not follow its start.
+    var range: KeyRange {
+        if end == [0] { return KeyRange(start: key, end: []) }
+        let end = isSingle ? key + [0] : end
+        guard end.count > WireLimits.maxKeyBytes else { return KeyRange(start: key, end: end) }
+        // No key is longer, so none lies between such a bound and the end of its prefix.
+        return KeyRange(start: key, end: KeyRange(prefix: Array(end.dropLast())).end)
+    }
+}
+
+extension KeyRange {
+    var isEmpty: Bool { !end.isEmpty && !start.precedes(end) }
+
+    func contains(_ key: [UInt8]) -> Bool { !key.precedes(start) && (end.isEmpty || key.precedes(end)) }
+}
+
+/// etcd's `RangeRequest`.
+struct EtcdRangeRequest {
+    private enum SortTarget: Int {
+        case key, version, create, mod, value
+    }
+
+    private(set) var keys = EtcdKeys()
+    /// The most keys to return.
+    private(set) var limit = Int.max
+    private var revision: Int64 = 0
+    private(set) var isDescending = false
+    private var sortTarget = SortTarget.key
+    private(set) var isSerializable = false
+    private(set) var isKeysOnly = false
+    private(set) var isCountOnly = false
+    private var modified = (min: Int64(0), max: Int64(0))
+    private var created = (min: Int64(0), max: Int64(0))
+
+    init(from reader: inout ProtoJSONReader) throws(HTTPFailure) {
+        try reader.object { name, reader throws(HTTPFailure) in
+            switch name {
+            case "limit":
+                let number = try reader.integer(name)
+                limit = number > 0 ? Int(number) : .max
+            case "revision": revision = try reader.integer(name)
+            case "sort_order": isDescending = try reader.enumeration(name, ["NONE", "ASCEND", "DESCEND"]) == 2
+            case "sort_target":
+                let position = try reader.enumeration(name, ["KEY", "VERSION", "CREATE", "MOD", "VALUE"])
+                sortTarget = SortTarget(rawValue: position) ?? .key
+            case "serializable": isSerializable = try reader.boolean()
+            case "keys_only": isKeysOnly = try reader.boolean()
+            case "count_only": isCountOnly = try reader.boolean()
+            case "min_mod_revision": modified.min = try reader.integer(name)
+            case "max_mod_revision": modified.max = try reader.integer(name)
+            case "min_create_revision": created.min = try reader.integer(name)
+            case "max_create_revision": created.max = try reader.integer(name)
+            default: try keys.read(name, &reader)
+            }
+        }
+        guard !keys.key.isEmpty else { throw .etcdKeyMissing }
+    }
+
+    var hasRevision: Bool { revision > 0 }
+
+    /// Whether the result can be chosen only after all keys of the range have been read.
+    var needsAllKeys: Bool { !isCountOnly && (sortTarget != .key || modified != (0, 0) || created != (0, 0)) }
+    var needsValues: Bool { !isKeysOnly || sortTarget == .value }
+
+    /// - Throws: etcd's error if the request asks for another revision than the one that was read.
+    func check(readAt index: LogIndex) throws(HTTPFailure) {
+        guard hasRevision, LogIndex(revision) != index else { return }
+        throw LogIndex(revision) < index ? .etcdCompacted : .etcdFutureRevision
+    }
+
+    /// Filters, sorts and limits all items of the range, which must be in ascending order.
+    ///
+    /// - Returns: the items, and whether the limit has left some out.
+    func select(from all: [RangePage.Item]) -> (items: [RangePage.Item], hasMore: Bool) {
+        guard !isCountOnly else { return ([], false) }
+        func isWithin(_ bounds: (min: Int64, max: Int64), _ index: LogIndex) -> Bool {
+            Int64(index) >= bounds.min && (bounds.max == 0 || Int64(index) <= bounds.max)
+        }
+        let items = all.filter { isWithin(modified, $0.version) && isWithin(created, $0.metadata.created) }
+            .sorted { isDescending ? precedes($1, $0) : precedes($0, $1) }
+        var selected = Array(items.prefix(limit))
+        if isKeysOnly { for position in selected.indices { selected[position].value = [] } }
+        return (selected, items.count > limit)
+    }
+
+    private func precedes(_ left: RangePage.Item, _ right: RangePage.Item) -> Bool {
+        switch sortTarget {
+        case .key: left.key.precedes(right.key)
+        case .version: left.metadata.writes < right.metadata.writes
+        case .create: left.metadata.created < right.metadata.created
+        case .mod: left.version < right.version
+        case .value: left.value.precedes(right.value)
+        }
+    }
+}

@@ -1,0 +1,99 @@
+import NIOCore
+import VikWire
+
+/// The routes of etcd's JSON gateway, served from the same keys, leases and change stream as the native ones.
+/// docs/etcd.md lists where they differ from etcd.
+enum EtcdRoutes {
+    private static let prefixes = ["/v3/", "/v3beta/", "/v3alpha/"]
+    private static let write: Endpoint.Traits = [.isNeverRedirected, .ignoresContentType]
+
+    /// The key is the path after the prefix. Endpoints are named under `/v3` in logs.
+    private static let endpoints: [Substring: Endpoint] = {
+        var endpoints: [Substring: Endpoint] = [:]
+        func add(
+            _ path: String, _ kind: Endpoint.Kind = .read, _ traits: Endpoint.Traits = .ignoresContentType,
+            body: @escaping Endpoint.BodyRule = {
+                BodyLimit(bytes: $0.maxRangeBodyBytes, cause: GatewayLimits.readKey)
+            },
+            _ handler: @escaping @Sendable () -> any RequestHandler
+        ) {
+            let endpoint = Endpoint(
+                "/v3/" + path, [.post], kind, traits, preconditions: kind == .write ? .refused : .ignored, body: body
+            ) { _, _, _ in handler() }
+            endpoints[path[...]] = endpoint
+            if ["lease/revoke", "lease/timetolive", "lease/leases"].contains(path) {
+                endpoints["kv/\(path)"] = endpoint
+            }
+        }
+        add("kv/range") { EtcdRangeHandler() }
+        add(
+            "kv/put", .write, write,
+            body: { BodyLimit(bytes: $0.maxPutBodyBytes + $0.maxRangeBodyBytes, cause: $0.value) }
+        ) {
+            EtcdTransactionHandler(.put)
+        }
+        add("kv/deleterange", .write, write) { EtcdTransactionHandler(.deleteRange) }
+        add(
+            "kv/txn", .write, write.union(.mayOnlyRead),
+            body: { BodyLimit(bytes: $0.maxTransactionBodyBytes, cause: $0.batch) }
+        ) { EtcdTransactionHandler(.transaction) }
+        add("lease/grant", .write, write) { EtcdLeaseHandler(.grant) }
+        add("lease/revoke", .write, write) { EtcdLeaseHandler(.revoke) }
+        add("lease/keepalive", .write, write) { EtcdLeaseHandler(.keepAlive) }
+        add("lease/timetolive") { EtcdLeaseHandler(.timeToLive) }
+        add("lease/leases") { EtcdLeaseHandler(.list) }
+        add("watch") { EtcdWatchHandler() }
+        add("cluster/member/list") { EtcdClusterHandler.members }
+        add("maintenance/status") { EtcdClusterHandler.status }
+        add("auth/status") { EtcdClusterHandler.authenticationStatus }
+        add("auth/authenticate") { EtcdClusterHandler.authenticate }
+        return endpoints
+    }()
+
+    private static let version = Endpoint("/version", [.get, .head]) { _, _, _ in EtcdClusterHandler.version }
+
+    /// Whether a request's target is etcd's, in either origin or absolute form. Called for every request.
+    static func contains(_ target: String) -> Bool {
+        let bytes = target.utf8.span
+        guard bytes.count > 1, bytes[0] == UInt8(ascii: "/") else {
+            return (try? RequestTarget.originForm(target)).map { $0.authority != nil && contains($0.target) } ?? false
+        }
+        guard bytes[1] == UInt8(ascii: "v") else { return false }
+        return path(of: target) == version.path || prefixes.contains { target.utf8.starts(with: $0.utf8) }
+    }
+
+    /// - Parameter target: in origin form. Its query is ignored, as it is by etcd.
+    static func find(_ method: RequestMethod, _ target: String) throws(HTTPFailure) -> Endpoint {
+        let path = path(of: target)
+        let name = path.utf8.dropFirst().drop { $0 != UInt8(ascii: "/") }.dropFirst()
+        guard let endpoint = path == version.path ? version : endpoints[Substring(name)] else {
+            throw .etcdUnsupported("this route")
+        }
+        guard endpoint.methods.contains(method) else { throw .methodNotAllowed(endpoint.methods) }
+        return endpoint
+    }
+
+    private static func path(of target: String) -> Substring {
+        Substring(target.utf8.prefix { $0 != UInt8(ascii: "?") })
+    }
+}
+
+extension RequestContext {
+    /// The node's status, for a request that needs the metadata of keys.
+    ///
+    /// - Throws: the response if the cluster does not record it yet.
+    @discardableResult
+    func requireEtcdSupport() throws(HTTPFailure) -> NodeStatus {
+        let status = host.service.status
+        guard status.level < .counters else { return status }
+        // Until it has caught up with a leader, a node does not know the level.
+        throw .read(refused: status.leaderID == nil || status.isCatchingUp ? .noQuorum : .notEnabled, mayBeStale: false)
+    }
+
+    /// etcd's clients cannot follow redirects, and have no idempotency keys.
+    func forwarding(_ proposal: Proposal) -> Proposal {
+        var proposal = proposal
+        (proposal.mayBeForwarded, proposal.mayBeResent) = (true, proposal.renewsLeases)
+        return proposal
+    }
+}

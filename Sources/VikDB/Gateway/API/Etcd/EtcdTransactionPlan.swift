@@ -1,0 +1,239 @@
+import NIOCore
+import VikWire
+
+/// An etcd transaction as one native ``/VikWire/Transaction``, and how to word its result.
+///
+/// Most translate directly. The others nest, compare a lease, or keep a key's value or lease. etcd evaluates all of
+/// that on the state before the transaction. So their ``dependencies(of:)`` are read first, and the chosen operations
+/// are sent flat, on the condition that the same ones would still be chosen.
+struct EtcdTransactionPlan {
+    typealias Values = [[UInt8]: StoredValue]
+
+    /// One of the `responses` of a branch.
+    private enum Item {
+        case range(EtcdRangeRequest)
+        /// The key, if the client wants what it held before.
+        case put(previous: [UInt8]?)
+        case delete(previous: [UInt8]?)
+        case transaction(succeeded: Bool, [Item])
+    }
+
+    private struct Branch {
+        var operations: [Transaction.Operation] = []
+        var reads: [TransactionReads.Read] = []
+        var items: [Item] = []
+        /// Whether the client's comparisons held, if this branch runs.
+        var succeeded = true
+    }
+
+    private var conditions: [Transaction.Condition] = []
+    private var then = Branch()
+    private var otherwise = Branch(succeeded: false)
+    /// The ranges of more than one key that it may delete.
+    private(set) var deletedRanges: [KeyRange] = []
+
+    /// The keys that must be read before `request` can be planned; empty if it translates directly.
+    static func dependencies(of request: EtcdTransactionRequest) -> [[UInt8]] {
+        var (keys, isDirect) = ([[UInt8]](), true)
+        func visit(_ request: EtcdTransactionRequest) {
+            for comparison in request.comparisons {
+                keys.append(comparison.key)
+                if case .lease = comparison { isDirect = false }
+            }
+            for operation in request.success + request.failure {
+                if case .put(let put) = operation, put.ignoresValue || put.ignoresLease {
+                    keys.append(put.key)
+                    isDirect = false
+                } else if case .transaction(let nested) = operation {
+                    if !nested.comparisons.isEmpty { isDirect = false }
+                    visit(nested)
+                }
+            }
+        }
+        visit(request)
+        return isDirect ? [] : Set(keys).sorted { $0.precedes($1) }
+    }
+
+    /// Plans a request without dependencies.
+    init(_ request: EtcdTransactionRequest) throws(HTTPFailure) {
+        for case .condition(let condition) in request.comparisons { conditions.append(condition) }
+        then = try branch(request.success, succeeded: true, [:])
+        if !conditions.isEmpty { otherwise = try branch(request.failure, succeeded: false, [:]) }
+    }
+
+    /// Plans a request for the `values` that its dependencies have. If they change in a way that matters, neither branch
+    /// of the request runs, and the outcome is ``/VikWire/Decision/Outcome/otherwise``.
+    init(_ request: EtcdTransactionRequest, _ values: Values) throws(HTTPFailure) {
+        let succeeded = decide(request.comparisons, values)
+        then = try branch(succeeded ? request.success : request.failure, succeeded: succeeded, values)
+    }
+
+    var transaction: Transaction {
+        Transaction(conditions: conditions, then: then.operations, otherwise: otherwise.operations)
+    }
+
+    var reads: TransactionReads {
+        TransactionReads(then: then.reads, otherwise: otherwise.reads, maxBytes: WireLimits.maxReadAlongBytes)
+    }
+
+    var writes: Bool { !then.operations.isEmpty || !otherwise.operations.isEmpty }
+
+    /// Returns whether the comparisons hold, and adds the conditions under which that stays so. Where it can, it guards
+    /// the result and not the key's version, so that clients who write the key do not make each other start over.
+    private mutating func decide(_ comparisons: [EtcdTransactionRequest.Comparison], _ values: Values) -> Bool {
+        let failed = comparisons.first { !$0.holds(for: values[$0.key]) }
+        for comparison in failed.map({ [$0] }) ?? comparisons {
+            var test: Transaction.Test?
+            if case .condition(let condition) = comparison {
+                test = failed == nil ? condition.test : condition.test.negation
+            }
+            conditions.append(.init(key: comparison.key, test ?? .unchanged(values[comparison.key])))
+        }
+        return failed == nil
+    }
+
+    private mutating func branch(
+        _ operations: [EtcdTransactionRequest.Operation], succeeded: Bool, _ values: Values
+    ) throws(HTTPFailure) -> Branch {
+        var branch = Branch(succeeded: succeeded)
+        let items = try add(operations, to: &branch, values)
+        branch.items = items
+        return branch
+    }
+
+    private mutating func add(
+        _ operations: [EtcdTransactionRequest.Operation], to branch: inout Branch, _ values: Values
+    ) throws(HTTPFailure) -> [Item] {
+        func read(_ key: [UInt8], if isWanted: Bool = true) -> [UInt8]? {
+            if isWanted { branch.reads.append(TransactionReads.Read(key: key, place: branch.operations.count)) }
+            return isWanted ? key : nil
+        }
+        var items: [Item] = []
+        for operation in operations {
+            switch operation {
+            case .range(let request):
+                _ = read(request.keys.key)
+                items.append(.range(request))
+            case .put(let put):
+                items.append(.put(previous: read(put.key, if: put.returnsPrevious)))
+                if put.ignoresValue || put.ignoresLease {
+                    let test =
+                        put.ignoresValue
+                        ? Transaction.Test.unchanged(values[put.key]) : .number(.version, .greater, [0])
+                    conditions.append(.init(key: put.key, test))
+                }
+                branch.operations.append(try Self.operation(put, before: values[put.key]))
+            case .delete(let keys, let returnsPrevious):
+                items.append(.delete(previous: read(keys.key, if: returnsPrevious)))
+                // Even one key is deleted as a range, so that a missing key yields no count and no event.
+                let range = keys.range
+                branch.operations.append(.deleteRange(start: range.start, end: range.end, limit: nil))
+                if !keys.isSingle { deletedRanges.append(range) }
+            case .transaction(let nested):
+                let succeeded = decide(nested.comparisons, values)
+                let chosen = try add(succeeded ? nested.success : nested.failure, to: &branch, values)
+                items.append(.transaction(succeeded: succeeded, chosen))
+            }
+        }
+        return items
+    }
+
+    private static func operation(
+        _ put: EtcdTransactionRequest.Put, before: StoredValue?
+    ) throws(HTTPFailure) -> Transaction.Operation {
+        guard before != nil || !(put.ignoresValue || put.ignoresLease) else {
+            throw .etcd(.invalidArgument, "etcdserver: key not found")
+        }
+        let lifetime: Lifetime =
+            put.ignoresLease ? .kept : put.lease == 0 ? .unlimited : .leased(LogIndex(etcdLease: put.lease))
+        return .put(key: put.key, value: put.ignoresValue ? before?.bytes ?? [] : put.value, lifetime)
+    }
+
+    // MARK: The result
+
+    /// The results that the response has not used yet.
+    private struct Results {
+        var reads: ArraySlice<ReadAlong>
+        var deletions: ArraySlice<Decision.Deletion>
+        let revision: LogIndex
+
+        mutating func read(_ key: [UInt8]) throws(HTTPFailure) -> [RangePage.Item] {
+            guard case .value(let value) = reads.popFirst() else { throw .etcdValuesOmitted }
+            return value.items(at: key)
+        }
+    }
+
+    /// Writes the fields of the response.
+    ///
+    /// - Parameter isBare: whether the request was one put or delete, rather than a transaction.
+    func write(
+        _ decision: Decision, _ reads: [ReadAlong], at revision: LogIndex, isBare: Bool, into bytes: inout ByteBuffer
+    ) throws(HTTPFailure) {
+        var results = Results(reads: reads[...], deletions: decision.deletions[...], revision: revision)
+        let branch = decision.outcome == .then ? then : otherwise
+        let item = isBare ? branch.items[0] : .transaction(succeeded: branch.succeeded, branch.items)
+        try Self.writeFields(of: item, &results, into: &bytes)
+    }
+
+    private static func writeFields(
+        of item: Item, _ results: inout Results, into bytes: inout ByteBuffer
+    ) throws(HTTPFailure) {
+        switch item {
+        case .range(let request): bytes.writeRange(request, try results.read(request.keys.key))
+        case .put(let key):
+            guard let key, let previous = try results.read(key).first else { return }
+            bytes.writeProtoName("prev_kv")
+            bytes.writeKeyValue(previous)
+        case .delete(let key):
+            bytes.writeProtoField("deleted", UInt64(results.deletions.popFirst()?.count ?? 0))
+            if let key { bytes.writeProtoList("prev_kvs", try results.read(key)) { $1.writeKeyValue($0) } }
+        case .transaction(let succeeded, let items):
+            bytes.writeProtoField("succeeded", succeeded)
+            try bytes.writeProtoList("responses", items) { item, bytes throws(HTTPFailure) in
+                let name: StaticString =
+                    switch item {
+                    case .range: #"{"response_range""#
+                    case .put: #"{"response_put""#
+                    case .delete: #"{"response_delete_range""#
+                    case .transaction: #"{"response_txn""#
+                    }
+                bytes.writeStaticString(name)
+                bytes.writeString(#":{"header":{"revision":"\#(results.revision)"}"#)
+                try writeFields(of: item, &results, into: &bytes)
+                bytes.writeStaticString("}}")
+            }
+        }
+    }
+}
+
+extension Transaction.Test {
+    fileprivate static func unchanged(_ value: StoredValue?) -> Self {
+        .number(.version, .equal, [value?.version ?? 0])
+    }
+
+    /// Nil for a value, since no comparison of one holds for a missing key.
+    fileprivate var negation: Self? {
+        guard case .number(let number, let comparison, let operands) = self else { return nil }
+        return switch comparison {
+        case .equal: .number(number, .notEqual, operands)
+        case .notEqual: .number(number, .equal, operands)
+        case .less where operands[0] == 0: .number(number, .notEqual, [.max])
+        case .less: .number(number, .greater, [operands[0] - 1])
+        // The operand came from a signed number, so this cannot overflow.
+        case .greater: .number(number, .less, [operands[0] + 1])
+        }
+    }
+}
+
+extension HTTPFailure {
+    /// Leaving the values out would tell the client that the keys did not exist.
+    static let etcdValuesOmitted = etcd(
+        .unavailable, "the request has run, but there was no room for the values that it read; read fewer at a time")
+}
+
+extension LogIndex {
+    /// Maps ids that no lease can have to one that is valid in the log, and never granted.
+    init(etcdLease id: Int64) {
+        self = id > 0 ? Swift.min(LogIndex(id), WireLimits.maxIndex) : WireLimits.maxIndex
+    }
+}

@@ -1,0 +1,239 @@
+import VikWire
+
+/// etcd's `TxnRequest`. A put or a delete on its own is a transaction with one operation.
+struct EtcdTransactionRequest {
+    enum Operation {
+        case range(EtcdRangeRequest)
+        case put(Put)
+        case delete(EtcdKeys, returnsPrevious: Bool)
+        case transaction(EtcdTransactionRequest)
+    }
+
+    struct Put {
+        var key: [UInt8] = []
+        var value: [UInt8] = []
+        var lease: Int64 = 0
+        var returnsPrevious = false
+        /// Both keep what the key has, and require it to exist.
+        var ignoresValue = false
+        var ignoresLease = false
+    }
+
+    enum Comparison {
+        case condition(Transaction.Condition)
+        /// The engine cannot evaluate this one.
+        case lease(key: [UInt8], Transaction.Comparison, Int64)
+
+        var key: [UInt8] {
+            switch self {
+            case .condition(let condition): condition.key
+            case .lease(let key, _, _): key
+            }
+        }
+
+        func holds(for value: StoredValue?) -> Bool {
+            switch self {
+            case .condition(let condition): return condition.test.holds(for: value)
+            case .lease(_, let comparison, let operand):
+                let lease: Int64 = if case .withLease(let id) = value?.ending { Int64(id) } else { 0 }
+                return switch comparison {
+                case .equal: lease == operand
+                case .notEqual: lease != operand
+                case .less: lease < operand
+                case .greater: lease > operand
+                }
+            }
+        }
+    }
+
+    var comparisons: [Comparison] = []
+    var success: [Operation] = []
+    var failure: [Operation] = []
+
+    /// The operations of all branches, except nested transactions themselves.
+    var allOperations: [Operation] {
+        (success + failure).flatMap { if case .transaction(let nested) = $0 { nested.allOperations } else { [$0] } }
+    }
+}
+
+/// Parses and validates etcd's write requests, and tracks their totals against the limits.
+struct EtcdTransactionParser {
+    /// Comparisons and operations at all depths. Each may need a read and a guard in one entry.
+    private static let maxItems = WireLimits.maxOperationsPerCommand / 2
+
+    private let limits: GatewayLimits
+    private var items = 0
+    private var dataBytes = 0
+    private var deletedRanges = 0
+
+    init(_ limits: GatewayLimits) {
+        self.limits = limits
+    }
+
+    mutating func transaction(_ reader: inout ProtoJSONReader) throws(HTTPFailure) -> EtcdTransactionRequest {
+        var request = EtcdTransactionRequest()
+        try reader.object { name, reader throws(HTTPFailure) in
+            switch name {
+            case "compare":
+                try reader.array { reader throws(HTTPFailure) in
+                    try count(after: request.comparisons.count)
+                    request.comparisons.append(try comparison(&reader))
+                }
+            case "success": request.success = try branch(&reader)
+            case "failure": request.failure = try branch(&reader)
+            default: try reader.skip()
+            }
+        }
+        return request
+    }
+
+    private mutating func count(after others: Int) throws(HTTPFailure) {
+        items += 1
+        guard others < limits.maxTransactionOperations, items <= Self.maxItems else {
+            throw .etcd(.invalidArgument, "etcdserver: too many operations in txn request")
+        }
+    }
+
+    private mutating func count(bytes: Int) throws(HTTPFailure) {
+        dataBytes += bytes
+        guard dataBytes <= limits.maxBatchBytes else {
+            throw .tooLarge("the transaction has too many bytes of keys and values", limits.batch)
+        }
+    }
+
+    private mutating func branch(_ reader: inout ProtoJSONReader) throws(HTTPFailure) -> [EtcdTransactionRequest
+        .Operation]
+    {
+        var operations: [EtcdTransactionRequest.Operation] = []
+        try reader.array { reader throws(HTTPFailure) in
+            let before = operations.count
+            try reader.object { name, reader throws(HTTPFailure) in
+                guard ["request_range", "request_put", "request_delete_range", "request_txn"].contains(name) else {
+                    return try reader.skip()
+                }
+                try count(after: operations.count)
+                switch name {
+                case "request_range": operations.append(try Self.range(&reader))
+                case "request_put": operations.append(try put(&reader))
+                case "request_delete_range": operations.append(try delete(&reader))
+                default: operations.append(.transaction(try transaction(&reader)))
+                }
+            }
+            guard operations.count == before + 1 else {
+                throw .malformed(
+                    "an operation must have one of request_range, request_put, request_delete_range and request_txn")
+            }
+        }
+        _ = try Self.writes(of: operations)
+        return operations
+    }
+
+    private static func range(_ reader: inout ProtoJSONReader) throws(HTTPFailure) -> EtcdTransactionRequest.Operation {
+        let request = try EtcdRangeRequest(from: &reader)
+        guard request.keys.isSingle else { throw .etcdUnsupported("reading several keys with one range in a txn") }
+        // Its entry will have a later revision than any that the client can know.
+        guard !request.hasRevision else { throw .etcdCompacted }
+        return .range(request)
+    }
+
+    mutating func put(_ reader: inout ProtoJSONReader) throws(HTTPFailure) -> EtcdTransactionRequest.Operation {
+        var put = EtcdTransactionRequest.Put()
+        try reader.object { [limits] name, reader throws(HTTPFailure) in
+            switch name {
+            case "key": put.key = try reader.bytes(name, limits.key)
+            case "value": put.value = try reader.bytes(name, limits.value)
+            case "lease": put.lease = try reader.integer(name)
+            case "prev_kv": put.returnsPrevious = try reader.boolean()
+            case "ignore_value": put.ignoresValue = try reader.boolean()
+            case "ignore_lease": put.ignoresLease = try reader.boolean()
+            default: try reader.skip()
+            }
+        }
+        guard !put.key.isEmpty else { throw .etcdKeyMissing }
+        if put.ignoresValue, !put.value.isEmpty { throw .etcd(.invalidArgument, "etcdserver: value is provided") }
+        if put.ignoresLease, put.lease != 0 { throw .etcd(.invalidArgument, "etcdserver: lease is provided") }
+        try count(bytes: put.key.count + put.value.count)
+        return .put(put)
+    }
+
+    mutating func delete(_ reader: inout ProtoJSONReader) throws(HTTPFailure) -> EtcdTransactionRequest.Operation {
+        var (keys, returnsPrevious) = (EtcdKeys(), false)
+        try reader.object { name, reader throws(HTTPFailure) in
+            if name == "prev_kv" { returnsPrevious = try reader.boolean() } else { try keys.read(name, &reader) }
+        }
+        guard !keys.key.isEmpty else { throw .etcdKeyMissing }
+        guard !keys.isSingle else { return .delete(keys, returnsPrevious: returnsPrevious) }
+        guard !returnsPrevious else { throw .etcdUnsupported("prev_kv when deleting a range of keys") }
+        deletedRanges += 1
+        guard deletedRanges <= GatewayLimits.deletedRanges.value else {
+            throw .etcd(.resourceExhausted, "a txn may delete \(GatewayLimits.deletedRanges.value) ranges of keys")
+        }
+        return .delete(keys, returnsPrevious: false)
+    }
+
+    private mutating func comparison(
+        _ reader: inout ProtoJSONReader
+    ) throws(HTTPFailure) -> EtcdTransactionRequest.Comparison {
+        var (keys, target, result, value) = (EtcdKeys(), 0, 0, [UInt8]())
+        // By target. One that belongs to another target has no effect.
+        var numbers = [Int64](repeating: 0, count: 5)
+        try reader.object { [limits] name, reader throws(HTTPFailure) in
+            switch name {
+            case "target": target = try reader.enumeration(name, ["VERSION", "CREATE", "MOD", "VALUE", "LEASE"])
+            case "result": result = try reader.enumeration(name, ["EQUAL", "GREATER", "LESS", "NOT_EQUAL"])
+            case "version": numbers[0] = try reader.integer(name)
+            case "create_revision": numbers[1] = try reader.integer(name)
+            case "mod_revision": numbers[2] = try reader.integer(name)
+            case "value": value = try reader.bytes(name, limits.value)
+            case "lease": numbers[4] = try reader.integer(name)
+            default: try keys.read(name, &reader)
+            }
+        }
+        guard !keys.key.isEmpty else { throw .etcdKeyMissing }
+        guard keys.isSingle else { throw .etcdUnsupported("comparing a range of keys") }
+        try count(bytes: keys.key.count + value.count)
+        let comparison = [Transaction.Comparison.equal, .greater, .less, .notEqual][result]
+        switch target {
+        case 3: return .condition(.init(key: keys.key, .value(comparison, value)))
+        case 4: return .lease(key: keys.key, comparison, numbers[target])
+        default:
+            let number = [Transaction.Number.writes, .created, .version][target]
+            return .condition(.init(key: keys.key, Self.test(number, comparison, numbers[target])))
+        }
+    }
+
+    private static func test(
+        _ number: Transaction.Number, _ comparison: Transaction.Comparison, _ operand: Int64
+    ) -> Transaction.Test {
+        guard operand < 0 else { return .number(number, comparison, [UInt64(operand)]) }
+        // Every key's number is greater than a negative one, and none is the largest.
+        return .number(number, comparison == .greater || comparison == .notEqual ? .notEqual : .equal, [.max])
+    }
+
+    /// What a branch may write. The two branches of a nested transaction exclude each other.
+    ///
+    /// - Throws: etcd's error if it could put a key twice, or both put and delete it.
+    private static func writes(
+        of branch: [EtcdTransactionRequest.Operation]
+    ) throws(HTTPFailure) -> (puts: Set<[UInt8]>, deletes: [KeyRange]) {
+        var all = (puts: Set<[UInt8]>(), deletes: [KeyRange]())
+        for operation in branch {
+            var own = (puts: Set<[UInt8]>(), deletes: [KeyRange]())
+            switch operation {
+            case .range: continue
+            case .put(let put): own.puts = [put.key]
+            case .delete(let keys, _): own.deletes = [keys.range]
+            case .transaction(let nested):
+                let (success, failure) = (try writes(of: nested.success), try writes(of: nested.failure))
+                own = (success.puts.union(failure.puts), success.deletes + failure.deletes)
+            }
+            guard own.puts.isDisjoint(with: all.puts),
+                !own.deletes.contains(where: { all.puts.contains(where: $0.contains) }),
+                !all.deletes.contains(where: { own.puts.contains(where: $0.contains) })
+            else { throw .etcd(.invalidArgument, "etcdserver: duplicate key given in txn request") }
+            all.puts.formUnion(own.puts)
+            all.deletes += own.deletes
+        }
+        return all
+    }
+}

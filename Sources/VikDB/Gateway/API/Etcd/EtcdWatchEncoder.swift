@@ -1,0 +1,87 @@
+import NIOCore
+import VikWire
+
+/// The messages of `/v3/watch`. Clients parse each HTTP chunk as one JSON text, and a message may span many parts. So
+/// this encoder frames the chunks itself, and measures a message before it begins.
+///
+/// A header's revision says up to where the stream is complete, since clients resume after it.
+struct EtcdWatchEncoder: ChangeEncoder {
+    private static let eventsEnd: StaticString = "]}}\n"
+
+    private let options: EtcdWatchOptions
+    /// Its revision is the node's applied index.
+    private let node: EtcdHeader
+    private(set) var bytes = ByteBuffer()
+
+    init(_ options: EtcdWatchOptions, _ node: EtcdHeader) {
+        self.options = options
+        self.node = node
+    }
+
+    mutating func created(at revision: LogIndex) { write(result(at: revision, #","created":true}}"# + "\n")) }
+
+    mutating func progress(at revision: LogIndex) { write(result(at: revision, "}}\n")) }
+
+    /// Writes the last message of a stream.
+    mutating func end(_ reason: WatchEnd, at revision: LogIndex) {
+        if reason == .gone {
+            // Clients watch from there next. The oldest entry could be gone by then, and the next one cannot.
+            write(result(at: revision, #","canceled":true,"compact_revision":"\#(node.revision + 1)"}}"# + "\n"))
+        } else {
+            let why = reason == .closing ? "etcdserver: server stopped" : "etcdserver: no leader"
+            let codes = #""code":14,"grpc_code":14,"http_code":503,"http_status":"Service Unavailable""#
+            write(ByteBuffer(string: #"{"error":{\#(codes),"message":"\#(why)"}}"# + "\n"))
+        }
+        if options.isChunked { bytes.writeStaticString("0\r\n\r\n") }
+    }
+
+    private func result(at revision: LogIndex, _ rest: String) -> ByteBuffer {
+        var (message, header) = (ByteBuffer(staticString: #"{"result":"#), node)
+        header.revision = revision
+        header.open(&message)
+        if options.id != 0 { message.writeString(#","watch_id":"\#(options.id)""#) }
+        message.writeString(rest)
+        return message
+    }
+
+    private mutating func write(_ message: ByteBuffer) {
+        bytes.writeImmutableBuffer(options.isChunked ? message.asChunk(isLast: false) : message)
+    }
+
+    // MARK: Events
+
+    mutating func beginEntry(_ id: LogIndex, _ changes: some Sequence<Change>) {
+        let start = result(at: id, #","events":["#)
+        if options.isChunked {
+            var (size, scratch) = (start.readableBytes + Self.eventsEnd.utf8CodeUnitCount, Self(options, node))
+            for (position, change) in changes.enumerated() {
+                scratch.bytes.clear()
+                scratch.beginChange(change, at: id, isFirst: position == 0, hasValue: true)
+                scratch.finishChange(change)
+                size += scratch.count + Base64.encodedCount(change.value?.readableBytes ?? 0)
+            }
+            bytes.writeString(String(size, radix: 16) + "\r\n")
+        }
+        bytes.writeImmutableBuffer(start)
+    }
+
+    mutating func beginChange(_ change: Change, at id: LogIndex, isFirst: Bool, hasValue: Bool) {
+        if !isFirst { bytes.writeStaticString(",") }
+        bytes.writeStaticString(change.value == nil ? #"{"type":"DELETE","kv":"# : #"{"kv":"#)
+        bytes.beginKeyValue(change.key.readableBytesUInt8Span, version: id, change.metadata, hasValue: change.hasBytes)
+    }
+
+    mutating func value(_ piece: Span<UInt8>) { Base64.encode(piece, into: &bytes) }
+
+    mutating func finishChange(_ change: Change) { bytes.writeStaticString(change.hasBytes ? "\"}}" : "}}") }
+
+    mutating func finishEntry() {
+        bytes.writeStaticString(Self.eventsEnd)
+        if options.isChunked { bytes.writeStaticString("\r\n") }
+    }
+}
+
+extension Change {
+    /// An empty value is left out.
+    fileprivate var hasBytes: Bool { value?.readableBytes ?? 0 > 0 }
+}

@@ -1,0 +1,138 @@
+import Foundation
+import NIOCore
+import Testing
+import VikDB
+import VikTestSupport
+import VikWire
+
+/// Every failure under `/v3` has etcd's shape. `make etcd-check` compares the successes with a real etcd.
+@Suite struct EtcdErrorTests {
+    private func withGateway(
+        _ options: GatewayOptions = GatewayOptions(), _ body: (ScriptedService, EmbeddedClient) throws -> Void
+    ) throws {
+        try EmbeddedGateway.run(options) { gateway in
+            gateway.service.status.level = .newest
+            try body(gateway.service, gateway.client())
+        }
+    }
+
+    private func code(of response: HTTPAnswer?) throws -> Int {
+        let json = try #require(response).json
+        #expect(json["error"] as? String == json["message"] as? String)
+        #expect(json["success"] == nil)
+        return try #require(json["code"] as? Int, "\(json)")
+    }
+
+    private static let put = #"{"key":"YQ=="}"#
+
+    @Test(arguments: [
+        ("kv/put", "{", 3), ("kv/put", "{}", 3), ("kv/put", #"{"key":"!"}"#, 3), ("kv/put", put + "x", 3),
+        ("kv/put", #"{"key":"YQ==","lease":1.5}"#, 3), ("kv/put", #"{"key":"YQ==","prev_kv":"yes"}"#, 3),
+        ("kv/put", #"{"x":\#(String(repeating: "[", count: 100_000))"#, 3),
+        ("kv/put", #"{"key":"YQ==","x":[\#(String(repeating: "0,", count: 50_000))0]}"#, 3),
+        ("kv/range", #"{"key":"YQ==","sort_order":3}"#, 3), ("kv/txn", #"{"success":[{}]}"#, 3),
+        ("kv/txn", #"{"success":[{"request_put":\#(put)},{"request_delete_range":\#(put)}]}"#, 3),
+        ("kv/txn", #"{"success":[{"request_range":{"key":"YQ==","revision":1}}]}"#, 11),
+        ("kv/txn", #"{"success":[{"request_range":{"key":"YQ==","range_end":"Yg=="}}]}"#, 12),
+        ("kv/txn", #"{"compare":[{"key":"YQ==","range_end":"Yg=="}]}"#, 12),
+        ("kv/deleterange", #"{"key":"YQ==","range_end":"Yg==","prev_kv":true}"#, 12),
+        ("lease/grant", #"{"TTL":5,"ID":7}"#, 12), ("lease/grant", #"{"TTL":"9223372036854775807"}"#, 11),
+        ("lease/keepalive", #"{"ID":1}{"ID":2}"#, 12), ("watch", "{}", 3),
+        ("watch", #"{"create_request":{"prev_kv":true}}"#, 12), ("kv/compaction", "{}", 12),
+        ("auth/authenticate", #"{"name":"root"}"#, 9),
+    ])
+    func malformedOrUnsupportedRequestChangesNothing(route: String, body: String, expected: Int) throws {
+        try withGateway { service, client throws in
+            #expect(try code(of: client.request("POST", "/v3/" + route, body)) == expected)
+            #expect(service.writes == 0)
+        }
+    }
+
+    @Test(arguments: ["/v3", "/v3beta", "/v3alpha", "http://localhost/v3"])
+    func everyPrefixAcceptsEverySpelling(prefix: String) throws {
+        try withGateway { service, client in
+            let body = #"{"key":"-w","value":"+w==","lease":null,"prevKv":false,"later":[{"a":-1e3},null,"x",true]}"#
+            let form = "application/x-www-form-urlencoded"
+            #expect(client.request("POST", prefix + "/kv/put?x=1", body, contentType: form)?.status == 200)
+            #expect(service.contents[[0xFB]]?.bytes == [0xFB])
+        }
+    }
+
+    @Test(arguments: [
+        ("GET", "Accept: */*", 12), ("POST", "Origin: https://example.com", 7), ("POST", "Content-Encoding: gzip", 3),
+        ("POST", "Expect: more", 3), ("POST", "If-Match: *", 3), ("POST", "Content-Length: 99999999", 3),
+    ])
+    func errorsBeforeTheHandlerHaveTheSameShape(method: String, header: String, expected: Int) throws {
+        try withGateway { _, client throws in
+            #expect(try code(of: client.request(method, "/v3/kv/put", headers: [header])) == expected)
+        }
+    }
+
+    @Test func nativeErrorsKeepTheirShapeOnTheSameConnection() throws {
+        try withGateway { _, client throws in
+            #expect(try code(of: client.request("POST", "/v3/kv/put", "{}")) == 3)
+            #expect(client.request("GET", "/raw/a")?.code == "key_not_found")
+        }
+    }
+
+    @Test(arguments: [
+        (AnyOutcome.notApplied(.noQuorum), 14), (.unknown(.timedOut), 14), (.notApplied(.diskFull), 8),
+        (.notApplied(.engineBehind), 8), (.notApplied(.notLeader(leader: APIAddress("10.0.0.7:8080"))), 14),
+    ])
+    func refusalsAreNeverRedirects(outcome: AnyOutcome, expected: Int) throws {
+        try EmbeddedGateway.run { gateway in
+            gateway.service.status = ScriptedService.follower(of: "10.0.0.7:8080")
+            (gateway.service.status.level, gateway.service.dictated) = (.newest, outcome)
+            let client = try gateway.client()
+            client.send("POST /v3/kv/put HTTP/1.1\r\nHost: x\r\nContent-Length: 14\r\n\r\n" + Self.put)
+            gateway.advance(by: .seconds(10))
+            #expect(try code(of: client.response()) == expected)
+        }
+    }
+
+    @Test func previousValueIsNeverSilentlyOmitted() throws {
+        try withGateway { service, client throws in
+            service.readAlong = [.omitted]
+            let response = client.request("POST", "/v3/kv/put", #"{"key":"YQ==","prev_kv":true}"#)
+            #expect(try code(of: response) == 14)
+            #expect(response?.error.hasPrefix("the request has run") == true)
+        }
+    }
+
+    @Test func guardThatKeepsFailingIsNotReportedAsAFailedComparison() throws {
+        try withGateway { service, client throws in
+            service.dictated = .written(version: 9, result: .decided(Decision(.otherwise), []))
+            let body = #"{"compare":[{"key":"YQ==","target":"LEASE"}],"success":[{"request_put":\#(Self.put)}]}"#
+            #expect(try code(of: client.request("POST", "/v3/kv/txn", body)) == 14)
+            #expect(service.consistencies.count == 32)
+        }
+    }
+
+    @Test func serializableReadIsStaleUnlessAForwardedWriteIsStillUnapplied() throws {
+        try withGateway { service, client in
+            for lead in [0, 1] as [LogIndex] {
+                service.status.forwardedIndex = service.status.appliedIndex + lead
+                #expect(client.request("POST", "/v3/kv/range", #"{"key":"YQ==","serializable":true}"#)?.status == 200)
+            }
+            #expect(service.consistencies == [.stale, .linearizable])
+        }
+    }
+
+    @Test func lowerLevelIsUnimplementedOnceTheNodeKnowsIt() throws {
+        try withGateway { service, client throws in
+            service.status.level = .cleanup
+            #expect(try code(of: client.request("POST", "/v3/kv/range", Self.put)) == 12)
+            service.status.isCatchingUp = true
+            #expect(try code(of: client.request("POST", "/v3/kv/range", Self.put)) == 14)
+        }
+    }
+
+    @Test func routesCanBeTurnedOff() throws {
+        var options = GatewayOptions()
+        options.servesEtcdRoutes = false
+        try withGateway(options) { _, client in
+            #expect(client.request("POST", "/v3/kv/put", Self.put)?.code == "path_not_found")
+            #expect(client.request("GET", "/version")?.code == "path_not_found")
+        }
+    }
+}

@@ -1,0 +1,150 @@
+import Foundation
+import Testing
+import VikDB
+import VikTestSupport
+import VikWire
+
+/// etcd's routes on a real node, where they cannot be compared with etcd.
+@Suite(.serialized, .ownThreads) struct EtcdRouteTests {
+    private func post(_ node: WatchedNode, _ route: String, _ body: String) throws -> [String: Any] {
+        try #require(node.client().request("POST", "/v3/" + route, body)).json
+    }
+
+    private func requestWatch(_ node: WatchedNode, _ fields: String, protocol version: String) -> WatchingClient {
+        let (client, body) = (node.client(), #"{"create_request":{"key":"YQ=="\#(fields)}}"#)
+        client.send("POST /v3/watch HTTP/\(version)\r\nHost: x\r\nContent-Length: \(body.utf8.count)\r\n\r\n" + body)
+        return WatchingClient(client: client)
+    }
+
+    private func watch(_ node: WatchedNode, _ fields: String, protocol version: String = "1.0") throws -> WatchingClient
+    {
+        let watch = requestWatch(node, fields, protocol: version)
+        try #require(watch.head().hasPrefix("http/1.1 200"))
+        return watch
+    }
+
+    @Test(arguments: [(0, 25), (2, 2), (10, 10), (12, 12), (25, 25), (26, 25)], [1, 2])
+    func rangeOfSeveralPagesHasOneResponseAndTheWholeCount(limit: (sent: Int, keys: Int), order: Int) throws {
+        var limits = GatewayLimits()
+        (limits.maxRangeLimit, limits.defaultRangeLimit) = (10, 10)
+        try withNode(limits: limits) { node in
+            let keys = (10..<35).map { "k\($0)" }
+            for key in keys { try node.put(key, "v") }
+            let body = #"{"key":"aw==","range_end":"bA==","limit":\#(limit.sent),"sort_order":\#(order)}"#
+            let response = try post(node, "kv/range", body)
+            let expected = (order == 1 ? keys : keys.reversed()).prefix(limit.keys).map { base64($0) }
+            #expect((response["kvs"] as? [[String: String]])?.map { $0["key"] } == expected)
+            #expect(response["count"] as? String == "25")
+            #expect(response["more"] as? Bool == (limit.keys < 25 ? true : nil))
+        }
+    }
+
+    @Test func sortedRangeBeyondOnePageFailsInsteadOfBeingCut() throws {
+        var limits = GatewayLimits()
+        (limits.maxRangeLimit, limits.defaultRangeLimit) = (1, 1)
+        try withNode(limits: limits) { node in
+            for key in ["a", "b"] { try node.put(key, "") }
+            #expect(
+                try post(node, "kv/range", #"{"key":"AA==","range_end":"AA==","sort_target":"MOD"}"#)["code"] as? Int
+                    == 8)
+        }
+    }
+
+    /// A node has only four pins.
+    @Test func failedRangeOfSeveralPagesReleasesItsPin() throws {
+        var limits = GatewayLimits()
+        (limits.maxRangeLimit, limits.defaultRangeLimit) = (1, 1)
+        try withNode(limits: limits) { node in
+            for key in ["a", "b"] { try node.put(key, "") }
+            for _ in 0..<6 {
+                #expect(
+                    try post(node, "kv/range", #"{"key":"AA==","range_end":"AA==","revision":1}"#)["code"] as? Int == 11
+                )
+            }
+        }
+    }
+
+    @Test func onlyAWatchThatAsksForProgressGetsIt() throws {
+        try withNode { node in
+            let (silent, chatty) = (try watch(node, ""), try watch(node, #","progress_notify":true"#))
+            let revision = try node.put("b", "")
+            #expect(chatty.lines(2)[1].contains(#""revision":"\#(revision)","raft_term":"#))
+            try node.put("a", "")
+            #expect(silent.lines(2)[1].contains(#""events":"#))
+        }
+    }
+
+    @Test func nestedTransactionsDoNotConflictWhileTheirComparisonsStayTheSame() throws {
+        try withNode { node in
+            let first = try node.put("a", "")
+            let put = #"[{"request_put":{"key":"YQ=="}}]"#
+            let nested = #"{"compare":[{"key":"YQ==","target":"VERSION","result":"GREATER"}],"success":\#(put)}"#
+            let body = #"{"compare":[{"key":"YQ==","target":"CREATE"}],"failure":[{"request_txn":\#(nested)}]}"#
+            let clients = (0..<32).map { _ in node.client() }
+            for client in clients {
+                client.send("POST /v3/kv/txn HTTP/1.1\r\nHost: x\r\nContent-Length: \(body.utf8.count)\r\n\r\n" + body)
+            }
+            for client in clients { #expect(client.response()?.status == 200) }
+            #expect(try node.put("b", "") == first + 33, "each took one entry")
+        }
+    }
+
+    @Test func onlyTheCurrentRevisionCanBeRead() throws {
+        try withNode { node in
+            let revision = try node.put("a", "")
+            for (offset, code) in [(-1, 11), (0, nil), (1_000, 11)] {
+                let response = try post(node, "kv/range", #"{"key":"YQ==","revision":\#(Int(revision) + offset)}"#)
+                #expect(response["code"] as? Int == code)
+            }
+        }
+    }
+
+    @Test func watchFromAFutureRevisionSkipsEarlierChanges() throws {
+        try withNode { node in
+            let first = try node.put("a", "") + 3
+            let watch = try watch(node, #","start_revision":\#(first)"#)
+            #expect(watch.line()?.hasSuffix(#""created":true}}"#) == true)
+            while try node.put("a", "") < first {}
+            #expect(watch.line()?.contains(#""mod_revision":"\#(first)""#) == true)
+        }
+    }
+
+    @Test func messageOfManyPartsIsOneChunk() throws {
+        try withNode { node in
+            let watch = try watch(node, "", protocol: "1.1")
+            _ = watch.lines(3)
+            try node.put("a", String(repeating: "x", count: 500_000))
+            let lines = watch.lines(3)
+            #expect(Int(lines[0].dropLast(), radix: 16) == lines[1].utf8.count + 1)
+            #expect(lines[1].utf8.count > 666_000)
+            #expect(lines[2] == "\r")
+        }
+    }
+
+    /// Patroni can interrupt only a stream whose connection is persistent.
+    @Test func watchDoesNotAnnounceThatItsConnectionWillClose() throws {
+        try withNode { node in
+            let head = requestWatch(node, "", protocol: "1.1").head()
+            #expect(head.contains("transfer-encoding: chunked"))
+            #expect(!head.contains("connection: close"))
+        }
+    }
+
+    @Test func silentWatchIsReleasedWhenItsClientLeaves() throws {
+        try withNode { node in
+            let watch = try watch(node, "")
+            _ = watch.line()
+            watch.client.closeOutput()
+            try node.waitForWatchers(0)
+        }
+    }
+
+    @Test func shutdownEndsAWatchWithAStreamError() throws {
+        try withNode(stopsItself: true) { node in
+            let watch = try watch(node, "")
+            _ = watch.line()
+            node.stop()
+            #expect(watch.line()?.hasPrefix(#"{"error":{"code":14,"grpc_code":14,"http_code":503,"#) == true)
+        }
+    }
+}

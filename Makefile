@@ -4,7 +4,7 @@ export SWIFT ?= swift
 # Package.swift then asks for exactly the tested versions of its dependencies.
 export VIKDB_PINNED = 1
 
-.PHONY: build run test suite lint api-check monitoring-check ui-check dist deb deb-check install-check \
+.PHONY: build run test suite lint api-check etcd-check monitoring-check ui-check dist deb deb-check install-check \
 	compat-check upgrade-check soak coverage sanitize bench docs format clean
 
 build:
@@ -42,6 +42,11 @@ lint:
 api-check: build
 	@scripts/prerequisites.sh api-check
 	@scripts/api-check.sh
+
+# Whether etcd's clients work unchanged. QUICK=1 leaves out Patroni.
+etcd-check: build
+	@scripts/prerequisites.sh $(if $(QUICK),etcd-quick-check,etcd-check)
+	@scripts/etcd-check.sh $(if $(QUICK),--quick)
 
 # Whether the alert rules and the dashboard of deploy/monitoring work, with a live cluster.
 monitoring-check: build
@@ -114,4 +119,4 @@ format:
 # Keeps the data of `make run`; remove ./data by hand.
 clean:
 	rm -rf .build .build-coverage .build-thread .build-address .build-docs .build-api .build-upgrade \
-		.build-python .build-dist dist vikdb vikbench
+		.build-python .build-etcd .build-dist dist vikdb vikbench

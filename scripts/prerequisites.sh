@@ -30,6 +30,15 @@ case $task in
     api-check | monitoring-check)
         python3 -c 'import ensurepip, venv' 2>/dev/null || packages+=(python3-venv)
         ;;&
+    etcd-check)
+        [ -x /usr/bin/patroni ] || packages+=(patroni python3-etcd)
+        [ -x /usr/lib/postgresql/15/bin/postgres ] || packages+=(postgresql-15)
+        command -v pgrep >/dev/null || packages+=(procps)
+        ;&
+    etcd-quick-check)
+        command -v etcd >/dev/null || packages+=(etcd-server)
+        /usr/bin/python3 -c 'import ensurepip, venv' 2>/dev/null || packages+=(python3-venv)
+        ;;
     ui-check)
         command -v chromium >/dev/null && command -v chromedriver >/dev/null || packages+=(chromium chromium-driver)
         ;;

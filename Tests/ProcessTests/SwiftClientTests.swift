@@ -238,8 +238,14 @@ extension ProcessTests {
                 let gone = await #expect(throws: VikError.self) { try await foreign.prefix(1).all() }
                 #expect(gone?.code == .gone)
                 let state = try await foreign.events(initialState: true).prefix(2).all()
-                let version = try #require(try await db.get("a")).version
-                #expect(state == [.reset, .item(VikClient.Entry(key: "a", value: "new", version: version))])
+                #expect(state.first == .reset)
+                guard case .item(let item)? = state.last else {
+                    Issue.record("no item in \(state)")
+                    return
+                }
+                #expect(item.value == "new")
+                #expect(item.version == (try await db.get("a"))?.version)
+                #expect(item.expiresIn != nil)
             }
         }
 

@@ -61,8 +61,8 @@ struct EtcdTransactionPlan {
         if !conditions.isEmpty { otherwise = try branch(request.failure, succeeded: false, [:]) }
     }
 
-    /// Plans a request for the `values` that its dependencies have. If they change in a way that matters, neither branch
-    /// of the request runs, and the outcome is ``/VikWire/Decision/Outcome/otherwise``.
+    /// Plans a request for the `values` that its dependencies have. If they change in a way that matters, neither
+    /// branch of the request runs, and the outcome is ``/VikWire/Decision/Outcome/otherwise``.
     init(_ request: EtcdTransactionRequest, _ values: Values) throws(HTTPFailure) {
         let succeeded = decide(request.comparisons, values)
         then = try branch(succeeded ? request.success : request.failure, succeeded: succeeded, values)

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Checks the routes of etcd's JSON gateway with real clients, against three ./vikdb processes and beside a real etcd.
 #
-#     scripts/etcd-check.sh                 everything, in about ten minutes
+#     scripts/etcd-check.sh                 everything, in about a quarter of an hour
 #     scripts/etcd-check.sh --quick         without Patroni and PostgreSQL, in one
 #     VIK_SEED=7 VIK_REQUESTS=100000 scripts/etcd-check.sh --quick
 set -euo pipefail

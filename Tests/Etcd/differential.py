@@ -96,20 +96,27 @@ class Requests:
         return {"key": self.key(), "target": target, field: operand,
                 **self.fields(result=(80, self.random.choice(results)))}
 
-    def operation(self, depth):
+    def operation(self, depth, may_delete):
         kind = self.random.randrange(10)
         if kind < 2 and depth < 2:
-            return {"request_txn": self.transaction(depth + 1)}
+            return {"request_txn": self.transaction(depth + 1, may_delete)}
         if kind < 5:
             return {"request_range": self.range(in_transaction=True)}
-        if kind < 9:
+        if kind < 9 or (depth > 0 and not may_delete):
             return {self.random.choice(["request_put", "requestPut"]): self.put()}
         return {"request_delete_range": self.delete(in_transaction=True)}
 
-    def transaction(self, depth=0):
+    def branch(self, depth, may_delete):
+        operations = []
+        for _ in range(self.random.randrange(3)):
+            # etcd overlooks a put and a delete of one key, if they are in nested transactions in that order.
+            follows_nested = any("request_txn" in operation for operation in operations)
+            operations.append(self.operation(depth, may_delete and not follows_nested))
+        return operations
+
+    def transaction(self, depth=0, may_delete=True):
         return {"compare": [self.comparison() for _ in range(self.random.randrange(3))],
-                **{name: [self.operation(depth) for _ in range(self.random.randrange(3))]
-                   for name in ("success", "failure")}}
+                **{name: self.branch(depth, may_delete) for name in ("success", "failure")}}
 
     def next(self):
         return self.random.choices([

@@ -157,11 +157,16 @@ class Trial:
         with self.killed_leader():
             time.sleep(TTL + 5)
 
-    def freeze_leader(self, _):
-        node = self.cluster.wait_for_leader()
-        node.process.send_signal(signal.SIGSTOP)
-        time.sleep(TTL + 5)
-        node.process.send_signal(signal.SIGCONT)
+    def freeze_all(self, _):
+        """Patroni watches at one node of its own choice, and must get away from it."""
+        leader = self.cluster.wait_for_leader()
+        for node in sorted(self.cluster.nodes, key=lambda node: node is not leader):
+            node.process.send_signal(signal.SIGSTOP)
+            try:
+                time.sleep(TTL + 5)
+            finally:
+                node.process.send_signal(signal.SIGCONT)
+            wait_until_serving(self.cluster)
 
     def restart_all(self, _):
         for node in self.cluster.nodes * 2:
@@ -189,7 +194,7 @@ class Trial:
         self.step("nothing fails", self.idle, False)
         self.step("switchover", self.switch_over, True)
         self.step("VikDB's leader is killed", self.kill_leader, False)
-        self.step("VikDB's leader is frozen", self.freeze_leader, False)
+        self.step("VikDB's nodes freeze in turn, the leader first", self.freeze_all, False)
         self.step("VikDB's nodes restart in turn", self.restart_all, False)
         self.step("PostgreSQL's primary is killed", self.kill_primary, True)
         self.step("both are killed", self.kill_both, True)

@@ -22,6 +22,8 @@ export async function text(path, { method = 'GET', headers = {}, body, patience 
     try {
         response = await fetch(path, {
             method,
+            // A touch changes a key's TTL but not its ETag, so a revalidated copy could be wrong.
+            cache: 'no-store',
             headers: body === undefined ? headers : { 'Content-Type': 'application/json', ...headers },
             body: body === undefined ? undefined : JSON.stringify(body),
             signal: AbortSignal.timeout(patience),

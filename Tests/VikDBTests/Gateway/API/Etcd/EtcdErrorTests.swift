@@ -32,6 +32,7 @@ import VikWire
         ("kv/put", #"{"key":"YQ==","x":[\#(String(repeating: "0,", count: 50_000))0]}"#, 3),
         ("kv/range", #"{"key":"YQ==","sort_order":3}"#, 3), ("kv/txn", #"{"success":[{}]}"#, 3),
         ("kv/txn", #"{"success":[{"request_put":\#(put)},{"request_delete_range":\#(put)}]}"#, 3),
+        ("kv/txn", #"{"success":[{"request_put":\#(put)},{"request_put":\#(put)}]}"#, 3),
         ("kv/txn", #"{"success":[{"request_range":{"key":"YQ==","revision":1}}]}"#, 11),
         ("kv/txn", #"{"success":[{"request_range":{"key":"YQ==","range_end":"Yg=="}}]}"#, 12),
         ("kv/txn", #"{"compare":[{"key":"YQ==","range_end":"Yg=="}]}"#, 12),

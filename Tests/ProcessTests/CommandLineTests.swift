@@ -44,7 +44,7 @@ extension ProcessTests {
             #expect(try Self.run(node, "get", "a/b c").exit == .code(1))
         }
 
-        @Test func incrementPrintsTheResultOrExitsWith5() throws {
+        @Test func incrementPrintsTheSumAndRejectsNonNumbers() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
             let node = single.process

@@ -119,7 +119,7 @@ import VikWire
         }
     }
 
-    @Test func lowerLevelIsUnimplementedOnceTheNodeKnowsIt() throws {
+    @Test func clusterBelowLevel6ReportsUnimplementedUnlessCatchingUp() throws {
         try withGateway { service, client throws in
             service.status.level = .cleanup
             #expect(try code(of: client.request("POST", "/v3/kv/range", Self.put)) == 12)
@@ -128,7 +128,7 @@ import VikWire
         }
     }
 
-    @Test func routesCanBeTurnedOff() throws {
+    @Test func disabledEtcdRoutesAreNotFound() throws {
         var options = GatewayOptions()
         options.servesEtcdRoutes = false
         try withGateway(options) { _, client in

@@ -49,7 +49,7 @@ import VikWire
         }
     }
 
-    @Test func retryReturnsTheOriginalNumber() throws {
+    @Test func retriedIncrementIsAppliedOnceAndReturnsItsFirstResult() throws {
         try withNode { node in
             let first = try increment(node, "increment=5", headers: ["Idempotency-Key: once"])
             _ = try increment(node, "increment=1")

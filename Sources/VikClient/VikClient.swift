@@ -13,7 +13,7 @@ public struct VikClient: Sendable {
     public struct Configuration: Sendable {
         /// For `https` endpoints. By default the system's CAs are trusted.
         public var tls: TLS?
-        /// Sent as `Authorization: Bearer`, for an authenticating proxy. It goes to the configured endpoints only.
+        /// `NAME.SECRET`, or a proxy's token. It is sent as `Authorization: Bearer`, to the configured endpoints only.
         public var token: String?
         /// How many requests may be in flight; others wait their turn. Watches, locks and held leases have connections
         /// of their own.
@@ -101,15 +101,20 @@ public struct VikClient: Sendable {
         }
         let endpoints = try urls.map { url throws(VikError) in try endpoint(url) }
         var configuration = configuration
-        configuration.token = configuration.token.map(trimmed)
-        if let token = configuration.token, token.isEmpty || !token.utf8.allSatisfy({ 0x21...0x7E ~= $0 }) {
-            throw VikError(.invalidConfiguration, "the token must be printable ASCII without spaces, and not empty")
-        }
+        configuration.token = try configuration.token.map(checked)
         if configuration.tls != nil, let plain = endpoints.first(where: { !$0.isSecure }) {
             throw VikError(.invalidConfiguration, "TLS is configured, but \(plain) would not use it: write https://")
         }
         if configuration.tls == nil, endpoints.contains(where: \.isSecure) { configuration.tls = try TLS() }
         return RouterPool(endpoints, configuration)
+    }
+
+    static func checked(token: String) throws(VikError) -> String {
+        let token = trimmed(token)
+        guard !token.isEmpty, token.utf8.allSatisfy({ 0x21...0x7E ~= $0 }) else {
+            throw VikError(.invalidConfiguration, "the token must be printable ASCII without spaces, and not empty")
+        }
+        return token
     }
 
     private static func endpoint(_ url: String) throws(VikError) -> APITarget {

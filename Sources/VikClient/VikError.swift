@@ -36,6 +36,10 @@ public struct VikError: Error, Hashable, CustomStringConvertible {
         public static let conflict = Code(rawValue: "conflict")
         /// An argument is invalid, such as an empty key.
         public static let badRequest = Code(rawValue: "bad_request")
+        /// The client has no valid token.
+        public static let unauthorized = Code(rawValue: "unauthorized")
+        /// The token lacks a right, or the lease belongs to another token.
+        public static let forbidden = Code(rawValue: "forbidden")
         /// A key, value or transaction exceeds a limit.
         public static let tooLarge = Code(rawValue: "too_large")
         /// The leader's disk is full. Deletes still work.

@@ -16,12 +16,14 @@ package enum EntryKind: UInt8, Sendable {
     case lease = 5
     /// A ``CleanupEntry``.
     case cleanup = 6
+    /// A ``TokenCommand``.
+    case token = 7
 
     /// Whether applying such an entry requires reading the state.
     package var readsState: Bool {
         switch self {
         case .noOp, .command, .configuration: false
-        case .transaction, .clock, .lease, .cleanup: true
+        case .transaction, .clock, .lease, .cleanup, .token: true
         }
     }
 }
@@ -36,6 +38,7 @@ package struct Proposal: Sendable {
     package var mayBeForwarded = false
     /// Whether the gateway sends the write again if its outcome is unknown, because it cannot do harm twice.
     package var mayBeResent = false
+    package var stamp = AuthorizationStamp.none
 
     /// The memory that the proposal holds until its client gets a response.
     package var bytes: Int { payload.readableBytes + (reads?.keyBytes ?? 0) }
@@ -47,6 +50,10 @@ package struct Proposal: Sendable {
 
     package init(_ command: LeaseCommand) {
         self.init(.lease, command.encoded())
+    }
+
+    package init(_ command: TokenCommand) {
+        self.init(.token, command.encoded())
     }
 
     package init(_ entry: ClockEntry) {

@@ -4,38 +4,49 @@ import NIOCore
 package struct ForwardedWrite: Equatable, Sendable {
     /// Chosen by the follower; a process never reuses one.
     package var id: UInt64
-    /// ``EntryKind/command``, ``EntryKind/transaction`` or ``EntryKind/lease``.
+    /// ``EntryKind/command``, ``EntryKind/transaction``, ``EntryKind/lease`` or ``EntryKind/token``.
     package var kind: EntryKind
     package var payload: ByteBuffer
     /// The reads that accompany a transaction.
     package var reads: TransactionReads?
+    package var stamp: AuthorizationStamp
 
-    package init(id: UInt64, kind: EntryKind, payload: ByteBuffer, reads: TransactionReads? = nil) {
+    package init(
+        id: UInt64, kind: EntryKind, payload: ByteBuffer, reads: TransactionReads? = nil,
+        stamp: AuthorizationStamp = .none
+    ) {
+        self.stamp = stamp
         self.id = id
         self.kind = kind
         self.payload = payload
         self.reads = reads
     }
 
-    /// The size of the body without the reads and the payload.
+    /// The size of the body without the stamp, the reads and the payload.
     private static let fixedBytes = 13
     static let bodyBytes = fixedBytes + 1...WireLimits.maxFrameBodyBytes
 
     /// Whether a frame can carry the write.
     package static func canCarry(_ proposal: Proposal) -> Bool {
-        fixedBytes + (proposal.reads?.encodedBytes ?? 0) + proposal.payload.readableBytes <= bodyBytes.upperBound
+        let extra =
+            (proposal.stamp.version == 0 ? 0 : AuthorizationStamp.encodedBytes) + (proposal.reads?.encodedBytes ?? 0)
+        return fixedBytes + extra + proposal.payload.readableBytes <= bodyBytes.upperBound
     }
 
     func writeBody(into buffer: inout ByteBuffer) {
-        buffer.writeMultipleIntegers(id, kind.rawValue, UInt32(reads?.encodedBytes ?? 0))
+        buffer.writeInteger(id)
+        stamp.write(after: kind.rawValue, into: &buffer)
+        buffer.writeInteger(UInt32(reads?.encodedBytes ?? 0))
         reads?.write(into: &buffer)
         buffer.writeImmutableBuffer(payload)
     }
 
     init(from body: inout ByteBuffer) throws(WireError) {
-        guard let (id, rawKind, length) = body.readMultipleIntegers(as: (UInt64, UInt8, UInt32).self),
-            var readBytes = body.readSlice(length: Int(length))
-        else { throw .truncated("forwarded write") }
+        guard let id: UInt64 = body.readInteger() else { throw .truncated("forwarded write") }
+        let (rawKind, stamp) = try AuthorizationStamp.read(from: &body)
+        guard let length: UInt32 = body.readInteger(), var readBytes = body.readSlice(length: Int(length)) else {
+            throw .truncated("forwarded write")
+        }
         let payload = body.readSlice(length: body.readableBytes)!
         // Validate the payload before it reaches a log, as for the entries of an append.
         var reads: TransactionReads?
@@ -49,10 +60,13 @@ package struct ForwardedWrite: Equatable, Sendable {
         case .lease:
             guard length == 0 else { throw .invalid("a lease command must not have reads") }
             _ = try LeaseCommand(from: payload)
+        case .token:
+            guard length == 0 else { throw .invalid("a token command must not have reads") }
+            _ = try TokenCommand(from: payload)
         case .noOp, .configuration, .clock, .cleanup, nil:
             throw .unknown(field: "kind of a forwarded write", value: UInt64(rawKind))
         }
-        self.init(id: id, kind: EntryKind(rawValue: rawKind)!, payload: payload, reads: reads)
+        self.init(id: id, kind: EntryKind(rawValue: rawKind)!, payload: payload, reads: reads, stamp: stamp)
     }
 }
 
@@ -66,6 +80,8 @@ package struct ForwardedReply: Equatable, Sendable {
         case decided(LogIndex, Decision, [ReadAlong])
         /// The lease command was applied at this index.
         case leased(LogIndex, LeaseOutcome)
+        /// The token command was applied at this index.
+        case token(LogIndex, TokenOutcome)
         /// The write was definitely not applied.
         case notApplied(Refusal)
         /// It may still take effect.
@@ -80,6 +96,7 @@ package struct ForwardedReply: Equatable, Sendable {
         case notReady = 4
         case diskFull = 5
         case notEnabled = 6
+        case tokensChanged = 7
     }
 
     package var id: UInt64
@@ -101,6 +118,7 @@ package struct ForwardedReply: Equatable, Sendable {
         case notApplied = 2
         case unknown = 3
         case leased = 4
+        case token = 5
     }
 
     func writeBody(into buffer: inout ByteBuffer) {
@@ -115,6 +133,7 @@ package struct ForwardedReply: Equatable, Sendable {
         case .leased(let index, let outcome):
             buffer.writeMultipleIntegers(Kind.leased.rawValue, index)
             outcome.write(into: &buffer)
+        case .token(let index, let outcome): buffer.writeMultipleIntegers(Kind.token.rawValue, index, outcome.rawValue)
         case .notApplied(let refusal): buffer.writeMultipleIntegers(Kind.notApplied.rawValue, refusal.rawValue)
         case .unknown: buffer.writeMultipleIntegers(Kind.unknown.rawValue, UInt8(0))
         }
@@ -137,6 +156,13 @@ package struct ForwardedReply: Equatable, Sendable {
         case .leased:
             let index = try Self.index(from: &body)
             outcome = .leased(index, try LeaseOutcome(from: &body))
+        case .token:
+            let index = try Self.index(from: &body)
+            guard let raw: UInt8 = body.readInteger() else { throw .truncated("forwarded reply") }
+            guard let known = TokenOutcome(rawValue: raw) else {
+                throw .unknown(field: "outcome of a token command", value: UInt64(raw))
+            }
+            outcome = .token(index, known)
         case .notApplied:
             guard let raw: UInt8 = body.readInteger() else { throw .truncated("forwarded reply") }
             guard let refusal = Refusal(rawValue: raw) else { throw .unknown(field: "refusal", value: UInt64(raw)) }

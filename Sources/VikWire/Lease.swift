@@ -8,7 +8,7 @@ import NIOCore
 ///     1      2    count N (1...1000; 1 for a grant or an end)
 ///     3      8N   TTL in milliseconds for a grant, otherwise lease ids
 ///
-/// A grant or an end may follow an ``IdempotencyKey`` with a fingerprint.
+/// A grant or an end may follow an ``IdempotencyKey`` with a fingerprint, and any command a ``Principal``.
 package enum LeaseCommand: Equatable, Sendable {
     /// The index of the entry is the lease's id, and `milliseconds` its time to live.
     case grant(milliseconds: UInt64)
@@ -34,16 +34,23 @@ package enum LeaseCommand: Equatable, Sendable {
         return buffer
     }
 
+    /// Removes and returns what precedes the command in a lease entry's payload.
+    package static func removePrefixes(
+        from payload: inout ByteBuffer
+    ) throws(WireError) -> (principal: Principal?, key: IdempotencyKey?) {
+        let principal = try Principal.remove(from: &payload)
+        return (principal, IdempotencyKey.hasFingerprint(payload) ? try IdempotencyKey.remove(from: &payload) : nil)
+    }
+
     /// The idempotency key in a lease entry's payload, if it has one.
     package static func idempotencyKey(in payload: ByteBuffer) throws(WireError) -> IdempotencyKey? {
         var payload = payload
-        return IdempotencyKey.hasFingerprint(payload) ? try IdempotencyKey.remove(from: &payload) : nil
+        return try removePrefixes(from: &payload).key
     }
 
     package init(from payload: ByteBuffer) throws(WireError) {
         var body = payload
-        let key = try Self.idempotencyKey(in: payload)
-        body.moveReaderIndex(forwardBy: key?.encodedBytes ?? 0)
+        let key = try Self.removePrefixes(from: &body).key
         guard let (rawKind, count) = body.readMultipleIntegers(as: (UInt8, UInt16).self) else {
             throw .truncated("lease command")
         }
@@ -79,12 +86,15 @@ package enum LeaseOutcome: Equatable, Sendable {
     case renewed(milliseconds: UInt64, gone: [LogIndex])
     /// The lease was ended and this many keys were deleted; nil if there was no such lease.
     case ended(keys: Int?)
+    /// Nothing changed, because this lease belongs to another token.
+    case forbidden(LogIndex)
 
     private enum Kind: UInt8 {
         case granted = 1
         case renewed = 2
         case ended = 3
         case notFound = 4
+        case forbidden = 5
     }
 
     /// Kind (1), a number (8), and the number of leases that are gone (2), with their ids.
@@ -97,6 +107,7 @@ package enum LeaseOutcome: Equatable, Sendable {
             case .renewed(let milliseconds, let gone): (.renewed, milliseconds, gone)
             case .ended(let keys?): (.ended, UInt64(keys), [])
             case .ended(nil): (.notFound, 0, [])
+            case .forbidden(let lease): (.forbidden, lease, [])
             }
         buffer.writeMultipleIntegers(kind.rawValue, number, UInt16(gone.count))
         for lease in gone { buffer.writeInteger(lease) }
@@ -110,8 +121,13 @@ package enum LeaseOutcome: Equatable, Sendable {
             throw .unknown(field: "outcome of a lease command", value: UInt64(rawKind))
         }
         let gone = (0..<count).map { _ in body.readInteger(as: LogIndex.self)! }
-        let mayHaveNumber = kind == .renewed || kind == .ended
-        guard kind == .renewed || gone.isEmpty, mayHaveNumber || number == 0, number <= WireLimits.maxTime else {
+        let numbers: ClosedRange<UInt64> =
+            switch kind {
+            case .granted, .notFound: 0...0
+            case .renewed, .ended: 0...WireLimits.maxTime
+            case .forbidden: 1...WireLimits.maxIndex
+            }
+        guard kind == .renewed || gone.isEmpty, numbers.contains(number) else {
             throw .invalid("an impossible outcome of a lease command")
         }
         self =
@@ -120,6 +136,7 @@ package enum LeaseOutcome: Equatable, Sendable {
             case .renewed: .renewed(milliseconds: number, gone: gone)
             case .ended: .ended(keys: Int(number))
             case .notFound: .ended(keys: nil)
+            case .forbidden: .forbidden(number)
             }
     }
 }
@@ -132,6 +149,7 @@ extension Decision {
         case .granted, .renewed: self.init(.then)
         case .ended(let keys?): self.init(.then, deletions: [Deletion(count: keys, next: nil)])
         case .ended(nil): self.init(.leaseOver)
+        case .forbidden(let lease): self.init(.leaseForbidden, lease: lease)
         }
     }
 
@@ -154,6 +172,8 @@ package struct LeaseState: Equatable, Sendable {
     package var left: UInt64
     /// The keys attached to the lease; nil if they were not requested.
     package var keys: [[UInt8]]?
+    /// The token that granted it, if any.
+    package var owner: TokenID?
 
     package init(id: LogIndex, milliseconds: UInt64, left: UInt64, keys: [[UInt8]]? = nil) {
         self.id = id

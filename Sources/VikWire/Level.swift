@@ -16,6 +16,8 @@ package enum Level: UInt16, Comparable, CaseIterable, CustomStringConvertible, S
     case cleanup = 5
     /// Increments and touches, and a record of each put's metadata for watchers.
     case counters = 6
+    /// Tokens, and leases and idempotency keys that belong to one.
+    case tokens = 7
 
     package static let newest = Level.allCases.last!
 
@@ -43,7 +45,8 @@ extension Proposal {
         switch kind {
         case .noOp, .command, .configuration: .first
         case .transaction: Transaction.level(of: payload)
-        case .lease: hasFingerprint ? .cleanup : .lifetimes
+        case .lease: Principal.precedes(payload) ? .tokens : hasFingerprint ? .cleanup : .lifetimes
+        case .token: .tokens
         case .clock: .lifetimes
         case .cleanup: .cleanup
         }

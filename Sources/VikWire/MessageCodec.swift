@@ -223,6 +223,7 @@ extension AppendRequest {
             case .clock: _ = try ClockEntry(from: entry.payload)
             case .lease: _ = try LeaseCommand(from: entry.payload)
             case .cleanup: _ = try CleanupEntry(from: entry.payload)
+            case .token: _ = try TokenCommand(from: entry.payload)
             }
             (lastIndex, lastTerm) = (entry.index, entry.term)
             entries.append(entry)

@@ -14,13 +14,16 @@ package struct PeerRequest: Equatable, Sendable {
     /// Chosen by the sender; a process never reuses one.
     package var id: UInt64
     package var subject: Subject
+    package var stamp: AuthorizationStamp
 
-    package init(id: UInt64, _ subject: Subject) {
+    package init(id: UInt64, _ subject: Subject, stamp: AuthorizationStamp = .none) {
         self.id = id
         self.subject = subject
+        self.stamp = stamp
     }
 
-    static let bodyBytes = 9...9 + 2 + WireLimits.maxNodeNameBytes + 2 + WireLimits.maxAddressBytes + 1
+    static let bodyBytes =
+        9...9 + AuthorizationStamp.encodedBytes + 2 + WireLimits.maxNodeNameBytes + 2 + WireLimits.maxAddressBytes + 1
 
     private enum Kind: UInt8 {
         case status = 0
@@ -34,31 +37,30 @@ package struct PeerRequest: Equatable, Sendable {
     func writeBody(into buffer: inout ByteBuffer) {
         buffer.writeInteger(id)
         switch subject {
-        case .status: buffer.writeInteger(Kind.status.rawValue)
-        case .metrics: buffer.writeInteger(Kind.metrics.rawValue)
+        case .status: stamp.write(after: Kind.status.rawValue, into: &buffer)
+        case .metrics: stamp.write(after: Kind.metrics.rawValue, into: &buffer)
         case .change(.setMember(let nodeName, let address, let becomesVoter)):
-            buffer.writeInteger(Kind.setMember.rawValue)
+            stamp.write(after: Kind.setMember.rawValue, into: &buffer)
             buffer.writeWireString(nodeName)
             buffer.writeWireString(address)
             buffer.writeInteger(becomesVoter ? UInt8(1) : 0)
         case .change(.promote(let nodeName)):
-            buffer.writeInteger(Kind.promote.rawValue)
+            stamp.write(after: Kind.promote.rawValue, into: &buffer)
             buffer.writeWireString(nodeName)
         case .change(.remove(let nodeName)):
-            buffer.writeInteger(Kind.remove.rawValue)
+            stamp.write(after: Kind.remove.rawValue, into: &buffer)
             buffer.writeWireString(nodeName)
         case .change(.transferLeadership(let nodeName)):
-            buffer.writeInteger(Kind.transferLeadership.rawValue)
+            stamp.write(after: Kind.transferLeadership.rawValue, into: &buffer)
             buffer.writeWireString(nodeName ?? "")
         case .change(.mergeTables): preconditionFailure("merge requests are never forwarded")
         }
     }
 
     init(from body: inout ByteBuffer) throws(WireError) {
-        guard let (id, rawKind) = body.readMultipleIntegers(as: (UInt64, UInt8).self) else {
-            throw .truncated("peer request")
-        }
-        self.id = id
+        guard let id: UInt64 = body.readInteger() else { throw .truncated("peer request") }
+        let (rawKind, stamp) = try AuthorizationStamp.read(from: &body)
+        (self.id, self.stamp) = (id, stamp)
         switch Kind(rawValue: rawKind) {
         case .status: subject = .status
         case .metrics: subject = .metrics

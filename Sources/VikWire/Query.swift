@@ -17,6 +17,8 @@ package enum Query: Equatable, Sendable {
     case lease(LogIndex)
     /// A page of leases, starting at this id.
     case leases(from: LogIndex, limit: Int)
+    /// A page of tokens, starting at this name.
+    case tokens(from: String, limit: Int)
 }
 
 /// The state from which the pages of a range are read.
@@ -82,6 +84,7 @@ package enum QueryResult: Equatable, Sendable {
     case lease(LeaseState?)
     /// With the id at which the next page begins, if there is one.
     case leases([LeaseState], next: LogIndex?)
+    case tokens([Token], next: String?)
 }
 
 package struct StoredValue: Equatable, Sendable {
@@ -156,4 +159,6 @@ package enum CommandResult: Equatable, Sendable {
     indirect case decided(Decision, [ReadAlong])
     /// The result of a ``LeaseCommand``.
     case leased(LeaseOutcome)
+    /// The result of a ``TokenCommand``.
+    case token(TokenOutcome)
 }

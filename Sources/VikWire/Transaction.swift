@@ -12,6 +12,7 @@ package struct Transaction: Equatable, Sendable {
     package var isBlind = false
     /// If set, the cluster executes the transaction only once, however often it appears in the log.
     package var idempotencyKey: IdempotencyKey?
+    package var principal: Principal?
 
     package init(conditions: [Condition] = [], then: [Operation], otherwise: [Operation] = []) {
         self.conditions = conditions
@@ -129,6 +130,8 @@ package struct Decision: Equatable, Sendable {
         case keyMissing = 11
         case keyLeased = 12
         case versionDiffers = 13
+        /// Nothing changed, because a lease belongs to another token.
+        case leaseForbidden = 14
 
         /// Whether neither branch took effect.
         package var isRejection: Bool { self != .then && self != .otherwise }
@@ -153,7 +156,7 @@ package struct Decision: Equatable, Sendable {
     /// The result of each ``Transaction/Operation/increment(key:by:milliseconds:)`` that took effect, in order.
     package var numbers: [Int64] = []
 
-    /// Whether only builds that support ``Level/counters`` can read it.
+    /// Whether builds below ``Level/counters`` cannot read it.
     package var needsCounters: Bool { !numbers.isEmpty || outcome.rawValue >= Outcome.notANumber.rawValue }
 
     package struct Deletion: Equatable, Sendable {

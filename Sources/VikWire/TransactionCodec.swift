@@ -26,6 +26,7 @@ extension Transaction {
 
     /// The lowest level at which the log may contain this payload.
     package static func level(of payload: ByteBuffer) -> Level {
+        if Principal.precedes(payload) { return .tokens }
         let start = payload.readerIndex + IdempotencyKey.encodedBytes(in: payload)
         if payload.getInteger(at: start) == layoutWithCounters { return .counters }
         return switch payload.getInteger(at: payload.readerIndex) as UInt8? {
@@ -68,6 +69,11 @@ extension Transaction {
 
     /// - Parameter room: extra capacity to reserve after the payload, in bytes.
     package func encoded(room: Int = 0) -> ByteBuffer {
+        if let principal {
+            var transaction = self
+            transaction.principal = nil
+            return principal.marking(transaction.encoded(room: room))
+        }
         if let idempotencyKey {
             var transaction = self
             transaction.idempotencyKey = nil
@@ -91,7 +97,7 @@ extension Transaction {
 
     /// The length of the payload. A proposal must not exceed ``WireLimits/maxEntryPayloadBytes``.
     package var encodedBytes: Int {
-        (idempotencyKey?.encodedBytes ?? 0) + Self.headerBytes
+        (principal == nil ? 0 : Principal.encodedBytes) + (idempotencyKey?.encodedBytes ?? 0) + Self.headerBytes
             + conditions.reduce(0) { $0 + Self.conditionHeaderBytes + $1.key.count + $1.test.operandBytes }
             + (then + otherwise).reduce(0) { $0 + Command.operationHeaderBytes + $1.dataBytes }
     }
@@ -109,6 +115,7 @@ extension Transaction {
 
     private init(from payload: ByteBuffer, keepingBytes: Bool) throws(WireError) {
         var payload = payload
+        principal = try Principal.remove(from: &payload)
         idempotencyKey = try IdempotencyKey.remove(from: &payload)
         var body = PayloadReader(rest: payload, keepsBytes: keepingBytes)
         guard

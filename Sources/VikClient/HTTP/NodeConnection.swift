@@ -36,7 +36,7 @@ package struct WaitLimit: Sendable {
 struct Dialer: Sendable {
     let group: any EventLoopGroup
     let trust: APITrust?
-    let token: String?
+    let token: SharedToken?
     let resolver: HostResolver
     let logger: Logger?
 }
@@ -50,7 +50,7 @@ package final class NodeConnection: Sendable {
     static let maxBodyBytes = 64 << 20
 
     let target: APITarget
-    private let token: String?
+    private let token: SharedToken?
     private let channel: any Channel
     private let inbox: Inbox
 
@@ -119,7 +119,7 @@ package final class NodeConnection: Sendable {
         var head = HTTPRequestHead(
             version: .http1_1, method: HTTPMethod(rawValue: request.method.rawValue), uri: request.path)
         head.headers.add(name: "Host", value: target.address)
-        if let token { head.headers.add(name: "Authorization", value: "Bearer \(token)") }
+        if let token { head.headers.add(name: "Authorization", value: "Bearer \(token.value)") }
         for (name, value) in request.fields { head.headers.add(name: name, value: value) }
         if let body = request.body {
             head.headers.add(name: "Content-Type", value: "application/json")

@@ -50,7 +50,7 @@ extension APIResponse {
     /// a proxy, or a node with lower limits, can reject a write that another node has applied.
     func settlesEarlierAttempts(of request: APIRequest) -> Bool {
         guard let refusal else { return status == 200 }
-        guard request.isRoutedByClient else { return status < 500 }
+        guard request.isRoutedByClient else { return status < 500 && status != 401 && status != 403 }
         let verdicts = ["precondition_failed", "lease_not_found", "key_not_found", "conflict"]
         return refusal.replayed == true || verdicts.contains(refusal.code)
     }

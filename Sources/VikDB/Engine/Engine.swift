@@ -68,6 +68,7 @@ package final class Engine: Sendable {
     let writer: Mutex<Writer>
     let maintenance: Mutex<TableMaintenance>
     let published: Mutex<Published>
+    package let tokens = TokenRegistry()
     let applied: Atomic<LogIndex>
     private let appliedBytes = Atomic<UInt64>(0)
     private let endedKeys = Atomic<UInt64>(0)
@@ -93,6 +94,7 @@ package final class Engine: Sendable {
         options.check()
         let engine = Engine(
             try TableMaintenance(directory: directory, fileSystem: fileSystem, options: options), options)
+        engine.tokens.replace(with: try engine.view().tokenTable())
         engine.writer.withLock { engine.readRecords(&$0) }
         return engine
     }

@@ -35,6 +35,9 @@ package struct EngineView: Sendable {
         case .leases(let first, let limit):
             let (leases, next) = try leases(from: first, limit: limit)
             return .leases(leases, next: next)
+        case .tokens(let first, let limit):
+            let (tokens, next) = try tokens(from: first, limit: limit)
+            return .tokens(tokens, next: next)
         }
     }
 

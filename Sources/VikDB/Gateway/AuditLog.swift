@@ -102,12 +102,16 @@ struct AuditRecord {
         case range(KeyRange)
         case member(String, address: String? = nil)
         case leases([LogIndex])
+        /// A change of a token or the mode, in words.
+        case change(String)
 
         /// The maximum number of a batch's keys listed on one line.
         private static let maxKeys = 16
     }
 
     var client: Client
+    /// The name of the request's token.
+    var token: String?
     /// Nil, like `path`, if the connection was refused before a request arrived.
     var method: RequestMethod?
     /// The route as written in docs/http-api.md.
@@ -117,6 +121,8 @@ struct AuditRecord {
     var status: HTTPStatus?
     /// Why the request failed.
     var reason: String?
+    /// How many denied requests have no line, since the previous one that has.
+    var omitted = 0
 
     /// The record as JSON, with control characters escaped, so that it is one line.
     func line(at time: String) -> String {
@@ -124,6 +130,7 @@ struct AuditRecord {
         line.writeField("client", client.address)
         line.writeField("certificate", client.certificate)
         line.writeField("fingerprint", client.fingerprint)
+        line.writeField("token", token)
         line.writeField("method", method?.rawValue)
         line.writeField("route", path)
         switch subject {
@@ -147,10 +154,12 @@ struct AuditRecord {
             line.writeField("address", address)
         case .leases(let leases):
             line.writeString(",\"leases\":[" + leases.map(String.init).joined(separator: ",") + "]")
+        case .change(let change): line.writeField("change", change)
         case nil: break
         }
         if let status { line.writeString(",\"status\":\(status.rawValue)") }
         line.writeField("reason", reason)
+        if omitted > 0 { line.writeString(",\"omitted\":\(omitted)") }
         line.writeString("}")
         return String(buffer: line)
     }

@@ -24,6 +24,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     private struct Sinks {
         let writes: ReplySink<WriteOutcome>
         let reads: ReplySink<ReadOutcome>
+        let catchUps: ReplySink<ReadOutcome>
         let changes: ReplySink<AdminOutcome>
         let reports: ReplySink<ReportOutcome>
         let backups: ReplySink<BackupOutcome>
@@ -34,6 +35,8 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     let options: GatewayOptions
     let redirect: LeaderRedirect
     let auditLog: AuditLog?
+    let authenticator: Authenticator
+    let accessLog: AccessLog
 
     /// In ticks, the unit of all deadlines: one sweep over the connections replaces a timer for each request.
     private(set) var now: UInt64 = 1
@@ -86,13 +89,15 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
 
     package init(
         eventLoop: any EventLoop, service: any KeyValueService, options: GatewayOptions, redirect: LeaderRedirect,
-        budget: ConnectionBudget, auditLog: AuditLog?, logger: Logger
+        budget: ConnectionBudget, auditLog: AuditLog?, rootToken: Rotating<Token?>? = nil, logger: Logger
     ) {
         self.eventLoop = eventLoop
         self.service = service
         self.options = options
         self.redirect = redirect
         self.auditLog = auditLog
+        authenticator = Authenticator(tokens: service.tokens, root: rootToken)
+        accessLog = AccessLog(service: service, isSecure: redirect.ownAddress?.isSecure == true, logger: logger)
         self.budget = budget
         self.logger = logger
         slowRequests = options.slowNanoseconds.map { SlowRequests(limit: $0, logger: logger) }
@@ -142,7 +147,8 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
             writes: sink { [self] reply in
                 connection(awaiting: reply.token)?.complete(reply)
                 return if case .written = reply.outcome { true } else { false }
-            }, reads: sink { $0.complete($1) }, changes: sink { $0.complete($1) }, reports: sink { $0.complete($1) },
+            }, reads: sink { $0.complete($1) }, catchUps: sink { $0.complete(catchingUp: $1) },
+            changes: sink { $0.complete($1) }, reports: sink { $0.complete($1) },
             backups: sink { [self] reply in
                 if let connection = connection(awaiting: reply.token) {
                     connection.complete(reply.outcome)
@@ -281,10 +287,15 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
             service.read(query, options, for: Caller(sinks.reads, token: nextToken(slot: slot)))
         case .query(let query, let options, isLarge: true, _):
             sendInTurn(sinks.reads, slot: slot) { [service] in service.read(query, options, for: $0) }
-        case .administer(let request, let forwards, _):
-            service.administer(request, forwards: forwards, for: Caller(sinks.changes, token: nextToken(slot: slot)))
+        case .administer(let request, let forwards, let stamp, _):
+            service.administer(
+                request, forwards: forwards, stamp: stamp, for: Caller(sinks.changes, token: nextToken(slot: slot)))
         case .report(let subject, let nodeName, _):
             service.report(subject, of: nodeName, for: Caller(sinks.reports, token: nextToken(slot: slot)))
+        case .catchUp(let bytes):
+            guard bytes < GatewayOptions.countedBodyBytes || collect(bytes, slot: slot) else { throw .tooManyBodies }
+            service.read(
+                TypedQuery.nothing.query, .linearizable, for: Caller(sinks.catchUps, token: nextToken(slot: slot)))
         case .backUp(let options, _): backUp(.begin(options), slot: slot)
         case .watch(let request, _, _):
             guard let connection = slots[slot].connection else { return }

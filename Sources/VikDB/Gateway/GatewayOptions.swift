@@ -144,6 +144,8 @@ package struct GatewayLimits: Sendable, Equatable {
     static let touches = Limit(Transaction.maxTouches, "fixed")
     /// The body limit for membership changes, in bytes; far more than a name and an address need.
     static let adminBody = Limit(8_192, "fixed")
+    /// The body limit for a token's rights, in bytes: enough for its prefixes, fully percent-encoded.
+    static let tokenBody = Limit(32 << 10, "fixed")
     /// The body limit for lease requests, in bytes, and the number of leases that one request may renew.
     static let leaseBody = Limit(64 << 10, "fixed")
     static let renewals = Limit(WireLimits.maxOperationsPerCommand, "fixed")

@@ -26,12 +26,14 @@ package final class GatewayServer: Sendable {
     private let budget: ConnectionBudget
     private let isSecure: Bool
     private let auditLog: AuditLog?
+    private let rootToken: Rotating<Token?>?
     private let logger: Logger
     private let table: LoopTable
 
     private init(
         listener: Listener, boundAddress: SocketAddress?, group: any EventLoopGroup, options: GatewayOptions,
-        budget: ConnectionBudget, isSecure: Bool, auditLog: AuditLog?, logger: Logger, table: LoopTable
+        budget: ConnectionBudget, isSecure: Bool, auditLog: AuditLog?, rootToken: Rotating<Token?>?, logger: Logger,
+        table: LoopTable
     ) {
         self.listener = listener
         self.boundAddress = boundAddress
@@ -40,6 +42,7 @@ package final class GatewayServer: Sendable {
         self.budget = budget
         self.isSecure = isSecure
         self.auditLog = auditLog
+        self.rootToken = rootToken
         self.logger = logger
         self.table = table
     }
@@ -54,7 +57,8 @@ package final class GatewayServer: Sendable {
     /// - Throws: ``GatewayError`` if the address cannot be bound.
     package static func bind(
         host: String?, port: Int, options: GatewayOptions, budget: ConnectionBudget,
-        credentials: Rotating<APICredentials>? = nil, auditLog: AuditLog? = nil, group: any EventLoopGroup,
+        credentials: Rotating<APICredentials>? = nil, auditLog: AuditLog? = nil, rootToken: Rotating<Token?>? = nil,
+        group: any EventLoopGroup,
         logger: Logger
     ) async throws(GatewayError) -> GatewayServer {
         let table = LoopTable()
@@ -67,7 +71,8 @@ package final class GatewayServer: Sendable {
             let channel = try await listener.start().get()
             return GatewayServer(
                 listener: listener, boundAddress: channel.localAddress, group: group, options: options,
-                budget: budget, isSecure: credentials != nil, auditLog: auditLog, logger: logger, table: table)
+                budget: budget, isSecure: credentials != nil, auditLog: auditLog, rootToken: rootToken, logger: logger,
+                table: table)
         } catch let error as SocketAddressError.UnknownHost {
             throw GatewayError(description: "its name cannot be looked up: \(error.errorDescription)")
         } catch {
@@ -124,7 +129,7 @@ package final class GatewayServer: Sendable {
             loops[ObjectIdentifier(eventLoop)] = GatewayLoop(
                 eventLoop: eventLoop, service: service, options: options,
                 redirect: LeaderRedirect(ownAddress: address.map { APIAddress($0, isSecure: isSecure) }),
-                budget: budget, auditLog: auditLog, logger: logger)
+                budget: budget, auditLog: auditLog, rootToken: rootToken, logger: logger)
         }
         let before = table.loops.withLock { table in
             defer { table = loops }

@@ -121,6 +121,11 @@ package struct FileDump {
         case .firstRun(let key): "idempotency key \(quoted(key))"
         case .idempotencyKey(let entry): "idempotency key of entry \(entry)"
         case .idempotencyMemory: "the idempotency keys"
+        case .ownedFirstRun(let token, let key): "idempotency key \(quoted(key)) of token \(token)"
+        case .ownedIdempotencyKey(let token, let entry): "idempotency key of token \(token) and entry \(entry)"
+        case .idempotencyShare(let token): "the idempotency keys of token \(token)"
+        case .token(let name): "token \(name)"
+        case .tokenPolicy: "the token mode"
         }
     }
 

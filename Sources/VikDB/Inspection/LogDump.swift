@@ -101,11 +101,17 @@ extension FileDump {
                 case .renew(let leases): out(start + "renew leases \(leases.map(String.init).joined(separator: ", "))")
                 case .end(let lease): out(start + "end lease \(lease)")
                 }
-                if let key = try LeaseCommand.idempotencyKey(in: entry.payload) {
-                    out("    once, idempotency key \(quoted(key.bytes))")
-                }
+                var payload = entry.payload
+                let (principal, key) = try LeaseCommand.removePrefixes(from: &payload)
+                show(principal, key)
             } catch {
                 out(start + "unreadable lease command: \(error)")
+            }
+        case .token:
+            do throws(WireError) {
+                out(start + "\(try TokenCommand(from: entry.payload))")
+            } catch {
+                out(start + "unreadable token command: \(error)")
             }
         case .cleanup:
             do throws(WireError) {
@@ -118,8 +124,13 @@ extension FileDump {
         }
     }
 
+    private func show(_ principal: Principal?, _ key: IdempotencyKey?) {
+        if let principal { out("    by token \(principal.token)") }
+        if let key { out("    once, idempotency key \(quoted(key.bytes))") }
+    }
+
     private func show(_ transaction: Transaction) {
-        if let key = transaction.idempotencyKey { out("    once, idempotency key \(quoted(key.bytes))") }
+        show(transaction.principal, transaction.idempotencyKey)
         for condition in transaction.conditions {
             let test =
                 switch condition.test {

@@ -115,14 +115,26 @@ extension FileDump {
         switch ClusterRecord(key: InternalKey.userKey(key)) {
         case .clock: ClusterClock(value).map { "put \($0.time) ms" }
         case .lease:
-            LeaseRecord(value).map { "put \($0.milliseconds) ms to live, ends at \($0.deadline) ms" }
-        case .firstRun: IdempotencyRecord(value).map { "put entry \($0.index)" }
-        case .idempotencyKey: RememberedKey(value).map { "put \(quoted($0.key)), at \($0.time) ms" }
+            LeaseRecord(value).map {
+                "put \($0.milliseconds) ms to live, ends at \($0.deadline) ms" + Self.text(ofOwner: $0.owner)
+            }
+        case .firstRun, .ownedFirstRun: IdempotencyRecord(value).map { "put entry \($0.index)" }
+        case .idempotencyKey:
+            RememberedKey(value).map { "put \(quoted($0.key)), at \($0.time) ms" + Self.text(ofOwner: $0.owner) }
         case .idempotencyMemory:
             IdempotencyMemory(value).map { "put \($0.count) keys, none up to entry \($0.forgotten)" }
-        case .configuration, .leasedKey, .deadline, nil: nil
+        case .idempotencyShare:
+            IdempotencyShare(value).map { "put \($0.count) keys, none up to entry \($0.forgotten)" }
+        case .token(let name):
+            Token(name: name, value).map {
+                "put id \($0.id), \(count($0.secrets.count, "secret")), allows \($0.rights)"
+            }
+        case .tokenPolicy: TokenPolicy(value).map { "put \($0.mode.name)" }
+        case .configuration, .leasedKey, .deadline, .ownedIdempotencyKey, nil: nil
         }
     }
+
+    private static func text(ofOwner owner: TokenID?) -> String { owner.map { ", of token \($0)" } ?? "" }
 
     private func text(of effects: TransactionEffects) -> String {
         let side = effects.outcome.isRejection ? "refused" : effects.outcome == .then ? "then" : "else"

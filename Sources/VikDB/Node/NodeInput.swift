@@ -51,7 +51,7 @@ package enum NodeInput: Sendable {
     /// The snapshot lane produced the last part of a backup.
     case backupEnded(BackupPart, index: LogIndex, Caller<BackupOutcome>)
     /// An operator's request. `forwards` is whether this node may forward it to the leader.
-    case administer(AdminRequest, forwards: Bool, Caller<AdminOutcome>)
+    case administer(AdminRequest, forwards: Bool, stamp: AuthorizationStamp = .none, Caller<AdminOutcome>)
     /// A client's request for the status or metrics of the member with this name.
     case report(PeerRequest.Subject, of: String, Caller<ReportOutcome>)
     /// The outcomes of writes that another member forwarded to this node.

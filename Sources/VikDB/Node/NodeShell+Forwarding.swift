@@ -38,7 +38,8 @@ extension NodeShell {
         if let wanted = reads?.maxBytes { reads?.maxBytes = min(wanted, forwarded.readAlongBytes) }
         let deadline = now + UInt64(options.requestWaitTicks)
         let id = forwarded.add(proposal, to: leader, deadline: deadline, caller)
-        let write = ForwardedWrite(id: id, kind: proposal.kind, payload: proposal.payload, reads: reads)
+        let write = ForwardedWrite(
+            id: id, kind: proposal.kind, payload: proposal.payload, reads: reads, stamp: proposal.stamp)
         peers.send(.forwardedWrite(write), to: leader)
     }
 
@@ -49,6 +50,7 @@ extension NodeShell {
             case .decided(let index, let decision, let reads):
                 .written(version: index, result: .decided(decision, reads))
             case .leased(let index, let outcome): .written(version: index, result: .leased(outcome))
+            case .token(let index, let outcome): .written(version: index, result: .token(outcome))
             case .notApplied(let refusal): .notApplied(self.refusal(refusal))
             case .unknown: .unknown(.leadershipLost)
             }
@@ -65,6 +67,7 @@ extension NodeShell {
         case .notReady: .notReady("the leader is not accepting writes")
         case .diskFull: .diskFull
         case .notEnabled: .notEnabled
+        case .tokensChanged: .tokensChanged
         }
     }
 
@@ -76,7 +79,7 @@ extension NodeShell {
             return replies.append(.notApplied(.notLeader(leader: nil)), to: caller)
         }
         var proposal = Proposal(write.kind, write.payload)
-        proposal.reads = write.reads
+        (proposal.reads, proposal.stamp) = (write.reads, write.stamp)
         admitWrite(proposal, caller)
     }
 
@@ -88,6 +91,7 @@ extension NodeShell {
                 case .written(let index, .decided(let decision, let reads)):
                     .decided(index, decision.withoutKeys, reads)
                 case .written(let index, .leased(let outcome)): .leased(index, outcome)
+                case .written(let index, .token(let outcome)): .token(index, outcome)
                 case .notApplied(let refusal): .notApplied(ForwardedReply.Refusal(refusal))
                 case .unknown: .unknown
                 }
@@ -106,6 +110,7 @@ extension ForwardedReply.Refusal {
             case .noQuorum: .noQuorum
             case .diskFull: .diskFull
             case .notEnabled: .notEnabled
+            case .tokensChanged: .tokensChanged
             case .notReady, .failed, .behind, .gone, .tooManyPins, .backupUnderWay: .notReady
             }
     }

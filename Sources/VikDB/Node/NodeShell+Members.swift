@@ -5,7 +5,9 @@ extension NodeShell {
     // MARK: Operators' requests
 
     /// - Parameter forwards: whether the request may be forwarded if another node is the leader.
-    func administer(_ request: AdminRequest, forwards: Bool, _ caller: Caller<AdminOutcome>) {
+    func administer(
+        _ request: AdminRequest, forwards: Bool, _ stamp: AuthorizationStamp, _ caller: Caller<AdminOutcome>
+    ) {
         func refuse(_ refusal: AdminRefusal) {
             replies.append(.notChanged(refusal), to: caller)
         }
@@ -23,8 +25,11 @@ extension NodeShell {
         }
         guard identity.isReplicated else { return refuse(.impossible("a standalone node has no other members")) }
         guard core.isLeader, let current = core.configuration else {
-            if forwards, forward(request, caller) { return }
+            if forwards, forward(request, stamp, caller) { return }
             return refuse(.notLeader(leader: leaderHello?.apiAddress))
+        }
+        guard barrier.isOpen(&core, applied: applied), lanes.engine.tokens.honors(stamp) else {
+            return refuse(.busy("the tokens may have changed since this request was checked; try again"))
         }
         do throws(AdminRefusal) {
             switch request {

@@ -19,7 +19,7 @@ extension NodeShell {
     /// Forwards a change to the leader.
     ///
     /// - Returns: whether there is a leader that can accept it.
-    func forward(_ change: AdminRequest, _ caller: Caller<AdminOutcome>) -> Bool {
+    func forward(_ change: AdminRequest, _ stamp: AuthorizationStamp, _ caller: Caller<AdminOutcome>) -> Bool {
         guard let leader = core.leader, leader != identity.member.id, openLinks.contains(leader),
             members.understands(.questions, leader)
         else { return false }
@@ -27,7 +27,9 @@ extension NodeShell {
             replies.append(.notChanged(obstacle), to: caller)
         } else {
             let deadline = now + UInt64(options.requestWaitTicks)
-            peers.send(.peerRequest(peerRequests.add(change, to: leader, deadline: deadline, caller)), to: leader)
+            var request = peerRequests.add(change, to: leader, deadline: deadline, caller)
+            request.stamp = stamp
+            peers.send(.peerRequest(request), to: leader)
         }
         return true
     }
@@ -50,9 +52,12 @@ extension NodeShell {
     /// Only changes arrive here. ``NodeLoop`` serves reports, which do not need the shell.
     func receive(_ request: PeerRequest, from member: MemberID) {
         guard case .change(let change) = request.subject else { return }
-        events.receivedForwarded(change, from: member)
+        let token = request.stamp.token
+        events.receivedForwarded(
+            change, from: member,
+            token: token == Token.rootID ? "(its root token)" : lanes.engine.tokens.name(of: token))
         let sink = ReplySink<AdminOutcome> { [lanes] in lanes.post(.forwardedChangesEnded(member, $0)) }
-        administer(change, forwards: false, Caller(sink, token: request.id))
+        administer(change, forwards: false, request.stamp, Caller(sink, token: request.id))
     }
 
     func reply(_ replies: [Reply<AdminOutcome>], toForwardedBy member: MemberID) {

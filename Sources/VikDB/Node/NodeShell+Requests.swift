@@ -44,10 +44,7 @@ extension NodeShell {
     func propose() {
         guard writes.queue.hasAdmitted else { return }
         if core.isLeader, !core.isTransferringLeadership {
-            // Since these writes were admitted, the entry that raised the level may have been lost in a leader change.
-            if writes.queue.neededLevel > level { writes.queue.lower(to: level, &replies) }
-            if writes.queue.neededLevel >= .lifetimes { proposeClockEntry() }
-            writes.queue.propose(to: &core, deadline: now + UInt64(options.requestWaitTicks), &replies)
+            proposeAsLeader()
         } else if !core.isLeader, let leader = leaderHello {
             for write in writes.queue.takeAdmitted() {
                 if let leader = self.leader(for: write.proposal) {
@@ -61,6 +58,25 @@ extension NodeShell {
             }
         } else {
             writes.queue.refuseAdmitted(.noQuorum, expiredAt: phase == .running ? now : nil, &replies)
+        }
+    }
+
+    private func proposeAsLeader() {
+        guard barrier.isOpen(&core, applied: applied) else {
+            // These writes would have waited for the same entries after being proposed, so they get more time.
+            let expiry = now - min(now, UInt64(options.requestWaitTicks / 2))
+            return writes.queue.refuseAdmitted(
+                .notReady("earlier entries are not applied yet"), expiredAt: expiry, &replies)
+        }
+        // Since these writes were admitted, the entry that raised the level may have been lost in a leader change.
+        if writes.queue.neededLevel > level { writes.queue.lower(to: level, &replies) }
+        let tokens = lanes.engine.tokens
+        if tokens.version > 0 { writes.queue.rejectOutdated(unless: tokens.honors, &replies) }
+        guard writes.queue.hasAdmitted else { return }
+        if writes.queue.neededLevel >= .lifetimes { proposeClockEntry() }
+        let deadline = now + UInt64(options.requestWaitTicks)
+        if let revocation = writes.queue.propose(to: &core, deadline: deadline, &replies) {
+            barrier.close(until: revocation)
         }
     }
 
@@ -134,7 +150,7 @@ extension NodeShell {
         case .read(_, _, let caller), .stateHashed(_, _, let caller): replies.append(.notServed(refusal), to: caller)
         case .backUp(_, let caller), .backupEnded(_, index: _, let caller):
             replies.append(.notServed(refusal), to: caller)
-        case .administer(_, _, let caller): replies.append(.notChanged(adminRefusal), to: caller)
+        case .administer(_, _, _, let caller): replies.append(.notChanged(adminRefusal), to: caller)
         case .report(_, _, let caller): replies.append(.noReport(adminRefusal), to: caller)
         default: break
         }

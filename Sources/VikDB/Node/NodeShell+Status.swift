@@ -58,6 +58,11 @@ extension NodeShell {
         status.metrics.waitingReads = reads.queue.count
         status.metrics.unappliedEntries = core.commit - min(core.commit, applied)
         status.metrics.logWrittenBytes = lanes.log.writtenBytes
+        if lanes.engine.tokens.version > 0 {
+            (status.metrics.tokens, status.metrics.tokenMode) = (
+                lanes.engine.tokens.count, lanes.engine.tokens.policy.mode
+            )
+        }
         status.metrics.freeBytes = disk.freeBytes
         status.board.publish(status.metrics)
     }

@@ -28,6 +28,7 @@ package final class NodeShell {
 
     // Requests.
     var writes: WriteAdmission
+    var barrier = RevocationBarrier()
     var applier: Applier
     var reads: ReadService
     var backups: BackupService
@@ -140,7 +141,8 @@ package final class NodeShell {
         case .backupEnded(let part, let index, let caller):
             backups.end(part.id)
             replies.append(.part(part, index: index), to: caller)
-        case .administer(let request, let forwards, let caller): administer(request, forwards: forwards, caller)
+        case .administer(let request, let forwards, let stamp, let caller):
+            administer(request, forwards: forwards, stamp, caller)
         case .report(let subject, let nodeName, let caller): requestReport(subject, of: nodeName, caller)
 
         case .message(let message, let member, let store): receive(message, from: member, store: store)

@@ -71,6 +71,7 @@ package struct BackupReader: ~Copyable {
 
     /// The number of user keys read so far.
     package private(set) var keyCount: UInt64 = 0
+    package var tokenCount: Int { records.tokenCount }
     /// The number of bytes read from the file so far.
     package var bytesRead: UInt64 { offset }
 

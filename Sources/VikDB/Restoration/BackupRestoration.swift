@@ -20,6 +20,7 @@ package struct BackupRestoration {
     /// What was restored.
     package struct Outcome: Equatable, Sendable {
         package var keys: UInt64
+        package var tokens = 0
         /// The cluster's id, and the index that its log follows.
         package var clusterID: ClusterID
         package var index: LogIndex
@@ -83,7 +84,7 @@ package struct BackupRestoration {
                 try fill(store, configuration, after: index, pass: number + 1, opening: open)
             }
             for store in stores { try store.finish() }
-            return Outcome(keys: backup.keyCount, clusterID: clusterID, index: index)
+            return Outcome(keys: backup.keyCount, tokens: backup.tokenCount, clusterID: clusterID, index: index)
         } catch {
             throw .storage(error)
         }

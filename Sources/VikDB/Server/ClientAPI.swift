@@ -31,10 +31,9 @@ package struct ClientAPI: Sendable {
         adminOptions.adminAccess = .everyone
         let budget = ConnectionBudget(maxConnections: options.maxConnections)
         do throws(StartError) {
-            let credentials = settings.apiCredentials
-            let server = try bind(settings.apiListen, "-addr", options, budget, credentials, auditLog, group, logger)
+            let server = try bind(settings.apiListen, "-addr", options, budget, settings, auditLog, group, logger)
             let admin = try bind(
-                settings.adminListen, "-admin-addr", adminOptions, budget, credentials, auditLog, group, logger)
+                settings.adminListen, "-admin-addr", adminOptions, budget, settings, auditLog, group, logger)
             return ClientAPI(
                 port: server?.port, auditLog: auditLog, group: group, servers: [server, admin].compactMap(\.self))
         } catch {
@@ -54,7 +53,7 @@ package struct ClientAPI: Sendable {
 
     private static func bind(
         _ listen: HostPort?, _ flag: String, _ options: GatewayOptions, _ budget: ConnectionBudget,
-        _ credentials: Rotating<APICredentials>?, _ auditLog: AuditLog?, _ group: MultiThreadedEventLoopGroup,
+        _ settings: NodeSettings, _ auditLog: AuditLog?, _ group: MultiThreadedEventLoopGroup,
         _ logger: Logger
     ) throws(StartError) -> GatewayServer? {
         guard let listen else { return nil }
@@ -62,8 +61,9 @@ package struct ClientAPI: Sendable {
             let host = listen.host.isEmpty ? nil : listen.host
             return try group.next().makeFutureWithTask {
                 try await GatewayServer.bind(
-                    host: host, port: listen.port, options: options, budget: budget, credentials: credentials,
-                    auditLog: auditLog, group: group, logger: logger)
+                    host: host, port: listen.port, options: options, budget: budget,
+                    credentials: settings.apiCredentials,
+                    auditLog: auditLog, rootToken: settings.rootToken, group: group, logger: logger)
             }.wait()
         } catch {
             throw .listen(address: "\(listen)", flag: flag, reason: errorText(of: error))

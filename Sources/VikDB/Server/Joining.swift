@@ -173,6 +173,7 @@ package final class WaitingNode: KeyValueService {
     private static let reason = "it is not a member of its cluster yet; its log says what it is waiting for"
 
     private let nodeName: String
+    package let tokens: any TokenDirectory = TokenRegistry()
 
     /// - Parameter nodeName: `-node-id`.
     package init(nodeName: String) {
@@ -187,7 +188,9 @@ package final class WaitingNode: KeyValueService {
         caller.deliver(.notServed(.notReady(Self.reason)))
     }
 
-    package func administer(_ request: AdminRequest, forwards: Bool, for caller: Caller<AdminOutcome>) {
+    package func administer(
+        _ request: AdminRequest, forwards: Bool, stamp: AuthorizationStamp, for caller: Caller<AdminOutcome>
+    ) {
         caller.deliver(.notChanged(.notReady(Self.reason)))
     }
 

@@ -38,6 +38,7 @@ extension Node {
             status.memberID = identity.member.id
             let peerCredentials = settings.replication?.credentials
             if let credentials = peerCredentials?.current { status.peerSecurity = PeerSecurity(credentials) }
+            status.acceptsPlainPeers = settings.replication?.plainPeers != nil
             let board = StatusBoard(status)
             let ended = eventLoop.makePromise(of: StorageError?.self)
             let parts = LoopParts(
@@ -45,7 +46,8 @@ extension Node {
                 inbox: inbox, board: board, logger: logger, whenReplaced: whenReplaced)
             let loop = try wait(on: eventLoop, own) { parts.startLoop(on: eventLoop, ended) }
             let node = Node(
-                identity: identity, stores: stores.identity, inbox: inbox, board: board, executor: executor,
+                identity: identity, tokens: stores.recovered.engine.tokens, stores: stores.identity, inbox: inbox,
+                board: board, executor: executor,
                 api: api, certificates: CertificatesInUse(api: settings.apiCredentials, peers: peerCredentials),
                 nodeGroup: nodeGroup, loop: loop, ended: ended.futureResult)
             eventLoop.execute { [weak node] in loop.value.describe = { node?.text(about: $0) } }

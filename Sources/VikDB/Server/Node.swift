@@ -8,6 +8,7 @@ import VikWire
 /// Usable from any thread; ``start(_:logger:)`` and ``stop()`` block, so call them on a program's main thread.
 package final class Node: KeyValueService {
     package let identity: NodeIdentity
+    package let tokens: any TokenDirectory
     let stores: StoreIdentity
     let inbox: LoopInbox
     private let board: StatusBoard
@@ -31,12 +32,14 @@ package final class Node: KeyValueService {
     static let transferContactMilliseconds: UInt64 = 1_000
 
     init(
-        identity: NodeIdentity, stores: StoreIdentity, inbox: LoopInbox, board: StatusBoard, executor: ThreadExecutor,
+        identity: NodeIdentity, tokens: any TokenDirectory, stores: StoreIdentity, inbox: LoopInbox, board: StatusBoard,
+        executor: ThreadExecutor,
         api: ClientAPI, certificates: CertificatesInUse, nodeGroup: MultiThreadedEventLoopGroup,
         loop: NIOLoopBound<NodeLoop>,
         ended: EventLoopFuture<StorageError?>
     ) {
         self.identity = identity
+        self.tokens = tokens
         self.stores = stores
         self.inbox = inbox
         self.board = board
@@ -60,8 +63,10 @@ package final class Node: KeyValueService {
         if let refusal = offer.refusal { caller.deliver(.notServed(refusal)) }
     }
 
-    package func administer(_ request: AdminRequest, forwards: Bool, for caller: Caller<AdminOutcome>) {
-        let offer = inbox.offer(.administer(request, forwards: forwards, caller), bytes: 0)
+    package func administer(
+        _ request: AdminRequest, forwards: Bool, stamp: AuthorizationStamp, for caller: Caller<AdminOutcome>
+    ) {
+        let offer = inbox.offer(.administer(request, forwards: forwards, stamp: stamp, caller), bytes: 0)
         if let refusal = offer.adminRefusal { caller.deliver(.notChanged(refusal)) }
     }
 
@@ -86,6 +91,7 @@ package final class Node: KeyValueService {
 
     package func observeWatchers(_ change: Int) { board.observeWatchers(change) }
     package func observeEtcdRequest() { board.observeEtcdRequest() }
+    package func observe(_ failure: AuthFailure, isRejected: Bool) { board.observe(failure, isRejected: isRejected) }
     package func observeLostWatcher() { board.observeLostWatcher() }
 
     package var status: NodeStatus { board.status }

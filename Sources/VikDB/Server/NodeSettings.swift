@@ -17,6 +17,8 @@ package struct NodeSettings: Sendable {
     package var apiAdvertised: HostPort?
     /// Applies to both listeners, which then serve only HTTPS.
     package var apiCredentials: Rotating<APICredentials>?
+    /// From `-root-token-file`; it holds nil while the file is empty.
+    package var rootToken: Rotating<Token?>?
     /// `-audit-log` and `-audit-writes`
     package var auditLog: String?
     package var auditsWrites = false

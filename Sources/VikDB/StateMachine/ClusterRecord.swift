@@ -20,6 +20,16 @@ package enum ClusterRecord: Equatable {
     case idempotencyKey(LogIndex)
     /// An ``IdempotencyMemory``.
     case idempotencyMemory
+    /// Like ``firstRun(_:)``, for a key that belongs to a token.
+    case ownedFirstRun(TokenID, [UInt8])
+    /// An item in a token's own list of remembered keys, which refers to an ``idempotencyKey(_:)``.
+    case ownedIdempotencyKey(TokenID, LogIndex)
+    /// An ``IdempotencyShare``.
+    case idempotencyShare(TokenID)
+    /// The ``/VikWire/Token`` with this name.
+    case token(String)
+    /// A ``/VikWire/TokenPolicy``.
+    case tokenPolicy
 
     /// The first byte of a key.
     private enum Tag: UInt8 {
@@ -27,11 +37,16 @@ package enum ClusterRecord: Equatable {
         case configuration = 0x63
         case deadline = 0x64
         case firstRun = 0x66
+        case ownedFirstRun = 0x67
         case idempotencyKey = 0x69
+        case ownedIdempotencyKey = 0x6a
         case leasedKey = 0x6b
         case lease = 0x6c
         case idempotencyMemory = 0x6d
+        case tokenPolicy = 0x70
+        case idempotencyShare = 0x73
         case clock = 0x74
+        case token = 0x75
     }
 
     private static let configurationKey = Array("configuration".utf8)
@@ -49,6 +64,12 @@ package enum ClusterRecord: Equatable {
         case .firstRun(let key): [Tag.firstRun.rawValue] + key
         case .idempotencyKey(let index): Self.key(.idempotencyKey, index)
         case .idempotencyMemory: [Tag.idempotencyMemory.rawValue]
+        case .ownedFirstRun(let token, let key): Self.key(.ownedFirstRun, token) + key
+        case .ownedIdempotencyKey(let token, let index):
+            Self.key(.ownedIdempotencyKey, token) + [UInt8](bigEndian: index)
+        case .idempotencyShare(let token): Self.key(.idempotencyShare, token)
+        case .token(let name): [Tag.token.rawValue] + name.utf8
+        case .tokenPolicy: [Tag.tokenPolicy.rawValue]
         }
     }
 
@@ -74,6 +95,14 @@ package enum ClusterRecord: Equatable {
         case .firstRun where 2...1 + IdempotencyKey.maxBytes ~= key.count: self = .firstRun([UInt8](bytes(from: 1)))
         case .idempotencyKey where key.count == 9: self = .idempotencyKey(number)
         case .idempotencyMemory where key.count == 1: self = .idempotencyMemory
+        case .ownedFirstRun where 10...9 + IdempotencyKey.maxBytes ~= key.count:
+            self = .ownedFirstRun(number, [UInt8](bytes(from: 9)))
+        case .ownedIdempotencyKey where key.count == 17:
+            self = .ownedIdempotencyKey(number, key.loadUnaligned(fromByteOffset: 9, as: UInt64.self).bigEndian)
+        case .idempotencyShare where key.count == 9: self = .idempotencyShare(number)
+        case .token where Token.isValid(name: bytes(from: 1)):
+            self = .token(String(decoding: bytes(from: 1), as: UTF8.self))
+        case .tokenPolicy where key.count == 1: self = .tokenPolicy
         default: return nil
         }
     }
@@ -87,12 +116,15 @@ package enum ClusterRecord: Equatable {
     func mayHold(_ value: UnsafeRawBufferPointer) -> Bool {
         switch self {
         case .configuration: true
-        case .deadline, .leasedKey: value.isEmpty
+        case .deadline, .leasedKey, .ownedIdempotencyKey: value.isEmpty
         case .lease: LeaseRecord(value) != nil
         case .clock: ClusterClock(value) != nil
-        case .firstRun: IdempotencyRecord(value) != nil
+        case .firstRun, .ownedFirstRun: IdempotencyRecord(value) != nil
         case .idempotencyKey: RememberedKey(value) != nil
         case .idempotencyMemory: IdempotencyMemory(value) != nil
+        case .idempotencyShare: IdempotencyShare(value) != nil
+        case .token(let name): Token(name: name, value) != nil
+        case .tokenPolicy: TokenPolicy(value) != nil
         }
     }
 
@@ -102,7 +134,9 @@ package enum ClusterRecord: Equatable {
         case .deadline(let deadline):
             if case .key(let key) = deadline.subject { (key, .at(deadline.time)) } else { nil }
         case .leasedKey(let lease, let key): (key, .withLease(lease))
-        case .configuration, .lease, .clock, .firstRun, .idempotencyKey, .idempotencyMemory: nil
+        case .configuration, .lease, .clock, .firstRun, .idempotencyKey, .idempotencyMemory, .ownedFirstRun,
+            .ownedIdempotencyKey, .idempotencyShare, .token, .tokenPolicy:
+            nil
         }
     }
 
@@ -111,6 +145,9 @@ package enum ClusterRecord: Equatable {
         switch Tag(rawValue: key[1]) {
         case .firstRun: IdempotencyRecord(value)?.level ?? .idempotencyKeys
         case .configuration: .first
+        case .ownedFirstRun, .ownedIdempotencyKey, .idempotencyShare, .token, .tokenPolicy: .tokens
+        case .lease where value.count > LeaseRecord.ownerlessBytes: .tokens
+        case .idempotencyKey where RememberedKey.hasOwner(value): .tokens
         case .deadline where key[2 + MemoryLayout<UInt64>.size] == Deadline.idempotencyKind: .idempotencyKeys
         case .deadline, .leasedKey, .lease, .clock: .lifetimes
         case .idempotencyKey, .idempotencyMemory, nil: .idempotencyKeys
@@ -176,12 +213,16 @@ package struct ClusterClock: Equatable, Sendable {
 /// A lease. A renewal changes only this record, so the list of deadlines may hold an earlier deadline.
 package struct LeaseRecord: Equatable {
     static let maxKeys: UInt64 = 1_000
+    /// The size of the encoding, which an owner extends.
+    static let ownerlessBytes = 48
     /// Counting the keys costs reads, so a recount happens only after this many added keys or this many entries.
     private static let addedBetweenCounts: UInt64 = 100
     private static let entriesBetweenCounts: LogIndex = 1_000
 
     /// Its time to live, in milliseconds.
     package let milliseconds: UInt64
+    /// The token that granted it, if any.
+    package let owner: TokenID?
     package internal(set) var deadline: UInt64
     package internal(set) var listedDeadline: UInt64
     /// An upper bound on the number of attached keys.
@@ -190,8 +231,9 @@ package struct LeaseRecord: Equatable {
     private var countedKeys: UInt64 = 0
     private var countedAt: LogIndex = 0
 
-    init(_ milliseconds: UInt64, from time: UInt64) {
+    init(_ milliseconds: UInt64, from time: UInt64, owner: TokenID?) {
         self.milliseconds = milliseconds
+        self.owner = owner
         deadline = time + milliseconds
         listedDeadline = deadline
     }
@@ -207,12 +249,13 @@ package struct LeaseRecord: Equatable {
     }
 
     var bytes: [UInt8] {
-        [UInt8](bigEndian: milliseconds, deadline, listedDeadline, keys, countedKeys, countedAt)
+        let fields = [UInt8](bigEndian: milliseconds, deadline, listedDeadline, keys, countedKeys, countedAt)
+        return owner.map { fields + [UInt8](bigEndian: $0) } ?? fields
     }
 
     /// Returns nil if the encoding is invalid.
     package init?(_ bytes: some Collection<UInt8>) {
-        guard bytes.count == 48 else { return nil }
+        guard bytes.count == Self.ownerlessBytes || bytes.count == Self.ownerlessBytes + 8 else { return nil }
         func number(_ place: Int) -> UInt64 { bytes.dropFirst(8 * place).prefix(8).reduce(0) { $0 << 8 | UInt64($1) } }
         milliseconds = number(0)
         deadline = number(1)
@@ -220,8 +263,10 @@ package struct LeaseRecord: Equatable {
         keys = number(3)
         countedKeys = number(4)
         countedAt = number(5)
+        owner = bytes.count > Self.ownerlessBytes ? number(6) : nil
         guard WireLimits.lifetimes.contains(milliseconds), max(deadline, listedDeadline) <= 2 * WireLimits.maxTime,
-            max(keys, countedKeys) <= Self.maxKeys, countedAt <= WireLimits.maxIndex
+            max(keys, countedKeys) <= Self.maxKeys, countedAt <= WireLimits.maxIndex,
+            1...WireLimits.maxIndex ~= owner ?? 1
         else { return nil }
     }
 }

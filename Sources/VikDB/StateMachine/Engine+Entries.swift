@@ -55,13 +55,22 @@ extension Engine {
             try apply(clock, at: entry.index, entry.term, &writer, &reads)
             return nil
         case .lease:
-            let (command, key): (LeaseCommand, IdempotencyKey?)
+            let (command, prefixes): (LeaseCommand, (principal: Principal?, key: IdempotencyKey?))
             do throws(WireError) {
-                (command, key) = (try LeaseCommand(from: payload), try LeaseCommand.idempotencyKey(in: payload))
+                var rest = payload
+                (command, prefixes) = (try LeaseCommand(from: payload), try LeaseCommand.removePrefixes(from: &rest))
             } catch {
                 throw unreadable(entry, error)
             }
-            return try apply(command, key, at: entry.index, &writer, &reads)
+            return try apply(command, prefixes.key, of: prefixes.principal, at: entry.index, &writer, &reads)
+        case .token:
+            let command: TokenCommand
+            do throws(WireError) {
+                command = try TokenCommand(from: payload)
+            } catch {
+                throw unreadable(entry, error)
+            }
+            return try apply(command, at: entry.index, &writer)
         case .cleanup:
             let cleanup: CleanupEntry
             do throws(WireError) {

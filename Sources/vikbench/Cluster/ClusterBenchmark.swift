@@ -25,8 +25,9 @@ enum ClusterBenchmark {
             version: ProgramVersion.text(of: Siblings.path(of: "vikdb"), ChildPrograms(), in: scratch.path))
     }
 
-    static func overHTTP(_ plan: ClusterPlan, targets: [APITarget], _ trust: APITrust?) throws -> Report {
-        let clients = try httpClients(plan, targets, trust)
+    static func overHTTP(_ plan: ClusterPlan, targets: [APITarget], _ trust: APITrust?, token: String?) throws -> Report
+    {
+        let clients = try httpClients(plan, targets, trust, token: token)
         defer { clients.stop() }
         let series = try measure(plan, clients) { nil }
         return Report(
@@ -35,11 +36,11 @@ enum ClusterBenchmark {
     }
 
     static func httpClients(
-        _ plan: ClusterPlan, _ targets: [APITarget], _ trust: APITrust?
+        _ plan: ClusterPlan, _ targets: [APITarget], _ trust: APITrust?, token: String? = nil
     ) throws -> ClientGroup<HTTPClients> {
         let most = max(plan.clients.max()!, ReadBack.clients)
         return try ClientGroup(plan) { workload, eventLoop in
-            HTTPClients(targets: targets, trust, clients: most, workload, eventLoop: eventLoop)
+            HTTPClients(targets: targets, trust, token: token, clients: most, workload, eventLoop: eventLoop)
         }
     }
 

@@ -124,6 +124,12 @@ struct ClusterCommand: ParsableCommand {
             "CA certificates to trust for https targets, in PEM (default: the system's).",
             valueName: "file"))
     var tlsCaFile: String?
+    @Option(
+        help: ArgumentHelp(
+            "File with a token for --target, which may read and write the benchmark's keys. Environment: VIKDB_TOKEN "
+                + "for the token itself, or VIKDB_TOKEN_FILE. Followers forward such puts, so list the leader first.",
+            valueName: "file"))
+    var tokenFile: String?
 
     mutating func run() throws {
         let plan = try ClusterPlan(self)
@@ -148,7 +154,8 @@ struct ClusterCommand: ParsableCommand {
             return try ClusterBenchmark.inProcess(plan, nodes: count, security, parent: dir)
         case .processes(let count, let program):
             return try ClusterBenchmark.asProcesses(plan, nodes: count, program: program, parent: dir)
-        case .targets(let targets, let trust): return try ClusterBenchmark.overHTTP(plan, targets: targets, trust)
+        case .targets(let targets, let trust, let token):
+            return try ClusterBenchmark.overHTTP(plan, targets: targets, trust, token: token)
         }
     }
 }

@@ -40,6 +40,7 @@ extension ClusterPlan.Subject {
         guard flags.tlsCaFile == nil else {
             throw ValidationError("--tls-ca-file requires --target with https addresses")
         }
+        guard flags.tokenFile == nil else { throw ValidationError("--token-file requires --target") }
         let nodes = flags.nodes ?? 3
         if flags.processes {
             self = .processes(nodes, program: try Self.program(nodes, flags))
@@ -97,6 +98,7 @@ extension ClusterPlan.Subject {
             throw ValidationError("--tls-ca-file is given, but no --target address begins with https://")
         }
         return .targets(
-            targets, isSecure ? try APITrust(APIClientCredentials(authorityFile: flags.tlsCaFile).dialling) : nil)
+            targets, isSecure ? try APITrust(APIClientCredentials(authorityFile: flags.tlsCaFile).dialling) : nil,
+            token: try TokenFile.clientToken(at: flags.tokenFile))
     }
 }

@@ -9,7 +9,7 @@ struct ClusterPlan: Sendable {
         /// The number of node processes, and their executable.
         case processes(Int, program: String)
         /// The nodes of a running cluster.
-        case targets([APITarget], APITrust?)
+        case targets([APITarget], APITrust?, token: String?)
     }
 
     var subject: Subject
@@ -43,7 +43,7 @@ struct ClusterPlan: Sendable {
     var nodes: Int {
         switch subject {
         case .nodes(let count, _), .processes(let count, _): count
-        case .targets(let targets, _): targets.count
+        case .targets(let targets, _, _): targets.count
         }
     }
 
@@ -54,7 +54,7 @@ struct ClusterPlan: Sendable {
             "in process, no client hop" + (isConditional ? ", conditional puts" : "")
                 + (security == .none ? "" : ", encrypted by \(security.rawValue)")
         case .processes: "as processes, HTTP, JSON and Base64"
-        case .targets(_, nil): "HTTP, JSON and Base64"
+        case .targets(_, nil, _): "HTTP, JSON and Base64"
         case .targets: "HTTPS, JSON and Base64"
         }
     }

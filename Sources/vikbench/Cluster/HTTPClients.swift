@@ -11,6 +11,7 @@ import VikWire
 final class HTTPClients: SystemUnderTest {
     var completion: (_ client: Int, _ outcome: Outcome) -> Void = { _, _ in }
     private let targets: [APITarget]
+    private let authorization: String?
     private let trust: APITrust?
     private let workload: Workload
     private let eventLoop: any EventLoop
@@ -39,10 +40,12 @@ final class HTTPClients: SystemUnderTest {
     private static let takeoverTimeout = TimeAmount.seconds(60)
 
     init(
-        targets: [APITarget], _ trust: APITrust?, clients: Int, _ workload: Workload, eventLoop: any EventLoop
+        targets: [APITarget], _ trust: APITrust?, token: String?, clients: Int, _ workload: Workload,
+        eventLoop: any EventLoop
     ) {
         self.targets = targets
         self.trust = trust
+        authorization = token.map { "Bearer " + $0 }
         self.workload = workload
         self.eventLoop = eventLoop
         self.clients = Array(repeating: Client(), count: clients)
@@ -127,7 +130,9 @@ final class HTTPClients: SystemUnderTest {
             .whenComplete { [self] result in
                 do {
                     let channel = try result.get()
-                    let connection = TargetConnection(target: target) { [weak self] connection, event in
+                    let connection = TargetConnection(
+                        target: target, authorization: targets.contains(target) ? authorization : nil
+                    ) { [weak self] connection, event in
                         self?.handle(event, of: client, from: connection)
                     }
                     try channel.pipeline.syncOperations.addHandler(connection)

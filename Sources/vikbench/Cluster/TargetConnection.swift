@@ -23,6 +23,7 @@ final class TargetConnection: ChannelInboundHandler {
     }
 
     let target: APITarget
+    private let authorization: String?
     private let onEvent: (TargetConnection, Event) -> Void
     private var context: ChannelHandlerContext?
     private var response: Response?
@@ -32,8 +33,9 @@ final class TargetConnection: ChannelInboundHandler {
     /// Room for the largest value in Base64.
     private static let maximumBodyBytes = 2 << 20
 
-    init(target: APITarget, onEvent: @escaping (TargetConnection, Event) -> Void) {
+    init(target: APITarget, authorization: String?, onEvent: @escaping (TargetConnection, Event) -> Void) {
         self.target = target
+        self.authorization = authorization
         self.onEvent = onEvent
     }
 
@@ -43,8 +45,9 @@ final class TargetConnection: ChannelInboundHandler {
     func send(_ method: HTTPMethod, _ path: String, body: ByteBuffer?) {
         guard let context else { return }
         var head = HTTPRequestHead(version: .http1_1, method: method, uri: path)
-        head.headers.reserveCapacity(3)
+        head.headers.reserveCapacity(4)
         head.headers.add(name: "Host", value: target.address)
+        if let authorization { head.headers.add(name: "Authorization", value: authorization) }
         if let body {
             head.headers.add(name: "Content-Type", value: "application/json")
             head.headers.add(name: "Content-Length", value: String(body.readableBytes))

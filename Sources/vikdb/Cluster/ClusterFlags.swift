@@ -39,6 +39,13 @@ struct ClusterFlags: ParsableArguments {
     var tlsKeyFile: String?
 
     @Option(
+        name: .both("token-file"),
+        help: .value(
+            "path", "File with the token to send. Environment: VIKDB_TOKEN for the token itself, or VIKDB_TOKEN_FILE."),
+        completion: .file(), transform: FlagValues.file)
+    var tokenFile: String?
+
+    @Option(
         name: .both("timeout"),
         help: .value(
             "time", "How long to keep retrying. Each endpoint gets up to 3 seconds regardless.", default: "10s"),
@@ -112,6 +119,11 @@ struct ClusterFlags: ParsableArguments {
 
     private func configuration(for targets: [APITarget]) throws(CommandFailure) -> VikClient.Configuration {
         var configuration = VikClient.Configuration(tls: try trust(for: targets).map(VikClient.TLS.init(trust:)))
+        do {
+            configuration.token = try TokenFile.clientToken(at: tokenFile)
+        } catch {
+            throw CommandFailure("\(error)", status: EX_USAGE)
+        }
         configuration.eventLoopGroup = Self.eventLoops
         configuration.triesEveryEndpoint = true
         return configuration

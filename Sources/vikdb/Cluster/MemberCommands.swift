@@ -31,7 +31,7 @@ private struct MembersAnswer: Decodable {
 /// Help text shared by the commands below, which change the cluster.
 private let whoMay = """
     You can send this command to any node, which forwards it to the leader. The request must come from that node's own \
-    machine or go to its -admin-addr.
+    machine or go to its -admin-addr. Where tokens are enforced, it needs an admin token, from any machine.
     """
 
 /// `vikdb add`: adds a member, or changes a member's address.

@@ -59,7 +59,7 @@ extension CommandFailure {
         }
         let status =
             switch error.code.rawValue {
-            case "key_not_found", "lease_not_found", "member_not_found": ClusterStatus.notFound
+            case "key_not_found", "lease_not_found", "member_not_found", "token_not_found": ClusterStatus.notFound
             case "precondition_failed": ClusterStatus.conditionFailed
             case _ where error.outcome == .unknown: ClusterStatus.unknown
             case _ where error.code == .unavailable && error.origin != .otherServer: ClusterStatus.unavailable

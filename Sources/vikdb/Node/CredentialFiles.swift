@@ -1,4 +1,5 @@
 import VikDB
+import VikWire
 
 /// Reads secret and certificate files. Their secret contents never appear in a message.
 enum CredentialFiles {
@@ -42,6 +43,15 @@ enum CredentialFiles {
             } catch {
                 throw .flags("\(file.flag) \(file.path): \(error)")
             }
+        }
+    }
+
+    /// - Throws: `.flags` if the file is not private, or is neither empty nor a valid token.
+    static func rootToken(_ path: String) throws(StartError) -> Token? {
+        do {
+            return try TokenFile.rootToken(at: path)
+        } catch {
+            throw .flags("-root-token-file \(path): \(error)")
         }
     }
 

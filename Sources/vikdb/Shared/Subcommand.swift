@@ -52,7 +52,7 @@ struct AllCommands: ParsableCommand {
                 name: "Cluster",
                 subcommands: [
                     StatusCommand.self, HealthCommand.self, TopCommand.self, MembersCommand.self, AddCommand.self,
-                    PromoteCommand.self, RemoveCommand.self, TransferCommand.self,
+                    PromoteCommand.self, RemoveCommand.self, TransferCommand.self, TokenCommands.self,
                 ]),
             CommandGroup(
                 name: "Backups",

@@ -74,6 +74,10 @@ struct RestoreCommand: Subcommand {
                 print(
                     "restored \(outcome.keys) keys; the new cluster \(outcome.clusterID) continues after index "
                         + "\(outcome.index)")
+                if outcome.tokens > 0 {
+                    print(
+                        "restored \(outcome.tokens) tokens as they were then; revoke again any that were revoked since")
+                }
             } catch {
                 throw CommandFailure("\(error)")
             }

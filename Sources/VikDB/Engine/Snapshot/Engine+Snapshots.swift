@@ -63,13 +63,15 @@ extension Engine {
                 return (maintenance.version, maintenance.status)
             }
             let memtable = Memtable(capacity: options.memtableMaxBytes)
+            let state = ReadState(active: memtable, sealed: [], version: version)
+            tokens.replace(with: try EngineView(index: position.index, state: state, gaps: KeyGaps()).tokenTable())
             writer = Writer(
                 memtable: memtable, applied: position, sealedIndex: position.index, appliedBytes: writer.appliedBytes,
                 gaps: KeyGaps(minSteps: options.minGapSteps), endedKeys: writer.endedKeys,
                 clientWrites: writer.clientWrites, staleRecords: writer.staleRecords)
             let previous = published.withLock { published in
                 let previous = published.state
-                published.state = ReadState(active: memtable, sealed: [], version: version)
+                published.state = state
                 published.gaps = KeyGaps()
                 published.maintenance = status
                 // Under the lock, so that no view combines the new state with the old index.

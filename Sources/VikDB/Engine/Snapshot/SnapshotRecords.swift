@@ -24,6 +24,7 @@ package struct SnapshotRecords {
     package private(set) var count: UInt64 = 0
     /// The payload of the cluster's configuration, once its record has been read.
     package private(set) var configuration: [UInt8]?
+    private(set) var tokenCount = 0
     private var lastStem: [UInt8] = []
 
     package init(of index: LogIndex) {
@@ -58,6 +59,7 @@ package struct SnapshotRecords {
             offset += valueLength
             let record = try check(key, value)
             if record == .configuration { configuration = Array(value) }
+            if case .token = record { tokenCount += 1 }
             try body(key, value)
             count += 1
         }

@@ -47,8 +47,10 @@ struct TableFooter: Equatable {
     static let versionWithDigests: UInt32 = 6
     /// The version of tables with touched keys, effects with metadata, or stored results of increments and touches.
     static let versionWithCounters: UInt32 = 7
+    /// The version of tables with tokens, or with leases or idempotency keys that belong to one.
+    static let versionWithTokens: UInt32 = 8
     /// The newest version.
-    static let version = versionWithCounters
+    static let version = versionWithTokens
     private static let checksummedBytes = 48
     static let magic: UInt64 = 0x5649_4b54_4142_4c45
 

@@ -80,7 +80,8 @@ final class TableWriter {
             case .lifetimes: version = max(version, TableFooter.versionWithLifetimes)
             case .idempotencyKeys: version = max(version, TableFooter.versionWithIdempotencyKeys)
             case .cleanup: version = max(version, TableFooter.versionWithDigests)
-            case .counters: version = TableFooter.versionWithCounters
+            case .counters: version = max(version, TableFooter.versionWithCounters)
+            case .tokens: version = TableFooter.versionWithTokens
             }
         }
     }

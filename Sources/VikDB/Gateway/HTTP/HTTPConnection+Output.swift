@@ -18,6 +18,15 @@ extension HTTPConnection {
         advance { request throws(HTTPFailure) in try request.step(after: outcome) }
     }
 
+    func complete(catchingUp outcome: ReadOutcome) {
+        if let slot { loop.releaseBody(slot: slot) }
+        let isTooLate = request?.isForLeader == true && hasGivenUp
+        advance { request throws(HTTPFailure) in
+            guard !isTooLate else { throw .givenUp }
+            return try request.step(afterCatchingUp: outcome)
+        }
+    }
+
     func complete(_ outcome: AdminOutcome) {
         advance { request throws(HTTPFailure) in try request.step(after: outcome) }
     }
@@ -30,7 +39,12 @@ extension HTTPConnection {
         guard let slot, let request else { return }
         switch outcome {
         case .part(let part, let index):
-            send(part.bytes, isLast: part.isLast, from: .backup(part.id), at: index, slot: slot)
+            if let failure = accessFailure() {
+                loop.service.abandonBackup(part.id)
+                answer(failure)
+            } else {
+                send(part.bytes, isLast: part.isLast, from: .backup(part.id), at: index, slot: slot)
+            }
         case .notServed(let refusal): answer(request.failure(ofRead: refusal))
         }
         resume()
@@ -60,6 +74,7 @@ extension HTTPConnection {
         var failure = failure
         if failure.outcome == nil, request?.endpoint.isWrite ?? isRefusedWrite { failure.outcome = .notApplied }
         if request?.hasOpenAttempt == true { failure.outcome = .unknown }
+        request?.noteEnd(with: failure)
         answer(response(to: failure), closes: failure.closes, because: failure.message)
     }
 
@@ -178,6 +193,15 @@ extension HTTPConnection: WatcherConnection {
         guard let slot, request != nil else { return }
         send(lines, isLast: isLast, from: .feed, at: 0, slot: slot)
         resume()
+    }
+
+    func accessFailure() -> HTTPFailure? {
+        do throws(HTTPFailure) {
+            try request?.confirmAccess()
+            return nil
+        } catch {
+            return error
+        }
     }
 
     func end(_ outcome: Result<WatchResult, HTTPFailure>) {

@@ -338,7 +338,9 @@ final class HTTPConnection: ChannelDuplexHandler {
         hasHadTurn = true
         do throws(HTTPFailure) {
             let fields = try fields.get()
-            let request = try ClientRequest(RequestMethod(head.method), head.uri, isEtcd: isEtcd, fields, loop)
+            let request = try ClientRequest(
+                RequestMethod(head.method), head.uri, isEtcd: isEtcd, fields, from: context?.channel.remoteAddress, loop
+            )
             self.request = request
             let terms = try request.terms(fields, isReserved: isReserved, isLocal: isLocal)
             perform(report(.accepted(terms)))
@@ -369,7 +371,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     }
 
     private func refuseBody() {
-        answer(.tryAgain(.overloaded, "the node is receiving too many request bodies, try again"))
+        answer(.tooManyBodies)
     }
 
     /// Responds to a complete request, or hands it to the node.

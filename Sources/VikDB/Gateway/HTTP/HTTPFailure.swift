@@ -30,8 +30,8 @@ package struct HTTPFailure: Error, Equatable, Sendable {
     var lease: LogIndex?
     /// Whether this replays the result of an earlier request with the same idempotency key.
     var isReplay = false
-    /// Set by etcd's routes if the code and message are already those that etcd's clients expect.
-    var etcdCode: EtcdCode?
+    /// Set if etcd's routes must report it with this code and these exact words.
+    var etcdError: EtcdError?
 
     package var status: HTTPStatus { code.status }
 
@@ -86,6 +86,8 @@ package struct HTTPFailure: Error, Equatable, Sendable {
             closes: true)
     }
 
+    static let tooManyBodies = tryAgain(.overloaded, "the node is receiving too many request bodies, try again")
+
     static let tooManyAnswers = tryAgain(
         .overloaded, "too many responses are waiting to be read by their clients")
 
@@ -132,10 +134,12 @@ package enum FailureCode: String, CaseIterable, Sendable {
     case notLeader = "not_leader"
     case otherNode = "other_node"
     case badRequest = "bad_request"
+    case unauthorized = "unauthorized"
     case forbidden = "forbidden"
     case keyNotFound = "key_not_found"
     case leaseNotFound = "lease_not_found"
     case memberNotFound = "member_not_found"
+    case tokenNotFound = "token_not_found"
     case pathNotFound = "path_not_found"
     case methodNotAllowed = "method_not_allowed"
     case bodyTooSlow = "body_too_slow"
@@ -166,8 +170,9 @@ package enum FailureCode: String, CaseIterable, Sendable {
         switch self {
         case .notLeader, .otherNode: .temporaryRedirect
         case .badRequest: .badRequest
+        case .unauthorized: .unauthorized
         case .forbidden: .forbidden
-        case .keyNotFound, .leaseNotFound, .memberNotFound, .pathNotFound: .notFound
+        case .keyNotFound, .leaseNotFound, .memberNotFound, .tokenNotFound, .pathNotFound: .notFound
         case .methodNotAllowed: .methodNotAllowed
         case .bodyTooSlow: .requestTimeout
         case .conflict: .conflict
@@ -195,6 +200,7 @@ package enum HTTPStatus: Int, Sendable, CaseIterable {
     case notModified = 304
     case temporaryRedirect = 307
     case badRequest = 400
+    case unauthorized = 401
     case forbidden = 403
     case notFound = 404
     case methodNotAllowed = 405
@@ -214,7 +220,7 @@ package enum HTTPStatus: Int, Sendable, CaseIterable {
 
     var hasBody: Bool { self != .noContent && self != .notModified }
 
-    /// The status line.
+    /// The status line, and any field that the status always needs.
     var line: StaticString {
         switch self {
         case .ok: "HTTP/1.1 200 OK\r\n"
@@ -222,6 +228,8 @@ package enum HTTPStatus: Int, Sendable, CaseIterable {
         case .notModified: "HTTP/1.1 304 Not Modified\r\n"
         case .temporaryRedirect: "HTTP/1.1 307 Temporary Redirect\r\n"
         case .badRequest: "HTTP/1.1 400 Bad Request\r\n"
+        // Browsers would remember Basic credentials and send them for any page, so only Bearer is offered.
+        case .unauthorized: "HTTP/1.1 401 Unauthorized\r\nWWW-Authenticate: Bearer realm=\"vikdb\"\r\n"
         case .forbidden: "HTTP/1.1 403 Forbidden\r\n"
         case .notFound: "HTTP/1.1 404 Not Found\r\n"
         case .methodNotAllowed: "HTTP/1.1 405 Method Not Allowed\r\n"

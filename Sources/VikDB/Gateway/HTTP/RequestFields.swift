@@ -19,6 +19,8 @@ package struct RequestFields: Equatable {
     var lastEventID: String?
     /// As the client wrote it.
     var host = ""
+    /// Empty if it is given twice.
+    var authorization: String?
     var source = RequestSource()
     private(set) var preconditions = Preconditions()
     private(set) var idempotency = IdempotencyFields()
@@ -52,6 +54,7 @@ package struct RequestFields: Equatable {
             case 6 where name.isEqualIgnoringCase("accept"):
                 if text.containsIgnoringCase("text/event-stream") { acceptsEvents = true }
             case 13 where name.isEqualIgnoringCase("last-event-id"): lastEventID = String(copying: text)
+            case 13 where name.isEqualIgnoringCase("authorization"): authorization = authorization == nil ? value : ""
             case 7 where name.isEqualIgnoringCase("upgrade"):
                 asksUpgrade = true
             case 8 where name.isEqualIgnoringCase("if-match"): preconditions.noteMatch(text)

@@ -45,6 +45,8 @@ struct Response {
     /// What the body is.
     enum Content {
         case json
+        /// JSON with a secret, which nothing may store.
+        case secret
         case text
         /// An embedded file, which may be a web page.
         case document(Document)
@@ -75,7 +77,7 @@ struct Response {
 
     private mutating func prependContentType() {
         switch content {
-        case .json: prepend("Content-Type: application/json\r\n")
+        case .json, .secret: prepend("Content-Type: application/json\r\n")
         // Prometheus reads the format version from this header.
         case .text where status == .ok: prepend("Content-Type: text/plain; version=0.0.4; charset=utf-8\r\n")
         case .text: prepend("Content-Type: text/plain; charset=utf-8\r\n")
@@ -171,6 +173,7 @@ struct Response {
             // A 304 cannot update `expires_in` in a stored body.
             if case .after = ending { prepend(common.unstoredBytes) } else { prepend(common.bytes) }
             prependKeyFields(readAt: nil)
+        case .secret: prepend(common.unstoredBytes)
         case .changes: prepend(common.rawBytes)
         case .json, .text, .document, .backup: prepend(common.bytes)
         }
@@ -193,7 +196,7 @@ struct Response {
             prepend("Access-Control-Max-Age: 600\r\n")
             prepend(
                 "Access-Control-Allow-Headers: Content-Type, If-Match, If-None-Match, Idempotency-Key, "
-                    + "Idempotency-Since, Last-Event-ID\r\n")
+                    + "Idempotency-Since, Last-Event-ID, Authorization\r\n")
             prepend("Access-Control-Allow-Methods: GET, HEAD, PUT, POST, DELETE\r\n")
         }
         prepend("\r\nAccess-Control-Expose-Headers: ETag, Vik-Index, Vik-Expires-In, Vik-Lease\r\nVary: Origin\r\n")

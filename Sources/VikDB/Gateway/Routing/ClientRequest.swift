@@ -12,7 +12,13 @@ struct ClientRequest {
         case report(RequestStep.Continuation<ReportOutcome>)
         case watch(head: Response?, RequestStep.Continuation<WatchResult>)
         case backup(head: (LogIndex) -> Response)
+        /// The node is catching up, after which the request is checked again and continues with its body or a step.
+        indirect case catchUp(body: ByteBuffer?, RequestStep?)
     }
+
+    /// How often a request may wait for the node to catch up: once before a denial, and then for each write that the
+    /// leader rejects because its token has changed.
+    private static let maxCatchUps = 4
 
     let endpoint: Endpoint
     let method: RequestMethod
@@ -23,11 +29,15 @@ struct ClientRequest {
     private var retries: WriteRetries?
     /// The body is chunked, as it is when a client streams its input.
     private let isStream: Bool
+    private let authenticator: Authenticator
+    /// Nil while nothing needs checking: the cluster has no tokens, and the request has none and is no operator's.
+    private var access: RequestAccess?
 
     /// - Parameter isEtcd: whether the target belongs to ``EtcdRoutes``.
     /// - Throws: an error response if the path is unknown or does not support the method.
     init(
-        _ method: RequestMethod, _ target: String, isEtcd: Bool, _ fields: RequestFields, _ host: any RequestHost
+        _ method: RequestMethod, _ target: String, isEtcd: Bool, _ fields: RequestFields,
+        from address: @autoclosure () -> SocketAddress?, _ host: any RequestHost
     ) throws(HTTPFailure) {
         let (target, authority) = try RequestTarget.originForm(target)
         if method == .other, fields.source.isPreflight, fields.source.origin != nil {
@@ -42,21 +52,27 @@ struct ClientRequest {
         }
         self.method = method
         isStream = fields.isChunked
+        authenticator = host.authenticator
+        let hasToken = fields.authorization != nil && authenticator.isInUse
         context = RequestContext(
-            LeaderRedirect.Request(target: target, host: authority ?? fields.host), fields,
-            mayBeForwarded: try Self.mayBeForwarded(endpoint, target, host.options),
-            isNeverRedirected: endpoint.traits.contains(.isNeverRedirected)
+            LeaderRedirect.Request(target: target, host: authority ?? fields.host), fields, isEtcd: isEtcd,
+            mayBeForwarded: try Self.mayBeForwarded(
+                endpoint, target, byDefault: hasToken || host.options.forwardsWrites),
+            isNeverRedirected: hasToken || endpoint.traits.contains(.isNeverRedirected)
                 || endpoint.body?(host.options.limits).isJSON == false, host: host)
+        if fields.authorization != nil || authenticator.isInUse || endpoint.refusalOfOthers != nil {
+            access = RequestAccess(endpoint, context, from: address())
+        }
     }
 
     private static func mayBeForwarded(
-        _ endpoint: Endpoint, _ target: String, _ options: GatewayOptions
+        _ endpoint: Endpoint, _ target: String, byDefault: Bool
     ) throws(HTTPFailure) -> Bool {
         guard endpoint.mayBeForwarded else { return false }
         if endpoint.traits.contains(.isNeverRedirected) { return true }
         do throws(HTTPFailure) {
             return try RequestTarget.asksToForward(target)
-                ?? (endpoint.traits.contains(.isForwarded) || options.forwardsWrites)
+                ?? (endpoint.traits.contains(.isForwarded) || byDefault)
         } catch {
             throw error.ofWrite(unless: !endpoint.isWrite)
         }
@@ -75,11 +91,13 @@ struct ClientRequest {
         guard !isReserved || options.adminAccess == .everyone || endpoint.isProbe else {
             throw .tooManyConnections(options.maxConnections)
         }
-        if let objection = options.browserRules.objection(
-            to: fields.source, at: context.origin.host, for: try purpose(isLocal: isLocal()))
-        {
-            throw HTTPFailure(.forbidden, objection.rawValue)
+        if let access, let refusal = endpoint.refusalOfOthers {
+            access.operatorRefusals = operatorRefusals(refusal, fields.source, isLocal: isLocal())
+        } else if let objection = objection(to: fields.source, for: ordinaryPurpose) {
+            throw objection
         }
+        // If the node has to catch up first, it does so once the body has arrived.
+        _ = try access?.allows()
         if endpoint.isWrite { try context.redirectIfFollower(mayOnlyRead: endpoint.traits.contains(.mayOnlyRead)) }
         if let failure = handler.refusal(options.limits) { throw failure }
         if let pin = handler.pin { try context.redirect(to: pin) }
@@ -124,16 +142,27 @@ struct ClientRequest {
         }
     }
 
-    /// - Throws: an error response if this client may not send the request.
-    private func purpose(isLocal: @autoclosure () -> Bool) throws(HTTPFailure) -> BrowserRules.Purpose {
-        guard let refusal = endpoint.refusalOfOthers else {
-            return method == .get || method == .head ? .read : .write
+    private var ordinaryPurpose: BrowserRules.Purpose { method == .get || method == .head ? .read : .write }
+
+    private func objection(to source: RequestSource, for purpose: BrowserRules.Purpose) -> HTTPFailure? {
+        context.host.options.browserRules.objection(to: source, at: context.origin.host, for: purpose).map {
+            HTTPFailure(.forbidden, $0.rawValue)
         }
-        let access = context.host.options.adminAccess
-        switch access {
-        case .everyone: return .admin
-        case .loopback where isLocal(): return .localAdmin
-        case .loopback, .nobody: throw refusal(access, context.host.status.leaderID != nil)
+    }
+
+    /// An admin token replaces the loopback rule, but not `-admin-addr`. No browser sends it unasked, so it needs no
+    /// more protection from web pages than any other request.
+    private func operatorRefusals(
+        _ refusal: Endpoint.Refusal, _ source: RequestSource, isLocal: Bool
+    ) -> (byAddress: HTTPFailure?, byToken: HTTPFailure?) {
+        let listener = context.host.options.adminAccess
+        let (elsewhere, ordinary) = (
+            refusal(listener, context.host.status.leaderID != nil), objection(to: source, for: ordinaryPurpose)
+        )
+        return switch listener {
+        case .everyone: (objection(to: source, for: .admin), ordinary)
+        case .loopback: (isLocal ? objection(to: source, for: .localAdmin) : elsewhere, ordinary)
+        case .nobody: (elsewhere, elsewhere)
         }
     }
 
@@ -156,23 +185,78 @@ struct ClientRequest {
                 "the body is an empty stream: after a redirect the client may have had nothing left to "
                     + "send; add forward=true, which avoids the redirect")
         }
-        return begin(try handler.serve(body, context))
+        if try currentAccess()?.allows() == false { return catchUp(body: body, nil) }
+        return try begin(handler.serve(body, context))
     }
 
-    private mutating func begin(_ step: RequestStep) -> RequestStep {
+    /// Starts a step, if the request's token allows it.
+    ///
+    /// - Parameter isRepeat: whether the step is a write that the leader has rejected, perhaps after other attempts.
+    private mutating func begin(_ step: RequestStep, isRepeat: Bool = false) throws(HTTPFailure) -> RequestStep {
+        if case .respond = step { return start(step) }
+        guard let access = currentAccess() else { return start(step) }
+        guard try access.allows(step, of: handler) else { return catchUp(body: nil, step) }
+        switch step {
+        case .write(let proposal, let then):
+            let (earlier, sealed) = (retries, try access.seal(proposal))
+            let step = start(.write(sealed, then: then))
+            if isRepeat, var earlier {
+                earlier.proposal = sealed
+                retries = earlier
+            }
+            return step
+        case .administer(let request, let forwards, _, let then):
+            return start(.administer(request, forwards: forwards, stamp: access.stamp, then: then))
+        default: return start(step)
+        }
+    }
+
+    private mutating func start(_ step: RequestStep) -> RequestStep {
         switch step {
         case .respond: pending = nil
         case .write(let proposal, let then):
             pending = .write(then)
             if context.mayBeForwarded || context.isIdempotent { retries = WriteRetries(proposal, at: context.host.now) }
         case .query(_, _, _, let then): pending = .read(then)
-        case .administer(_, _, let then): pending = .change(then)
+        case .administer(_, _, _, let then): pending = .change(then)
         case .report(_, _, let then): pending = .report(then)
         case .watch(_, let head, let then): pending = .watch(head: head, then)
         case .backUp(_, let head): pending = .backup(head: head)
+        case .catchUp: break
         }
         return step
     }
+
+    // MARK: Tokens
+
+    /// The cluster may get its first token while a request runs.
+    private mutating func currentAccess() -> RequestAccess? {
+        if access == nil, authenticator.isInUse { access = RequestAccess(endpoint, context, from: nil) }
+        return access
+    }
+
+    private mutating func catchUp(body: ByteBuffer?, _ step: RequestStep?) -> RequestStep {
+        pending = .catchUp(body: body, step)
+        access?.catchUps += 1
+        if case .write(let proposal, _) = step { return .catchUp(heldBytes: proposal.bytes) }
+        return .catchUp(heldBytes: body?.readableBytes ?? 0)
+    }
+
+    mutating func step(afterCatchingUp outcome: ReadOutcome) throws(HTTPFailure) -> RequestStep {
+        guard case .catchUp(let body, let step) = pending else { throw .unexpectedResult }
+        if case .notServed(let refusal) = outcome {
+            throw refusal == .noQuorum || refusal == .behind ? .tokensUnconfirmed : failure(ofRead: refusal)
+        }
+        if let body { return try serve(body) }
+        if let step { return try begin(step, isRepeat: true) }
+        try confirmAccess()
+        throw .tokensChanged
+    }
+
+    /// - Throws: the response if the token no longer allows the step in progress.
+    mutating func confirmAccess() throws(HTTPFailure) { try currentAccess()?.confirm() }
+
+    func noteEnd(with failure: HTTPFailure) { access?.noteEnd(with: failure) }
 
     // MARK: The node's replies. Each method returns the next step, or throws a response that is not a 200.
 
@@ -187,6 +271,8 @@ struct ClientRequest {
             return nil
         }
         switch outcome {
+        case .notApplied(.tokensChanged) where access?.catchUps ?? 0 < Self.maxCatchUps:
+            return catchUp(body: nil, access?.step)
         case .notApplied(let refusal):
             let failure = HTTPFailure.write(refused: refusal, redirect: context.redirection)
             guard let lost = retries?.lost, failure.location == nil else { throw failure }
@@ -199,7 +285,7 @@ struct ClientRequest {
                     return try replay(Written(version: decision.firstRun, result: result), then)
                 }
             }
-            return begin(try then(Written(version: version, result: result), context))
+            return try begin(then(Written(version: version, result: result), context))
         }
     }
 
@@ -207,7 +293,7 @@ struct ClientRequest {
         -> RequestStep
     {
         do throws(HTTPFailure) {
-            let step = begin(try then(original, context))
+            let step = try begin(then(original, context))
             guard case .respond(var response, let withoutValues) = step else { return step }
             response.markAsReplay()
             return .respond(response, withoutValues: withoutValues)
@@ -221,25 +307,27 @@ struct ClientRequest {
     mutating func step(after outcome: ReadOutcome) throws(HTTPFailure) -> RequestStep {
         guard case .read(let then) = pending else { throw .unexpectedResult }
         switch outcome {
-        case .served(let result, let index): return begin(try then(Served(value: result, index: index), context))
+        case .served(let result, let index):
+            try confirmAccess()
+            return try begin(then(Served(value: try access?.filter(result) ?? result, index: index), context))
         case .notServed(let refusal): throw failure(ofRead: refusal)
         }
     }
 
     mutating func step(after outcome: AdminOutcome) throws(HTTPFailure) -> RequestStep {
         guard case .change(let then) = pending else { throw .unexpectedResult }
-        return begin(try then(outcome, context))
+        return try begin(then(outcome, context))
     }
 
     mutating func step(after outcome: ReportOutcome) throws(HTTPFailure) -> RequestStep {
         guard case .report(let then) = pending else { throw .unexpectedResult }
-        return begin(try then(outcome, context))
+        return try begin(then(outcome, context))
     }
 
     /// The awaited change has occurred, or the wait has timed out.
     mutating func step(after changes: WatchResult) throws(HTTPFailure) -> RequestStep {
         guard case .watch(_, let then) = pending else { throw .unexpectedResult }
-        return begin(try then(changes, context))
+        return try begin(then(changes, context))
     }
 
     func failure(ofRead refusal: Refusal) -> HTTPFailure {
@@ -261,10 +349,17 @@ struct ClientRequest {
         let isIncluded =
             status == .forbidden || endpoint.isForOperators || endpoint.traits.contains(.isAudited)
             || log.includesWrites && endpoint.isWrite
-        guard isIncluded else { return }
-        log.write(
-            AuditRecord(
-                client: client, method: method, path: endpoint.path, subject: handler.subject, status: status,
-                reason: reason))
+        let isDenied = access?.isDenied == true
+        guard isIncluded || isDenied else { return }
+        var record = AuditRecord(
+            client: client, token: access?.identity.name, method: method, path: endpoint.path, subject: handler.subject,
+            status: status, reason: reason)
+        if let access, isDenied {
+            let host = context.host
+            guard let omitted = host.accessLog.admitAuditLine(of: access.identity, from: client.address, at: host.now)
+            else { return }
+            (record.omitted, record.reason) = (omitted, reason.map { String($0.prefix(AccessLog.maxReasonCharacters)) })
+        }
+        log.write(record)
     }
 }

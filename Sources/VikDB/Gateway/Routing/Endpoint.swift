@@ -15,6 +15,16 @@ final class Endpoint: Sendable {
         case probe
     }
 
+    /// Who may send the request while tokens are enforced.
+    enum Access {
+        case open
+        /// Any valid token, as long as it has the rights for the keys and leases involved.
+        case token
+        case metrics
+        /// Until tokens are enforced, the client's address decides instead, and others get this response.
+        case admin(Refusal)
+    }
+
     struct Traits: OptionSet {
         let rawValue: Int
 
@@ -35,6 +45,8 @@ final class Endpoint: Sendable {
         static let hasParameters = Traits(rawValue: 1 << 5)
         /// The body is JSON whatever `Content-Type` says, as etcd's clients expect.
         static let ignoresContentType = Traits(rawValue: 1 << 7)
+        /// The request's token is looked up in every mode.
+        static let concernsTokens = Traits(rawValue: 1 << 8)
     }
 
     /// How `If-Match` and `If-None-Match` are handled.
@@ -57,18 +69,17 @@ final class Endpoint: Sendable {
     /// The route as written in docs/http-api.md. `:key` matches the rest of the path, and `:id` one segment.
     let path: String
     let methods: [RequestMethod]
+    let access: Access
     let kind: Kind
     let traits: Traits
     let preconditions: PreconditionRule
-    /// Nil: everyone may send the request.
-    let refusalOfOthers: Refusal?
     /// Nil: the request takes no body.
     let body: BodyRule?
     let parse: Parser
 
     init(
-        _ path: String, _ methods: [RequestMethod], _ kind: Kind = .read, _ traits: Traits = [],
-        preconditions: PreconditionRule = .ignored, onlyOperators: Refusal? = nil, body: BodyRule? = nil,
+        _ path: String, _ methods: [RequestMethod], _ access: Access, _ kind: Kind = .read, _ traits: Traits = [],
+        preconditions: PreconditionRule = .ignored, body: BodyRule? = nil,
         _ parse: @escaping Parser
     ) {
         self.path = path
@@ -76,11 +87,13 @@ final class Endpoint: Sendable {
         self.kind = kind
         self.traits = traits
         self.preconditions = preconditions
-        refusalOfOthers = onlyOperators
+        self.access = access
         self.body = body
         self.parse = parse
     }
 
+    /// Nil unless the request is for admins.
+    var refusalOfOthers: Refusal? { if case .admin(let refusal) = access { refusal } else { nil } }
     var isWrite: Bool { kind == .write }
     var isProbe: Bool { kind == .probe }
     var isForOperators: Bool { kind == .administration || kind == .maintenance }

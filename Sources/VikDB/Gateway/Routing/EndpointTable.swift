@@ -6,70 +6,73 @@ enum EndpointTable {
 
     /// Literal paths come first, because `:key` matches anything.
     private static let keys = [
-        Endpoint("/kv/range", reading, .read, .takesConsistency, preconditions: .refused) {
+        Endpoint("/kv/range", reading, .token, .read, .takesConsistency, preconditions: .refused) {
             _, query, limits throws(HTTPFailure) in RangeHandler(try RangeRequest(query: query, limits))
         },
         Endpoint(
-            "/kv/range", [.post], .read, .takesConsistency, preconditions: .refused,
+            "/kv/range", [.post], .token, .read, .takesConsistency, preconditions: .refused,
             body: { BodyLimit(bytes: $0.maxRangeBodyBytes, cause: GatewayLimits.readKey) }
         ) { _, query, _ throws(HTTPFailure) in RangeHandler(inBody: try ReadParameters(query)) },
-        Endpoint("/kv/range", [.delete], .write, .hasParameters, preconditions: .refused) {
+        Endpoint("/kv/range", [.delete], .token, .write, .hasParameters, preconditions: .refused) {
             _, query, limits throws(HTTPFailure) in RangeDeletionHandler(try RangeRequest(ofDeletion: query, limits))
         },
-        Endpoint("/kv/watch", reading, .read, preconditions: .refused) { _, query, _ throws(HTTPFailure) in
+        Endpoint("/kv/watch", reading, .token, .read, preconditions: .refused) { _, query, _ throws(HTTPFailure) in
             WatchHandler(try WatchRequest(query: query))
         },
         Endpoint(
-            "/kv/batch", [.post], .write, preconditions: .refused,
+            "/kv/batch", [.post], .token, .write, preconditions: .refused,
             body: { BodyLimit(bytes: $0.maxBatchBodyBytes, cause: $0.batch) }
         ) { _, _, _ in BatchHandler() },
         Endpoint(
-            "/kv/txn", [.post], .write, .mayOnlyRead, preconditions: .refused,
+            "/kv/txn", [.post], .token, .write, .mayOnlyRead, preconditions: .refused,
             body: { BodyLimit(bytes: $0.maxTransactionBodyBytes, cause: $0.batch) }
         ) { _, _, _ in TransactionHandler() },
         Endpoint(
-            "/kv/:key", [.put], .write, preconditions: .ofOneKey,
+            "/kv/:key", [.put], .token, .write, preconditions: .ofOneKey,
             body: { BodyLimit(bytes: $0.maxPutBodyBytes, cause: $0.value) }
         ) { name, _, _ throws(HTTPFailure) in
             PutHandler(key: try RequestTarget.key(inBase64: name))
         },
-        Endpoint("/kv/:key", reading, .read, .takesConsistency, preconditions: .ofOneKey) {
+        Endpoint("/kv/:key", reading, .token, .read, .takesConsistency, preconditions: .ofOneKey) {
             name, query, _ throws(HTTPFailure) in
             try GetHandler(key: try RequestTarget.key(inBase64: name), query: query, isRaw: false)
         },
-        Endpoint("/kv/:key", [.delete], .write, preconditions: .ofOneKey) { name, _, _ throws(HTTPFailure) in
+        Endpoint("/kv/:key", [.delete], .token, .write, preconditions: .ofOneKey) { name, _, _ throws(HTTPFailure) in
             DeleteHandler(key: try RequestTarget.key(inBase64: name))
         },
         Endpoint(
-            "/raw/:key", [.put], .write, [.isForwarded, .hasParameters], preconditions: .ofOneKey,
+            "/raw/:key", [.put], .token, .write, [.isForwarded, .hasParameters], preconditions: .ofOneKey,
             body: { BodyLimit(bytes: $0.maxValueBytes, cause: $0.value, isJSON: false) }
         ) { name, query, _ throws(HTTPFailure) in
             try PutHandler(key: try RequestTarget.key(asItIs: name), query: query)
         },
-        Endpoint("/raw/:key", reading, .read, .takesConsistency, preconditions: .ofOneKey) {
+        Endpoint("/raw/:key", reading, .token, .read, .takesConsistency, preconditions: .ofOneKey) {
             name, query, _ throws(HTTPFailure) in
             try GetHandler(key: try RequestTarget.key(asItIs: name), query: query, isRaw: true)
         },
-        Endpoint("/raw/:key", [.post], .write, [.isForwarded, .hasParameters], preconditions: .ofOneKey) {
+        Endpoint("/raw/:key", [.post], .token, .write, [.isForwarded, .hasParameters], preconditions: .ofOneKey) {
             name, query, _ throws(HTTPFailure) in
             try IncrementHandler(key: try RequestTarget.key(asItIs: name), query: query)
         },
-        Endpoint("/raw/:key", [.delete], .write, .isForwarded, preconditions: .ofOneKey) {
+        Endpoint("/raw/:key", [.delete], .token, .write, .isForwarded, preconditions: .ofOneKey) {
             name, _, _ throws(HTTPFailure) in DeleteHandler(key: try RequestTarget.key(asItIs: name))
         },
     ]
 
     private static let leases = [
-        Endpoint("/lease", [.post], .write, .isNeverRedirected, body: leaseBody) { _, _, _ in LeaseHandler(.grant) },
-        Endpoint("/lease", reading, .read, .takesConsistency) { _, query, _ throws(HTTPFailure) in
+        Endpoint("/lease", [.post], .token, .write, .isNeverRedirected, body: leaseBody) { _, _, _ in
+            LeaseHandler(.grant)
+        },
+        Endpoint("/lease", reading, .token, .read, .takesConsistency) { _, query, _ throws(HTTPFailure) in
             try LeaseListHandler(query: query)
         },
-        Endpoint("/lease/renew", [.post], .write, .isNeverRedirected, body: leaseBody) { _, _, _ in LeaseHandler(.renew)
+        Endpoint("/lease/renew", [.post], .token, .write, .isNeverRedirected, body: leaseBody) { _, _, _ in
+            LeaseHandler(.renew)
         },
-        Endpoint("/lease/:id", reading, .read, .takesConsistency) { name, query, _ throws(HTTPFailure) in
+        Endpoint("/lease/:id", reading, .token, .read, .takesConsistency) { name, query, _ throws(HTTPFailure) in
             LeaseStateHandler(lease: try RequestTarget.lease(name), parameters: try ReadParameters(query))
         },
-        Endpoint("/lease/:id", [.delete], .write, .isNeverRedirected) { name, _, _ throws(HTTPFailure) in
+        Endpoint("/lease/:id", [.delete], .token, .write, .isNeverRedirected) { name, _, _ throws(HTTPFailure) in
             LeaseHandler(.end(try RequestTarget.lease(name)))
         },
     ]
@@ -80,62 +83,93 @@ enum EndpointTable {
 
     private static let node =
         [
-            Endpoint("/health", reading, .probe) { _, _, _ in StatusHandler { .health($0.status) } },
+            Endpoint("/health", reading, .open, .probe) { _, _, _ in StatusHandler { .health($0.status) } },
             // Uses the status exactly as published, because the probe checks its age.
-            Endpoint("/livez", reading, .probe) { _, _, _ in StatusHandler { .live($0.service.status) } },
-            Endpoint("/readyz", reading, .probe) { _, _, _ in StatusHandler { .ready($0.status) } },
-            Endpoint("/metrics", reading, .probe) { _, _, _ in StatusHandler { .metrics(of: $0) } },
+            Endpoint("/livez", reading, .open, .probe) { _, _, _ in StatusHandler { .live($0.service.status) } },
+            Endpoint("/readyz", reading, .open, .probe) { _, _, _ in StatusHandler { .ready($0.status) } },
+            Endpoint("/metrics", reading, .metrics, .probe) { _, _, _ in StatusHandler { .metrics(of: $0) } },
         ]
         + Document.all.map { document in
-            Endpoint(document.path, reading) { _, _, _ in StatusHandler { _ in .document(document) } }
+            Endpoint(document.path, reading, .open) { _, _, _ in StatusHandler { _ in .document(document) } }
         }
 
     private static let cluster = [
-        Endpoint("/cluster/status", reading) { _, _, _ in StatusHandler { .clusterStatus($0.status) } },
-        Endpoint("/cluster/members", reading) { _, _, _ in StatusHandler { .members($0.status) } },
+        Endpoint("/cluster/status", reading, .token) { _, _, _ in StatusHandler { .clusterStatus($0.status) } },
+        Endpoint("/cluster/members", reading, .token) { _, _, _ in StatusHandler { .members($0.status) } },
         Endpoint(
-            "/cluster/members", [.post], .administration, onlyOperators: HTTPFailure.adminForbidden, body: adminBody
+            "/cluster/members", [.post], .admin(HTTPFailure.adminForbidden), .administration, body: adminBody
         ) { _, _, _ in AdministrationHandler(.setMember) },
-        Endpoint("/cluster/members/:id", [.delete], .administration, onlyOperators: HTTPFailure.adminForbidden) {
+        Endpoint("/cluster/members/:id", [.delete], .admin(HTTPFailure.adminForbidden), .administration) {
             name, _, _ throws(HTTPFailure) in
             AdministrationHandler(.remove(nodeName: try RequestTarget.nodeName(name)))
         },
-        Endpoint("/cluster/members/:id/promote", [.post], .administration, onlyOperators: HTTPFailure.adminForbidden) {
+        Endpoint("/cluster/members/:id/promote", [.post], .admin(HTTPFailure.adminForbidden), .administration) {
             name, _, _ throws(HTTPFailure) in
             AdministrationHandler(.promote(nodeName: try RequestTarget.nodeName(name)))
         },
-        Endpoint("/cluster/members/:id/status", reading) { name, _, _ throws(HTTPFailure) in
+        Endpoint("/cluster/members/:id/status", reading, .token) { name, _, _ throws(HTTPFailure) in
             MemberReportHandler(topic: .status, nodeName: try RequestTarget.nodeName(name))
         },
-        Endpoint("/cluster/members/:id/metrics", reading) { name, _, _ throws(HTTPFailure) in
+        Endpoint("/cluster/members/:id/metrics", reading, .metrics) { name, _, _ throws(HTTPFailure) in
             MemberReportHandler(topic: .metrics, nodeName: try RequestTarget.nodeName(name))
         },
         Endpoint(
-            "/cluster/leader", [.post], .administration, onlyOperators: HTTPFailure.adminForbidden, body: adminBody
+            "/cluster/leader", [.post], .admin(HTTPFailure.adminForbidden), .administration, body: adminBody
         ) { _, _, _ in AdministrationHandler(.transferLeadership) },
         Endpoint(
-            "/cluster/state-hash", reading, .read, [.takesConsistency, .readsEverything],
-            onlyOperators: HTTPFailure.stateHashForbidden
+            "/cluster/state-hash", reading, .admin(HTTPFailure.stateHashForbidden), .read,
+            [.takesConsistency, .readsEverything]
         ) { _, query, _ throws(HTTPFailure) in StateHashHandler(parameters: try ReadParameters(query)) },
         Endpoint(
-            "/cluster/backup", reading, .read, [.takesConsistency, .readsEverything, .isAudited],
-            onlyOperators: HTTPFailure.backupForbidden
+            "/cluster/backup", reading, .admin(HTTPFailure.backupForbidden), .read,
+            [.takesConsistency, .readsEverything, .isAudited]
         ) { _, query, _ throws(HTTPFailure) in BackupHandler(parameters: try ReadParameters(query)) },
-        Endpoint("/maintenance/merge", [.post], .maintenance, onlyOperators: HTTPFailure.maintenanceForbidden) {
+        Endpoint("/maintenance/merge", [.post], .admin(HTTPFailure.maintenanceForbidden), .maintenance) {
             _, _, _ in AdministrationHandler(.mergeTables)
         },
     ]
+
+    private static let tokens = [
+        Endpoint("/auth/self", reading, .token, .read, .concernsTokens) { _, _, _ in OwnTokenHandler() },
+        Endpoint("/auth/tokens", reading, .admin(HTTPFailure.tokensForbidden), .read, .concernsTokens) {
+            _, query, _ throws(HTTPFailure) in try TokenListHandler(query: query)
+        },
+        tokenChange("/auth/tokens", .post, hasBody: true) { _ in .create },
+        tokenChange("/auth/tokens/:id", .put, hasBody: true) { .update($0) },
+        tokenChange("/auth/tokens/:id", .delete) { .run(.delete(name: $0)) },
+        tokenChange("/auth/tokens/:id/rotation", .post) { .beginRotation($0) },
+        tokenChange("/auth/tokens/:id/rotation", .delete) { .run(.cancelRotation(name: $0)) },
+        tokenChange("/auth/tokens/:id/rotation/finish", .post) { .run(.finishRotation(name: $0)) },
+        tokenChange("/auth/mode", .put, hasBody: true) { _ in .setMode },
+    ]
+
+    private static func tokenChange(
+        _ path: String, _ method: RequestMethod, hasBody: Bool = false,
+        _ action: @escaping @Sendable (_ name: String) -> TokenChangeHandler.Action
+    ) -> Endpoint {
+        let body: Endpoint.BodyRule = { _ in
+            BodyLimit(bytes: GatewayLimits.tokenBody.value, cause: GatewayLimits.tokenBody)
+        }
+        return Endpoint(
+            path, [method], .admin(HTTPFailure.tokensForbidden), .write,
+            [.isNeverRedirected, .isAudited, .concernsTokens],
+            preconditions: .refused, body: hasBody ? body : nil
+        ) { name, _, _ throws(HTTPFailure) in
+            TokenChangeHandler(action(path.contains(":") ? try TokenBody.name(name) : ""))
+        }
+    }
 
     private static let adminBody: Endpoint.BodyRule = { _ in
         BodyLimit(bytes: GatewayLimits.adminBody.value, cause: GatewayLimits.adminBody)
     }
 
     /// A CORS preflight, in which a browser asks whether a cross-origin page may send a request. Valid for any path.
-    static let preflight = Endpoint("*", [.other]) { _, _, _ in StatusHandler { _ in Response(.noContent) } }
+    static let preflight = Endpoint("*", [.other], .open) { _, _, _ in StatusHandler { _ in Response(.noContent) } }
+
+    static let all = keys + leases + node + cluster + tokens
 
     /// Each path with its endpoints. The first match wins.
     private static let resources: [Resource] = {
-        let all = keys + leases + node + cluster
         let paths = all.map(\.path).reduce(into: [String]()) { if !$0.contains($1) { $0.append($1) } }
         return paths.map { path in Resource(path, all.filter { $0.path == path }) }
     }()
@@ -184,6 +218,18 @@ enum EndpointTable {
             ..<(target.utf8.span.firstOffset(of: UInt8(ascii: "?")) ?? target.utf8.count))
         let resource = resources.first { $0.match(path) != nil }
         return resource?.endpoints.first { $0.methods.contains(method) }?.isWrite ?? false
+    }
+}
+
+/// A method and path that the gateway serves, as written in docs/http-api.md.
+package struct ServedRoute: Hashable, Sendable {
+    package let method: RequestMethod
+    package let path: String
+
+    package static var all: [ServedRoute] {
+        (EndpointTable.all + EtcdRoutes.all).flatMap { endpoint in
+            endpoint.methods.map { ServedRoute(method: $0, path: endpoint.path) }
+        }
     }
 }
 

@@ -67,6 +67,19 @@ extension TypedQuery<(leases: [LeaseState], next: LogIndex?)> {
     }
 }
 
+extension TypedQuery<(tokens: [Token], next: String?)> {
+    static func tokens(from first: String, limit: Int) -> Self {
+        Self(query: .tokens(from: first, limit: limit)) {
+            if case .tokens(let tokens, let next) = $0 { (tokens, next) } else { nil }
+        }
+    }
+}
+
+extension TypedQuery<Void> {
+    /// Reads nothing. If linearizable, it ends once the node has applied all that was acknowledged before.
+    static var nothing: Self { Self(query: .changes(after: nil, maxBytes: 0), isLarge: false) { _ in () } }
+}
+
 extension TypedQuery<UInt64> {
     static var stateHash: Self {
         Self(query: .stateHash, isLarge: false) { if case .stateHash(let hash) = $0 { hash } else { nil } }

@@ -9,6 +9,8 @@ protocol RequestHandler {
     var subject: AuditRecord.Subject? { get }
     /// Identifies the node that holds the pinned state to read; nil if any node can serve the request.
     var pin: PinToken? { get }
+    /// Everything that the request could do, if its steps show only a part. Set once the body has been read.
+    var allBranches: (transaction: Transaction, reads: TransactionReads)? { get }
 
     /// Returns an error if the request exceeds this node's limits. Not called before a redirect, because the leader may
     /// have different limits.
@@ -21,6 +23,7 @@ protocol RequestHandler {
 extension RequestHandler {
     var subject: AuditRecord.Subject? { nil }
     var pin: PinToken? { nil }
+    var allBranches: (transaction: Transaction, reads: TransactionReads)? { nil }
 
     func refusal(_ limits: GatewayLimits) -> HTTPFailure? { nil }
 }
@@ -36,12 +39,15 @@ enum RequestStep {
     case write(Proposal, then: Continuation<Written>)
     /// Continues only if the read was served.
     case query(Query, ReadOptions, isLarge: Bool, then: Continuation<Served<QueryResult>>)
-    case administer(AdminRequest, forwards: Bool, then: Continuation<AdminOutcome>)
+    case administer(AdminRequest, forwards: Bool, stamp: AuthorizationStamp = .none, then: Continuation<AdminOutcome>)
     case report(PeerRequest.Subject, of: String, then: Continuation<ReportOutcome>)
     /// Streams changes after `head`, or continues once a long poll has ended.
     case watch(WatchRequest, head: Response?, then: Continuation<WatchResult>)
     /// Streams a backup after the head for its index.
     case backUp(ReadOptions, head: (LogIndex) -> Response)
+    /// Waits until the node has applied everything that was acknowledged before, while the request holds this much
+    /// memory. Handlers never return it.
+    case catchUp(heldBytes: Int)
 
     static func read<Value>(
         _ query: TypedQuery<Value>, _ options: ReadOptions, then: @escaping Continuation<Served<Value>>
@@ -73,6 +79,8 @@ protocol RequestHost: AnyObject {
     var options: GatewayOptions { get }
     var redirect: LeaderRedirect { get }
     var auditLog: AuditLog? { get }
+    var authenticator: Authenticator { get }
+    var accessLog: AccessLog { get }
     /// The current time, in ticks.
     var now: UInt64 { get }
 
@@ -93,13 +101,18 @@ struct RequestContext {
     let isHTTP10: Bool
     let acceptsEvents: Bool
     let lastEventID: String?
+    let authorization: String?
+    /// Whether the request is for one of etcd's routes.
+    let isEtcd: Bool
     /// The node may forward the request to the leader instead of redirecting the client.
     let mayBeForwarded: Bool
-    /// Set if the body is a raw value, which the client may be unable to resend, or if the endpoint never redirects.
+    /// Set if the body is a raw value, which the client may be unable to resend, if the request has credentials, which
+    /// clients drop at a redirect, or if the endpoint never redirects.
     private let isNeverRedirected: Bool
 
     init(
-        _ origin: LeaderRedirect.Request, _ fields: RequestFields, mayBeForwarded: Bool, isNeverRedirected: Bool,
+        _ origin: LeaderRedirect.Request, _ fields: RequestFields, isEtcd: Bool, mayBeForwarded: Bool,
+        isNeverRedirected: Bool,
         host: any RequestHost
     ) {
         self.host = host
@@ -110,10 +123,18 @@ struct RequestContext {
         isHTTP10 = fields.isHTTP10
         acceptsEvents = fields.acceptsEvents
         lastEventID = fields.lastEventID
+        authorization = fields.authorization
+        self.isEtcd = isEtcd
         self.mayBeForwarded = mayBeForwarded
     }
 
     var limits: GatewayLimits { host.options.limits }
+
+    /// Who sent the request, by this node's newest tokens.
+    var identity: Identity {
+        host.authenticator.refresh()
+        return host.authenticator.identity(of: authorization, isEtcd: isEtcd)
+    }
 
     /// The client's wishes, with the node's default consistency.
     func readOptions(_ parameters: ReadParameters) -> ReadOptions {

@@ -97,6 +97,7 @@ extension HTTPFailure {
         case .then, .otherwise: nil
         case .refused: tooManyDeletedKeys
         case .leaseOver: leaseNotFound(decision.lease)
+        case .leaseForbidden: leaseForbidden(decision.lease).ofWrite(unless: false)
         case .leaseFull:
             HTTPFailure(
                 .tooLarge,
@@ -156,6 +157,7 @@ extension HTTPFailure {
         case .notReady(let why): .tryAgain(.notReady, "the node is not ready: \(why)")
         case .diskFull: HTTPFailure(.diskFull, "the node's disk is full, nothing can be written")
         case .gone: .gone
+        case .tokensChanged: .tokensChanged
         case .backupUnderWay:
             .tryAgain(
                 .busy, "another client is reading a backup from this node; try again later, or ask another node")

@@ -15,7 +15,8 @@ struct WriteRetries {
     private static let maxRetries = 5
     private static let firstPause = TimeAmount.milliseconds(50)
 
-    private let proposal: Proposal
+    /// Replaced if its token is checked again.
+    var proposal: Proposal
     private let firstSentAt: UInt64
     private var retries = 0
     /// Why the outcome of an earlier attempt is unknown. That attempt may still take effect, so from then on no

@@ -77,7 +77,7 @@ struct ReadService {
                 case .changes(nil, _): .served(.changes(ChangeBatch(through: view.index)), index: view.index)
                 case .changes(let index?, let maxBytes):
                     .served(.changes(try lanes.changes(after: index, maxBytes: maxBytes)), index: view.index)
-                case .get, .range, .stateHash, .decide, .lease, .leases:
+                case .get, .range, .stateHash, .decide, .lease, .leases, .tokens:
                     .served(try view.execute(query), index: view.index)
                 }
             }

@@ -10,7 +10,8 @@ package protocol KeyValueService: AnyObject, Sendable {
     /// Runs a query.
     func read(_ query: Query, _ options: ReadOptions, for caller: Caller<ReadOutcome>)
     /// Changes the membership or the leader for an operator. If `forwards`, a follower forwards the request.
-    func administer(_ request: AdminRequest, forwards: Bool, for caller: Caller<AdminOutcome>)
+    func administer(
+        _ request: AdminRequest, forwards: Bool, stamp: AuthorizationStamp, for caller: Caller<AdminOutcome>)
     /// Requests the status or metrics of another member, identified by its `-node-id`.
     func report(_ subject: PeerRequest.Subject, of nodeName: String, for caller: Caller<ReportOutcome>)
     /// Requests one part of a backup.
@@ -27,6 +28,11 @@ package protocol KeyValueService: AnyObject, Sendable {
     func observeLostWatcher()
     /// Counts a request to one of etcd's routes.
     func observeEtcdRequest()
+    /// Counts a request that failed the check of its token, and was rejected or only observed.
+    func observe(_ failure: AuthFailure, isRejected: Bool)
+    /// The bytes of a new token's secret.
+    func randomSecret() -> [UInt8]
+    var tokens: any TokenDirectory { get }
     /// What the node last published about itself; a copy, taken under a short lock.
     var status: NodeStatus { get }
     var counters: NodeCounters { get }
@@ -38,6 +44,13 @@ extension KeyValueService {
     package func observeWatchers(_ change: Int) {}
     package func observeLostWatcher() {}
     package func observeEtcdRequest() {}
+    package func observe(_ failure: AuthFailure, isRejected: Bool) {}
+
+    package func randomSecret() -> [UInt8] {
+        // Cryptographically secure on every platform.
+        var generator = SystemRandomNumberGenerator()
+        return (0..<32).map { _ in generator.next() }
+    }
 }
 
 /// How fresh the state must be to serve a read.

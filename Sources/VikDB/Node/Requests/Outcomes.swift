@@ -71,6 +71,8 @@ package enum Refusal: Equatable, Sendable {
     case behind
     /// The node is joining, recovering or stopping.
     case notReady(String)
+    /// The write's token or the mode has changed since the gateway allowed it.
+    case tokensChanged
     /// The disk is full.
     case diskFull
     /// A file is damaged or a disk failed. The message says which.

@@ -40,10 +40,10 @@ final class NodeEvents {
     }
 
     /// Another member forwarded a client's request to change the cluster.
-    func receivedForwarded(_ request: AdminRequest, from member: MemberID) {
-        logger.notice(
-            "a member forwarded a cluster change",
-            metadata: ["change": "\(request)", "by": "\(members.nodeName(of: member))"])
+    func receivedForwarded(_ request: AdminRequest, from member: MemberID, token: String?) {
+        var metadata: Logger.Metadata = ["change": "\(request)", "by": "\(members.nodeName(of: member))"]
+        metadata["token"] = token.map { "\($0)" }
+        logger.notice("a member forwarded a cluster change", metadata: metadata)
     }
 
     func relocates(_ relocations: [Relocation]) {

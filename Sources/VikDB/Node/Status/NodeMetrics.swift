@@ -60,6 +60,11 @@ package struct NodeMetrics: Sendable, Equatable {
     package var watchers = 0
     package var lostWatchers: UInt64 = 0
     package var etcdRequests: UInt64 = 0
+    /// Requests that failed the check of their token, and those that would have if tokens were enforced.
+    package var rejectedRequests: [AuthFailure: UInt64] = [:]
+    package var observedRequests: [AuthFailure: UInt64] = [:]
+    package var tokens = 0
+    package var tokenMode = TokenMode.off
     package var increments: UInt64 = 0
     /// How late this leader detected the most recently expired keys and leases, and how long the cluster clock was
     /// paused during its leadership.

@@ -142,6 +142,8 @@ package struct NodeStatus: Sendable, Equatable {
     /// Why the node cannot serve, if so: it waits for founders, has lost its disk, or has failed.
     package var trouble: String?
     package var peerSecurity = PeerSecurity.none
+    /// `-accept-plain-peers`
+    package var acceptsPlainPeers = false
     /// Peers that are connected without encryption, although this node would encrypt.
     package var plainPeers: Set<MemberID> = []
     /// When the node's loop last ticked, on ``MonotonicClock``; nil if no loop drives the node, as in the simulator.

@@ -14,6 +14,8 @@ package final class StatusBoard: Sendable {
         var watchers = 0
         var lostWatchers: UInt64 = 0
         var etcdRequests: UInt64 = 0
+        var rejectedRequests: [AuthFailure: UInt64] = [:]
+        var observedRequests: [AuthFailure: UInt64] = [:]
     }
 
     private let state: Mutex<State>
@@ -32,6 +34,7 @@ package final class StatusBoard: Sendable {
             metrics.watchers = state.watchers
             metrics.lostWatchers = state.lostWatchers
             metrics.etcdRequests = state.etcdRequests
+            (metrics.rejectedRequests, metrics.observedRequests) = (state.rejectedRequests, state.observedRequests)
             return metrics
         }
     }
@@ -72,6 +75,16 @@ package final class StatusBoard: Sendable {
 
     func observeEtcdRequest() {
         state.withLock { $0.etcdRequests += 1 }
+    }
+
+    func observe(_ failure: AuthFailure, isRejected: Bool) {
+        state.withLock { state in
+            if isRejected {
+                state.rejectedRequests[failure, default: 0] += 1
+            } else {
+                state.observedRequests[failure, default: 0] += 1
+            }
+        }
     }
 
     func count(_ change: (inout NodeCounters) -> Void) {

@@ -132,15 +132,17 @@ extension Proposal {
         switch outcome {
         case .notApplied, .unknown: return true
         case .applied: return kind == .command
+        case .token: return kind == .token
         case .leased(_, let outcome):
             guard kind == .lease, let command = try? LeaseCommand(from: payload) else { return false }
             return switch (command, outcome) {
             case (.grant, .granted), (.end, .ended): true
+            case (.renew, .forbidden), (.end, .forbidden): level == .tokens
             case (.renew(let leases), .renewed(_, let gone)): gone.count <= leases.count
             default: false
             }
         case .decided(_, let decision, let results):
-            if kind == .lease { return level == .cleanup && results.isEmpty }
+            if kind == .lease { return (try? LeaseCommand.idempotencyKey(in: payload)) != nil && results.isEmpty }
             guard kind == .transaction, let transaction = try? Transaction(from: payload) else { return false }
             let reads = reads?.reads(for: decision.outcome).count ?? 0
             // A correct leader replays the result of another request whose checksum is the same.

@@ -101,8 +101,8 @@ struct WriteAdmission {
 }
 
 extension Proposal {
-    /// Whether this is a single key or range delete, which eventually frees space, or lease upkeep, without which keys
-    /// would be lost.
+    /// Whether this is a single key or range delete, which eventually frees space, lease upkeep, without which keys
+    /// would be lost, or a token command, since revocation cannot wait.
     fileprivate var needsNoSpace: Bool {
         switch kind {
         case .command:
@@ -120,7 +120,7 @@ extension Proposal {
         case .lease:
             if case .grant = try? LeaseCommand(from: payload) { return false }
             return true
-        case .clock, .cleanup: return true
+        case .clock, .cleanup, .token: return true
         case .noOp, .configuration: return false
         }
     }

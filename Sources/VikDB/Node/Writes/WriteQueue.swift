@@ -38,24 +38,46 @@ struct WriteQueue {
         neededLevel = max(neededLevel, proposal.level)
     }
 
-    /// Proposes all admitted writes together, so that they share one allocation, one append and one sync.
-    mutating func propose(to core: inout RaftCore, deadline: UInt64, _ replies: inout ReplyBatch) {
-        guard let (first, term) = core.propose(proposals) else {
+    /// Proposes the admitted writes together, so that they share one allocation, one append and one sync. Those after a
+    /// command that may revoke a token stay admitted.
+    ///
+    /// - Returns: the index of that command, if there was one.
+    mutating func propose(to core: inout RaftCore, deadline: UInt64, _ replies: inout ReplyBatch) -> LogIndex? {
+        let revocation =
+            neededLevel < .tokens
+            ? nil : proposals.firstIndex { $0.kind == .token && TokenCommand.mayRevoke($0.payload) }
+        let count = revocation.map { $0 + 1 } ?? proposals.count
+        guard let (first, term) = core.propose(revocation == nil ? proposals : Array(proposals[..<count])) else {
             // Too many bytes wait to be committed.
-            return refuseAdmitted(.overloaded, &replies)
+            refuseAdmitted(.overloaded, &replies)
+            return nil
         }
         let since = MonotonicClock.nanoseconds
-        for (offset, write) in admitted.enumerated() {
+        for offset in 0..<count {
+            let (write, bytes) = (admitted[offset], proposals[offset].bytes)
             proposed.append(
                 PendingWrites.Pending(
                     index: first + UInt64(offset), term: term, deadline: deadline, admitted: write.since, since: since,
-                    bytes: proposals[offset].bytes, caller: write.caller),
+                    bytes: bytes, caller: write.caller),
                 reading: proposals[offset].reads)
+            admittedBytes -= bytes
         }
-        admitted.removeAll(keepingCapacity: true)
-        proposals.removeAll(keepingCapacity: true)
-        admittedBytes = 0
-        neededLevel = .first
+        admitted.removeFirst(count)
+        proposals.removeFirst(count)
+        if admitted.isEmpty { neededLevel = .first }
+        return revocation.map { first + UInt64($0) }
+    }
+
+    /// Rejects the admitted writes whose authorization may no longer hold.
+    mutating func rejectOutdated(unless isHonored: (AuthorizationStamp) -> Bool, _ replies: inout ReplyBatch) {
+        guard !proposals.allSatisfy({ isHonored($0.stamp) }) else { return }
+        for write in takeAdmitted() {
+            if isHonored(write.proposal.stamp) {
+                admit(write.proposal, write.caller, deadline: write.deadline)
+            } else {
+                replies.append(.notApplied(.tokensChanged), to: write.caller)
+            }
+        }
     }
 
     /// Refuses admitted writes that have waited for a leader until their deadline.

@@ -13,11 +13,15 @@ extension TransactionEvaluation {
         firstDeadline = min(firstDeadline, deadline.time)
     }
 
+    /// The value of a record, including this entry's changes.
+    mutating func record(_ record: ClusterRecord) throws(StorageError) -> [UInt8]? {
+        let key = record.key
+        if let written = records[key] { return written }
+        return try storedRecord(key)
+    }
+
     private mutating func lease(_ id: LogIndex) throws(StorageError) -> LeaseRecord? {
-        let key = ClusterRecord.lease(id).key
-        let stored: [UInt8]?
-        if let written = records[key] { stored = written } else { stored = try storedRecord(key) }
-        guard let stored else { return nil }
+        guard let stored = try record(.lease(id)) else { return nil }
         guard let record = LeaseRecord(stored) else { throw .damagedRecord("lease \(id)") }
         return record
     }
@@ -43,6 +47,9 @@ extension TransactionEvaluation {
         case .limited(let milliseconds): ending = .at(time + milliseconds)
         case .leased(let id):
             ending = .withLease(id)
+            if let principal, let lease = try lease(id), !principal.mayUseLease(of: lease.owner) {
+                return .failure(LeaseRefusal(outcome: .leaseForbidden, lease: id))
+            }
             if before == ending { return .success(before) }
             if let refusal = try add(key, to: id) { return .failure(refusal) }
         }
@@ -106,7 +113,7 @@ extension TransactionEvaluation {
     mutating func carryOut(_ command: LeaseCommand) throws(StorageError) -> LeaseOutcome {
         switch command {
         case .grant(let milliseconds):
-            let lease = LeaseRecord(milliseconds, from: time)
+            let lease = LeaseRecord(milliseconds, from: time, owner: principal?.token)
             set(.lease(index), lease.bytes)
             list(Deadline(lease.deadline, .lease(index)))
             return .granted
@@ -118,12 +125,20 @@ extension TransactionEvaluation {
                     gone.append(id)
                     continue
                 }
+                guard principal?.mayUseLease(of: lease.owner) != false else {
+                    records = [:]
+                    return .forbidden(id)
+                }
                 lease.deadline = time + lease.milliseconds
                 set(.lease(id), lease.bytes)
                 shortest = min(shortest ?? .max, lease.milliseconds)
             }
             return .renewed(milliseconds: shortest ?? 0, gone: gone)
-        case .end(let id): return .ended(keys: try end(id)?.count)
+        case .end(let id):
+            if let principal, let lease = try lease(id), !principal.controlsLease(of: lease.owner) {
+                return .forbidden(id)
+            }
+            return .ended(keys: try end(id)?.count)
         }
     }
 

@@ -18,7 +18,10 @@ package struct IdempotencyRecord: Equatable {
     }
 
     /// The lowest level at which this record can exist.
-    var level: Level { decision.needsCounters ? .counters : digest == nil ? .idempotencyKeys : .cleanup }
+    var level: Level {
+        if decision.outcome == .leaseForbidden { return .tokens }
+        return decision.needsCounters ? .counters : digest == nil ? .idempotencyKeys : .cleanup
+    }
 
     /// The decision for a later write with the same key. Across an upgrade, only the checksums can be compared.
     func replay(for key: IdempotencyKey) -> Decision {
@@ -55,24 +58,56 @@ package struct RememberedKey: Equatable {
     package let time: UInt64
     package let end: UInt64
     package let key: [UInt8]
+    /// The token that the key belongs to, if any.
+    package let owner: TokenID?
 
-    init(_ key: [UInt8], time: UInt64, end: UInt64) {
+    /// Set in the encoded time if an owner precedes the key.
+    private static let ownerFlag: UInt64 = 1 << 63
+
+    init(_ key: [UInt8], of owner: TokenID?, time: UInt64, end: UInt64) {
         self.key = key
+        self.owner = owner
         self.time = time
         self.end = end
     }
 
     var bytes: [UInt8] {
-        [UInt8](bigEndian: time, end) + key
+        (owner.map { [UInt8](bigEndian: time | Self.ownerFlag, end, $0) } ?? [UInt8](bigEndian: time, end)) + key
     }
+
+    static func hasOwner(_ bytes: some Collection<UInt8>) -> Bool { UInt64(bytes.first ?? 0) << 56 & ownerFlag != 0 }
 
     /// Returns nil if `bytes` is not a valid encoding.
     package init?(_ bytes: some Collection<UInt8>) {
         var buffer = ByteBuffer(bytes: bytes)
-        guard let (time, end) = buffer.readMultipleIntegers(as: (UInt64, UInt64).self), time <= WireLimits.maxTime,
-            time...2 * WireLimits.maxTime ~= end, 1...IdempotencyKey.maxBytes ~= buffer.readableBytes
+        guard let (flagged, end) = buffer.readMultipleIntegers(as: (UInt64, UInt64).self) else { return nil }
+        let time = flagged & ~Self.ownerFlag
+        let owner: TokenID? = time == flagged ? nil : buffer.readInteger() ?? 0
+        guard time <= WireLimits.maxTime, time...2 * WireLimits.maxTime ~= end, 1...WireLimits.maxIndex ~= owner ?? 1,
+            1...IdempotencyKey.maxBytes ~= buffer.readableBytes
         else { return nil }
-        self.init(Array(buffer.readableBytesView), time: time, end: end)
+        self.init(Array(buffer.readableBytesView), of: owner, time: time, end: end)
+    }
+}
+
+/// A summary of the remembered keys that belong to one token. It exists only while there are any.
+package struct IdempotencyShare: Equatable {
+    package internal(set) var count: UInt64 = 0
+    /// The token's keys of all entries up to this index have been forgotten.
+    package internal(set) var forgotten: LogIndex = 0
+
+    init() {}
+
+    var bytes: [UInt8] { [UInt8](bigEndian: count, forgotten) }
+
+    /// Returns nil if `bytes` is not a valid encoding.
+    package init?(_ bytes: some Collection<UInt8>) {
+        var buffer = ByteBuffer(bytes: bytes)
+        guard buffer.readableBytes == 16,
+            let (count, forgotten) = buffer.readMultipleIntegers(as: (UInt64, LogIndex).self),
+            max(count, forgotten) <= WireLimits.maxIndex
+        else { return nil }
+        (self.count, self.forgotten) = (count, forgotten)
     }
 }
 

@@ -26,24 +26,28 @@ extension TransactionEvaluation {
     mutating func once(
         _ key: IdempotencyKey, _ write: (inout TransactionEvaluation) throws(StorageError) -> Decision
     ) throws(StorageError) -> Decision {
-        if let stored = try storedRecord(ClusterRecord.firstRun(key.bytes).key) {
-            guard let first = IdempotencyRecord(stored) else { throw .damagedRecord("an idempotency key") }
-            return first.replay(for: key)
-        }
+        if let first = try firstRun(of: key) { return first.replay(for: key) }
+        // Until tokens are enforced, a retry may arrive without its token, so new keys have no owner.
+        let owner = principal?.isEnforced == true ? principal?.token : nil
         var memory = try idempotencyMemory()
-        guard key.since == 0 || key.since >= memory.forgotten else { return Decision(.keyForgotten) }
-        var forgotten: [ClusterRecord] = []
-        if memory.count >= key.memory.maxKeys {
-            let least = time - min(time, UInt64(key.memory.leastMilliseconds))
-            forgotten = try forget(&memory, atMost: Self.forgottenForOne) { $0.time < least }
-            guard !forgotten.isEmpty else { return Decision(.tooManyKeys) }
+        var share = if let principal { try idempotencyShare(of: principal.token) } else { IdempotencyShare() }
+        guard key.since == 0 || key.since >= max(memory.forgotten, share.forgotten) else {
+            return Decision(.keyForgotten)
         }
+        guard let evicted = try evictions(for: key, of: owner, memory, share) else { return Decision(.tooManyKeys) }
         // From here on the outcome is remembered, even if the transaction is rejected.
         let decision = try write(&self)
-        for record in forgotten { set(record, nil) }
-        let remembered = RememberedKey(key.bytes, time: time, end: time + UInt64(key.memory.milliseconds))
-        set(.firstRun(key.bytes), IdempotencyRecord(index: index, key, decision).bytes)
+        for item in evicted.keys { try forget(item, &memory) }
+        if owner == nil { memory.continueAfter(evicted) }
+        let remembered = RememberedKey(key.bytes, of: owner, time: time, end: time + UInt64(key.memory.milliseconds))
+        set(remembered.firstRun, IdempotencyRecord(index: index, key, decision).bytes)
         set(.idempotencyKey(index), remembered.bytes)
+        if let owner {
+            share.count = share.count - min(share.count, UInt64(evicted.keys.count)) + 1
+            share.forgotten = evicted.keys.last?.index ?? share.forgotten
+            set(.ownedIdempotencyKey(owner, index), [])
+            set(.idempotencyShare(owner), share.bytes)
+        }
         if memory.count == 0 {
             (memory.oldest, memory.end) = (time, remembered.end)
             list(memory.deadline)
@@ -53,33 +57,87 @@ extension TransactionEvaluation {
         return decision
     }
 
+    /// A key without an owner matches for every token, so that a retry across the start of enforcement runs once.
+    private mutating func firstRun(of key: IdempotencyKey) throws(StorageError) -> IdempotencyRecord? {
+        var stored: [UInt8]?
+        if let principal { stored = try storedRecord(ClusterRecord.ownedFirstRun(principal.token, key.bytes).key) }
+        if stored == nil { stored = try storedRecord(ClusterRecord.firstRun(key.bytes).key) }
+        guard let stored else { return nil }
+        guard let first = IdempotencyRecord(stored) else { throw .damagedRecord("an idempotency key") }
+        return first
+    }
+
+    /// The keys that make room for a new one; nil if there is no room.
+    ///
+    /// A token evicts only its own keys, and always has room for an equal share of the limit. So no token can crowd out
+    /// another, at the price of up to twice as many keys.
+    private mutating func evictions(
+        for key: IdempotencyKey, of owner: TokenID?, _ memory: IdempotencyMemory, _ share: IdempotencyShare
+    ) throws(StorageError) -> OldestKeys? {
+        let fairShare = max(1, UInt64(key.memory.maxKeys) / UInt64(max(1, tokenCount)))
+        guard memory.count >= key.memory.maxKeys, owner == nil || share.count >= fairShare else { return OldestKeys() }
+        let least = time - min(time, UInt64(key.memory.leastMilliseconds))
+        let candidates =
+            if let owner { try oldestKeys(of: owner, after: max(memory.forgotten, share.forgotten)) } else {
+                try oldestKeys(memory, atMost: Self.forgottenForOne + 1)
+            }
+        let evicted = OldestKeys(candidates, atMost: Self.forgottenForOne) { $0.time < least }
+        return evicted.keys.isEmpty ? nil : evicted
+    }
+
     /// Forgets the oldest keys, which have expired.
     mutating func forgetIdempotencyKeys(due deadline: Deadline) throws(StorageError) {
         set(.deadline(deadline), nil)
         var memory = try idempotencyMemory()
-        let now = time
-        for record in try forget(&memory, atMost: level.maxDeletedKeys, where: { $0.end < now }) { set(record, nil) }
+        let limit = level.maxDeletedKeys
+        let expired = OldestKeys(try oldestKeys(memory, atMost: limit + 1), atMost: limit) { [time] in $0.end < time }
+        for item in expired.keys { try forget(item, &memory) }
+        memory.continueAfter(expired)
         if memory.count > 0 { list(memory.deadline) }
         keep(memory)
     }
 
-    /// - Returns: the records to delete.
-    private mutating func forget(
-        _ memory: inout IdempotencyMemory, atMost limit: Int, where mayGo: (RememberedKey) -> Bool
-    ) throws(StorageError) -> [ClusterRecord] {
-        var forgotten: [ClusterRecord] = []
+    private mutating func forget(_ item: ListedKey, _ memory: inout IdempotencyMemory) throws(StorageError) {
+        // An entry may name the deadline of the keys more than once.
+        let isCounted = records[ClusterRecord.idempotencyKey(item.index).key] == nil
+        set(.idempotencyKey(item.index), nil)
+        set(item.key.firstRun, nil)
+        memory.count -= min(memory.count, 1)
+        guard let owner = item.key.owner, isCounted else { return }
+        var share = try idempotencyShare(of: owner)
+        share.count -= min(share.count, 1)
+        share.forgotten = item.index
+        set(.ownedIdempotencyKey(owner, item.index), nil)
+        set(.idempotencyShare(owner), share.count == 0 ? nil : share.bytes)
+    }
+
+    private mutating func oldestKeys(_ memory: IdempotencyMemory, atMost limit: Int) throws(StorageError) -> [ListedKey]
+    {
         let first = ClusterRecord.idempotencyKey(memory.forgotten + 1).key
-        let oldest = try storedRecords(from: first, atMost: limit + 1) { $0[0] == first[0] }
-        for (place, record) in oldest.enumerated() {
+        return try storedRecords(from: first, atMost: limit) { $0[0] == first[0] }.map { record throws(StorageError) in
             guard let key = RememberedKey(record.value), case .idempotencyKey(let index) = ClusterRecord(record.key)
             else { throw .damagedRecord("an idempotency key") }
-            (memory.oldest, memory.end) = (key.time, key.end)
-            guard place < limit, mayGo(key) else { break }
-            forgotten += [.idempotencyKey(index), .firstRun(key.key)]
-            memory.count -= min(memory.count, 1)
-            memory.forgotten = index
+            return ListedKey(index: index, key: key)
         }
-        return forgotten
+    }
+
+    private mutating func oldestKeys(of owner: TokenID, after index: LogIndex) throws(StorageError) -> [ListedKey] {
+        let first = ClusterRecord.ownedIdempotencyKey(owner, index + 1).key
+        let prefix = first.dropLast(MemoryLayout<LogIndex>.size)
+        var keys: [ListedKey] = []
+        for record in try storedRecords(from: first, atMost: Self.forgottenForOne, while: { $0.starts(with: prefix) }) {
+            guard case .ownedIdempotencyKey(_, let index) = ClusterRecord(record.key),
+                let key = try storedRecord(ClusterRecord.idempotencyKey(index).key).flatMap(RememberedKey.init)
+            else { throw .damagedRecord("an idempotency key") }
+            keys.append(ListedKey(index: index, key: key))
+        }
+        return keys
+    }
+
+    private mutating func idempotencyShare(of owner: TokenID) throws(StorageError) -> IdempotencyShare {
+        guard let stored = try record(.idempotencyShare(owner)) else { return IdempotencyShare() }
+        guard let share = IdempotencyShare(stored) else { throw .damagedRecord("a token's idempotency keys") }
+        return share
     }
 
     private mutating func idempotencyMemory() throws(StorageError) -> IdempotencyMemory {
@@ -92,4 +150,36 @@ extension TransactionEvaluation {
         set(.idempotencyMemory, memory.bytes)
         self.memory = memory
     }
+}
+
+/// A remembered key, with the entry that first used it.
+private struct ListedKey {
+    let index: LogIndex
+    let key: RememberedKey
+}
+
+/// The keys to forget from the front of a list.
+private struct OldestKeys {
+    var keys: [ListedKey] = []
+    /// The first key that remains or, if none is known to, the last one that goes.
+    var oldest: RememberedKey?
+
+    init() {}
+
+    init(_ list: [ListedKey], atMost limit: Int, where mayGo: (RememberedKey) -> Bool) {
+        keys = Array(list.prefix(limit).prefix { mayGo($0.key) })
+        oldest = (list.dropFirst(keys.count).first ?? list.last)?.key
+    }
+}
+
+extension IdempotencyMemory {
+    /// Records that the cluster's oldest keys were forgotten.
+    fileprivate mutating func continueAfter(_ gone: OldestKeys) {
+        forgotten = gone.keys.last?.index ?? forgotten
+        if let key = gone.oldest { (oldest, end) = (key.time, key.end) }
+    }
+}
+
+extension RememberedKey {
+    fileprivate var firstRun: ClusterRecord { owner.map { .ownedFirstRun($0, key) } ?? .firstRun(key) }
 }

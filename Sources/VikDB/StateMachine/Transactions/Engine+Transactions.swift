@@ -15,7 +15,7 @@ extension Engine {
         _ reads: inout Int
     ) throws(StorageError) -> CommandResult {
         let clock = try clock(&writer)
-        var evaluation = try evaluation(at: index, clock, &writer)
+        var evaluation = try evaluation(at: index, clock, &writer, for: transaction.principal)
         // Swapped in and out, because copying the gaps would cost more than they save.
         swap(&evaluation.gaps, &writer.gaps)
         let decision = try evaluation.decideOnce(transaction, along)
@@ -45,10 +45,11 @@ extension Engine {
     }
 
     func apply(
-        _ command: LeaseCommand, _ key: IdempotencyKey?, at index: LogIndex, _ writer: inout Writer, _ reads: inout Int
+        _ command: LeaseCommand, _ key: IdempotencyKey?, of principal: Principal?, at index: LogIndex,
+        _ writer: inout Writer, _ reads: inout Int
     ) throws(StorageError) -> CommandResult {
         let clock = try clock(&writer)
-        var evaluation = try evaluation(at: index, clock, &writer)
+        var evaluation = try evaluation(at: index, clock, &writer, for: principal)
         let result: CommandResult
         if let key {
             let decision = try evaluation.once(key) { evaluation throws(StorageError) in
@@ -74,13 +75,26 @@ extension Engine {
         reads += evaluation.reads
     }
 
+    func apply(_ command: TokenCommand, at index: LogIndex, _ writer: inout Writer) throws(StorageError)
+        -> CommandResult
+    {
+        var evaluation = try evaluation(at: index, try clock(&writer), &writer)
+        let outcome = tokens.apply(command, at: index)
+        if outcome == .done, let name = command.name { evaluation.set(.token(name), tokens.token(named: name)?.bytes) }
+        evaluation.set(.tokenPolicy, tokens.policy.bytes)
+        write(evaluation, nil, &writer)
+        return .token(outcome)
+    }
+
     private func evaluation(
-        at index: LogIndex, _ clock: ClusterClock, _ writer: inout Writer
+        at index: LogIndex, _ clock: ClusterClock, _ writer: inout Writer, for principal: Principal? = nil
     ) throws(StorageError) -> TransactionEvaluation {
         let state = published.withLock { $0.state }
         let level = if let known = writer.level { known } else { try level(in: state, before: index) }
         writer.level = level
-        return TransactionEvaluation(state, at: index, level, time: clock.time)
+        var evaluation = TransactionEvaluation(state, at: index, level, time: clock.time)
+        if principal != nil { (evaluation.principal, evaluation.tokenCount) = (principal, tokens.count) }
+        return evaluation
     }
 
     private func clock(_ writer: inout Writer) throws(StorageError) -> ClusterClock {
@@ -193,7 +207,7 @@ extension Engine {
     package func changes(of entry: Entry, _ view: EngineView) throws(StorageError) -> [Change]? {
         do throws(WireError) {
             switch entry.kind {
-            case .noOp, .configuration, .cleanup: return []
+            case .noOp, .configuration, .cleanup, .token: return []
             case .command: return try Command.changes(in: entry.payload, at: entry.index)
             case .transaction, .clock, .lease: break
             }

@@ -19,6 +19,9 @@ struct TransactionEvaluation {
     let level: Level
     /// The cluster's clock, in milliseconds.
     let time: UInt64
+    /// The token behind the entry, if it names one, and how many tokens there are in that case.
+    var principal: Principal?
+    var tokenCount = 0
     private(set) var writes: [Write] = []
     /// The cluster records that the entry writes, by key; nil deletes the record.
     var records: [[UInt8]: [UInt8]?] = [:]

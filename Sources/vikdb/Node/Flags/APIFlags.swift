@@ -46,6 +46,15 @@ struct APIFlags: ParsableArguments {
     var allowedOrigins: [String]?
 
     @Option(
+        name: .both("root-token-file"),
+        help: .value(
+            "path",
+            "Private file with one NAME.SECRET, which makes its holder an admin at this node. It is reloaded when it "
+                + "changes, and may be empty."),
+        completion: .file(), transform: FlagValues.file)
+    var rootTokenFile: String?
+
+    @Option(
         name: .both("audit-log"),
         help: .value(
             "path",

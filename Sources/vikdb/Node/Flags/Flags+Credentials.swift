@@ -1,9 +1,11 @@
 import VikDB
+import VikWire
 
 /// The credentials that the node presents to clients and peers, and the files they come from.
 struct LiveCredentials {
     var api: Rotating<APICredentials>?
     var peers: Rotating<PeerCredentials>?
+    var rootToken: Rotating<Token?>?
     var files: [LiveFiles] = []
 }
 
@@ -27,6 +29,15 @@ extension Flags {
                 }
             }
             credentials.api = api
+            credentials.files.append(live)
+        }
+        if let path = api.rootTokenFile {
+            let (token, live) = try LiveFiles.reading(
+                [path], certificate: nil, authorities: nil, ends: { (_: Token?) in [] }
+            ) {
+                () throws(StartError) in try CredentialFiles.rootToken(path)
+            }
+            credentials.rootToken = token
             credentials.files.append(live)
         }
         try replication.addCredentials(to: &credentials)

@@ -11,6 +11,7 @@ extension Flags {
         settings.apiAdvertised = replication.advertiseAddr
         settings.adminListen = replication.adminAddr
         settings.apiCredentials = credentials.api
+        settings.rootToken = credentials.rootToken
         settings.auditLog = api.auditLog
         settings.auditsWrites = api.auditWrites
         settings.log = LogOptions(segmentBytes: storage.logSegmentSize)

@@ -25,6 +25,15 @@ extension HTTPFailure {
                 : "only callers on the node's own machine, or at its -admin-addr, may merge tables")
     }
 
+    static func tokensForbidden(_ access: AdminAccess, knowsLeader: Bool) -> HTTPFailure {
+        HTTPFailure(
+            .forbidden,
+            access == .nobody
+                ? "tokens are managed at the node's -admin-addr, not here"
+                : "until tokens are enforced, they are managed from a node's own machine, at its -admin-addr, or with its "
+                    + "root token")
+    }
+
     static func adminForbidden(_ access: AdminAccess, knowsLeader: Bool) -> HTTPFailure {
         HTTPFailure(
             .forbidden,

@@ -43,7 +43,7 @@ extension Response {
         response.writeQuoted(status.peerSecurity.rawValue)
         if !status.plainPeers.isEmpty {
             response.write(#","plain_peers":"#)
-            response.writeNodeNames(status.members.lazy.filter { status.plainPeers.contains($0.id) }.map(\.nodeName))
+            response.writeStrings(status.members.lazy.filter { status.plainPeers.contains($0.id) }.map(\.nodeName))
         }
         if let trouble = status.complaint {
             response.write(#","trouble":"#)
@@ -123,11 +123,11 @@ extension Response {
         write("]")
     }
 
-    mutating func writeNodeNames(_ nodeNames: some Sequence<String>) {
+    mutating func writeStrings(_ strings: some Sequence<String>) {
         write("[")
-        for (position, nodeName) in nodeNames.enumerated() {
+        for (position, string) in strings.enumerated() {
             if position > 0 { write(",") }
-            writeQuoted(nodeName)
+            writeQuoted(string)
         }
         write("]")
     }

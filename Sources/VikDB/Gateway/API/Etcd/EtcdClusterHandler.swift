@@ -3,7 +3,7 @@ import VikWire
 
 /// What etcd's clients ask before they begin. These need only the node's status.
 enum EtcdClusterHandler: RequestHandler {
-    case version, members, status, authenticationStatus, authenticate
+    case version, members, status, authenticationStatus
 
     /// Clients choose their routes by it, and some parse every part as a number.
     private static let release = "3.5.0"
@@ -36,8 +36,12 @@ enum EtcdClusterHandler: RequestHandler {
                     bytes.writeProtoField("raftAppliedIndex", node.appliedIndex)
                 })
         case .authenticationStatus:
-            return .respond(try .etcd(at: node.appliedIndex, context) { $0.writeProtoField("authRevision", 1) })
-        case .authenticate: throw .etcd(.failedPrecondition, "etcdserver: authentication is not enabled")
+            let policy = context.host.service.tokens.policy
+            return .respond(
+                try .etcd(at: node.appliedIndex, context) { bytes in
+                    bytes.writeProtoField("enabled", policy.mode == .enforce)
+                    bytes.writeProtoField("authRevision", max(1, policy.version))
+                })
         }
     }
 

@@ -8,4 +8,18 @@ enum EtcdCode: UInt8, Sendable {
     case outOfRange = 11
     case unimplemented = 12
     case unavailable = 14
+    case unauthenticated = 16
+}
+
+/// An error as etcd's clients see it. A class, because every failure has room for one.
+final class EtcdError: Equatable, Sendable {
+    let code: EtcdCode
+    let message: String
+
+    init(_ code: EtcdCode, _ message: String) {
+        self.code = code
+        self.message = message
+    }
+
+    static func == (one: EtcdError, other: EtcdError) -> Bool { (one.code, one.message) == (other.code, other.message) }
 }

@@ -5,6 +5,7 @@ extension EtcdCode {
         switch self {
         case .invalidArgument, .failedPrecondition, .outOfRange: .badRequest
         case .notFound: .notFound
+        case .unauthenticated: .unauthorized
         case .permissionDenied: .forbidden
         case .resourceExhausted: .tooManyRequests
         case .unimplemented: .notImplemented
@@ -17,7 +18,7 @@ extension EtcdCode {
 extension HTTPFailure {
     static func etcd(_ code: EtcdCode, _ message: String) -> HTTPFailure {
         var failure = HTTPFailure(.badRequest, message)
-        failure.etcdCode = code
+        failure.etcdError = EtcdError(code, message)
         return failure
     }
 
@@ -30,11 +31,12 @@ extension HTTPFailure {
     static let etcdFutureRevision = etcd(.outOfRange, "etcdserver: mvcc: required revision is a future revision")
 
     fileprivate var translated: (code: EtcdCode, message: String) {
-        if let etcdCode { return (etcdCode, message) }
+        if let etcdError { return (etcdError.code, etcdError.message) }
         return switch code {
         case .badRequest, .unsupportedMediaType, .expectationFailed, .headTooLarge, .bodyTooSlow, .keyNotFound:
             (.invalidArgument, message)
         case .tooLarge: (.invalidArgument, "etcdserver: request is too large")
+        case .unauthorized: (.unauthenticated, "etcdserver: invalid auth token")
         case .forbidden: (.permissionDenied, message)
         case .leaseNotFound: (.notFound, "etcdserver: requested lease not found")
         case .pathNotFound, .methodNotAllowed, .notEnabled: (.unimplemented, message)

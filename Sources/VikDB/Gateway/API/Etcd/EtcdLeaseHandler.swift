@@ -61,6 +61,7 @@ struct EtcdLeaseHandler: RequestHandler {
     private static func revoke(_ id: Int64, _ context: RequestContext) -> RequestStep {
         let lease = LogIndex(etcdLease: id)
         return .write(context.forwarding(Proposal(LeaseCommand.end(lease)))) { written, context throws(HTTPFailure) in
+            if case .leased(.forbidden(let lease)) = written.result { throw .leaseForbidden(lease) }
             guard case .leased(.ended(_?)) = written.result else { throw .leaseNotFound(lease) }
             return .respond(try .etcd(at: written.version, context))
         }
@@ -70,6 +71,7 @@ struct EtcdLeaseHandler: RequestHandler {
     private static func keepAlive(_ id: Int64, _ context: RequestContext) -> RequestStep {
         let command = LeaseCommand.renew([LogIndex(etcdLease: id)])
         return .write(context.forwarding(Proposal(command))) { written, context throws(HTTPFailure) in
+            if case .leased(.forbidden(let lease)) = written.result { throw .leaseForbidden(lease) }
             guard case .leased(.renewed(let milliseconds, _)) = written.result else { throw .unexpectedResult }
             var response = Response(.ok, bodyCapacity: 256)
             response.write(#"{"result":"#)

@@ -11,46 +11,50 @@ enum EtcdRoutes {
     private static let endpoints: [Substring: Endpoint] = {
         var endpoints: [Substring: Endpoint] = [:]
         func add(
-            _ path: String, _ kind: Endpoint.Kind = .read, _ traits: Endpoint.Traits = .ignoresContentType,
+            _ path: String, _ access: Endpoint.Access, _ kind: Endpoint.Kind = .read,
+            _ traits: Endpoint.Traits = .ignoresContentType,
             body: @escaping Endpoint.BodyRule = {
                 BodyLimit(bytes: $0.maxRangeBodyBytes, cause: GatewayLimits.readKey)
             },
             _ handler: @escaping @Sendable () -> any RequestHandler
         ) {
             let endpoint = Endpoint(
-                "/v3/" + path, [.post], kind, traits, preconditions: kind == .write ? .refused : .ignored, body: body
+                "/v3/" + path, [.post], access, kind, traits, preconditions: kind == .write ? .refused : .ignored,
+                body: body
             ) { _, _, _ in handler() }
             endpoints[path[...]] = endpoint
             if ["lease/revoke", "lease/timetolive", "lease/leases"].contains(path) {
                 endpoints["kv/\(path)"] = endpoint
             }
         }
-        add("kv/range") { EtcdRangeHandler() }
+        add("kv/range", .token) { EtcdRangeHandler() }
         add(
-            "kv/put", .write, write,
+            "kv/put", .token, .write, write,
             body: { BodyLimit(bytes: $0.maxPutBodyBytes + $0.maxRangeBodyBytes, cause: $0.value) }
         ) {
             EtcdTransactionHandler(.put)
         }
-        add("kv/deleterange", .write, write) { EtcdTransactionHandler(.deleteRange) }
+        add("kv/deleterange", .token, .write, write) { EtcdTransactionHandler(.deleteRange) }
         add(
-            "kv/txn", .write, write.union(.mayOnlyRead),
+            "kv/txn", .token, .write, write.union(.mayOnlyRead),
             body: { BodyLimit(bytes: $0.maxTransactionBodyBytes, cause: $0.batch) }
         ) { EtcdTransactionHandler(.transaction) }
-        add("lease/grant", .write, write) { EtcdLeaseHandler(.grant) }
-        add("lease/revoke", .write, write) { EtcdLeaseHandler(.revoke) }
-        add("lease/keepalive", .write, write) { EtcdLeaseHandler(.keepAlive) }
-        add("lease/timetolive") { EtcdLeaseHandler(.timeToLive) }
-        add("lease/leases") { EtcdLeaseHandler(.list) }
-        add("watch") { EtcdWatchHandler() }
-        add("cluster/member/list") { EtcdClusterHandler.members }
-        add("maintenance/status") { EtcdClusterHandler.status }
-        add("auth/status") { EtcdClusterHandler.authenticationStatus }
-        add("auth/authenticate") { EtcdClusterHandler.authenticate }
+        add("lease/grant", .token, .write, write) { EtcdLeaseHandler(.grant) }
+        add("lease/revoke", .token, .write, write) { EtcdLeaseHandler(.revoke) }
+        add("lease/keepalive", .token, .write, write) { EtcdLeaseHandler(.keepAlive) }
+        add("lease/timetolive", .token) { EtcdLeaseHandler(.timeToLive) }
+        add("lease/leases", .token) { EtcdLeaseHandler(.list) }
+        add("watch", .token) { EtcdWatchHandler() }
+        add("cluster/member/list", .open) { EtcdClusterHandler.members }
+        add("maintenance/status", .token) { EtcdClusterHandler.status }
+        add("auth/status", .open) { EtcdClusterHandler.authenticationStatus }
+        add("auth/authenticate", .open) { EtcdAuthenticationHandler() }
         return endpoints
     }()
 
-    private static let version = Endpoint("/version", [.get, .head]) { _, _, _ in EtcdClusterHandler.version }
+    private static let version = Endpoint("/version", [.get, .head], .open) { _, _, _ in EtcdClusterHandler.version }
+
+    static var all: [Endpoint] { endpoints.filter { "/v3/" + $0.key == $0.value.path }.map(\.value) + [version] }
 
     /// Whether a request's target is etcd's, in either origin or absolute form. Called for every request.
     static func contains(_ target: String) -> Bool {

@@ -11,6 +11,7 @@ struct EtcdTransactionHandler: RequestHandler {
     private let route: Route
     /// Set once the body has been read, and only if writes are audited.
     private(set) var subject: AuditRecord.Subject?
+    private var request: EtcdTransactionRequest?
 
     init(_ route: Route) {
         self.route = route
@@ -25,9 +26,29 @@ struct EtcdTransactionHandler: RequestHandler {
             case .transaction: try parser.transaction(&reader)
             }
         }
+        if route == .transaction { self.request = request }
         if context.host.auditLog?.includesWrites == true { subject = Self.subject(of: request) }
         try context.requireEtcdSupport()
         return try EtcdTransactionRun(request, isBare: route != .transaction).attempt(context)
+    }
+
+    /// A nested transaction is proposed with only the operations that its comparisons choose.
+    var allBranches: (transaction: Transaction, reads: TransactionReads)? {
+        guard let request else { return nil }
+        var (operations, keys) = ([Transaction.Operation](), [[UInt8]]())
+        for operation in request.allOperations {
+            switch operation {
+            case .range(let range): keys.append(range.keys.key)
+            case .put(let put):
+                operations.append(.put(key: put.key, value: []))
+                if put.returnsPrevious { keys.append(put.key) }
+            case .delete(let keys, _):
+                operations.append(.deleteRange(start: keys.range.start, end: keys.range.end, limit: nil))
+            case .transaction: break
+            }
+        }
+        let reads = keys.map { TransactionReads.Read(key: $0, place: 0) }
+        return (Transaction(then: operations), TransactionReads(then: reads, maxBytes: 0))
     }
 
     private static func subject(of request: EtcdTransactionRequest) -> AuditRecord.Subject {

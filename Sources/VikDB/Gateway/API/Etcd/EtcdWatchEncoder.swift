@@ -27,6 +27,9 @@ struct EtcdWatchEncoder: ChangeEncoder {
         if reason == .gone {
             // Clients watch from there next. The oldest entry could be gone by then, and the next one cannot.
             write(result(at: revision, #","canceled":true,"compact_revision":"\#(node.revision + 1)"}}"# + "\n"))
+        } else if reason == .forbidden {
+            let codes = #""code":7,"grpc_code":7,"http_code":403,"http_status":"Forbidden""#
+            write(ByteBuffer(string: #"{"error":{\#(codes),"message":"etcdserver: permission denied"}}"# + "\n"))
         } else {
             let why = reason == .closing ? "etcdserver: server stopped" : "etcdserver: no leader"
             let codes = #""code":14,"grpc_code":14,"http_code":503,"http_status":"Service Unavailable""#

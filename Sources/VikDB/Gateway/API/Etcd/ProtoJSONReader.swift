@@ -122,7 +122,7 @@ struct ProtoJSONReader {
     }
 
     /// A string, or the digits of a number.
-    private mutating func word() throws(HTTPFailure) -> String {
+    mutating func word() throws(HTTPFailure) -> String {
         let isString = peek() == UInt8(ascii: "\"")
         let body = body
         let bytes = body.readableBytesUInt8Span

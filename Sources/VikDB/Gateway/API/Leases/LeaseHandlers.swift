@@ -103,6 +103,7 @@ struct LeaseHandler: RequestHandler {
             response.write(#","version":"#)
             response.write(version)
         case (.ended(nil), .end(let lease)): throw .leaseNotFound(lease)
+        case (.forbidden(let lease), _): throw .leaseForbidden(lease)
         default: throw .unexpectedResult
         }
         response.write("}")
@@ -117,7 +118,7 @@ struct LeaseHandler: RequestHandler {
         case .decided(let decision, _):
             if let outcome = decision.outcome(of: command) { return outcome }
             throw HTTPFailure.refusal(decision) ?? .idempotencyKeyReused
-        case .applied: throw .unexpectedResult
+        case .applied, .token: throw .unexpectedResult
         }
     }
 

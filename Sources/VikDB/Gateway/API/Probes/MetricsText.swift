@@ -30,6 +30,7 @@ struct MetricsText {
             "vikdb_watchers_cut_off_total", "Watchers disconnected for not reading.",
             metrics.lostWatchers)
         transactions(metrics)
+        tokens(metrics)
         counter(
             "vikdb_ended_keys_total", "Keys that expired or whose lease ended.", metrics.work.endedKeys)
         counter(
@@ -94,6 +95,21 @@ struct MetricsText {
             milliseconds: metrics.idempotencyMilliseconds)
         gauge(
             "vikdb_pinned_states", "States pinned for ranges with snapshot=true.", UInt64(metrics.pinnedStates))
+    }
+
+    private mutating func tokens(_ metrics: NodeMetrics) {
+        gauge("vikdb_tokens", "Tokens that the cluster stores.", UInt64(metrics.tokens))
+        let (modes, failures) = ("vikdb_token_mode", "vikdb_auth_failures_total")
+        header(modes, "1 for the mode that this node has applied.", "gauge")
+        for mode in TokenMode.allCases {
+            text += "\(modes){mode=\"\(mode.name)\"} \(mode == metrics.tokenMode ? 1 : 0)\n"
+        }
+        header(failures, "Requests without a valid token or without a right.", "counter")
+        for (action, counts) in [("rejected", metrics.rejectedRequests), ("observed", metrics.observedRequests)] {
+            for reason in AuthFailure.allCases {
+                text += "\(failures){reason=\"\(reason.rawValue)\",action=\"\(action)\"} \(counts[reason] ?? 0)\n"
+            }
+        }
     }
 
     private mutating func stages(_ metrics: NodeMetrics) {

@@ -16,6 +16,7 @@ final class ChangeFeed {
         case changes(Subscription, ChangeWindow)
         case progress(Subscription)
         case end(Subscription, WatchEnd, HTTPFailure?)
+        case checkAccess(Subscription)
         case unindex(id: UInt64, WatchFilter)
         /// Wake the watchers of a window's changes, from this position on.
         case match(ChangeWindow, from: Int, woken: Int)
@@ -40,6 +41,7 @@ final class ChangeFeed {
         static let send = 8_000
         static let comparison = 25
         static let indexTerm = 300
+        static let accessCheck = 2_000
     }
 
     /// The maximum number of pages that the node reads at once, so that other reads get their turn.
@@ -67,6 +69,8 @@ final class ChangeFeed {
     private var lastID: UInt64 = 0
     private var now: UInt64 = 0
     private var isClosed = false
+    /// The version of the tokens when all watchers were last checked.
+    private var tokenVersion: LogIndex = 0
 
     /// By connection slot.
     private var subscriptions: [Subscription?] = []
@@ -262,14 +266,14 @@ final class ChangeFeed {
     private func run(_ job: Job) {
         switch job {
         case .start(let subscription, let position):
-            guard !subscription.isOver else { return }
+            guard mayServe(subscription) else { return }
             subscription.watcher.node = node
             perform(subscription.watcher.start(at: position, inCluster: service.status.clusterToken), for: subscription)
         case .page(let subscription, let page, let index):
             pages.reading -= 1
-            if !subscription.isOver { perform(subscription.watcher.render(page, at: index), for: subscription) }
+            if mayServe(subscription) { perform(subscription.watcher.render(page, at: index), for: subscription) }
         case .changes(let subscription, let window):
-            guard !subscription.isOver else { return }
+            guard mayServe(subscription) else { return }
             var comparisons = 0
             subscription.watcher.node = node
             var action = subscription.watcher.render(window, partBytes: memory.partBytes, comparisons: &comparisons)
@@ -280,11 +284,14 @@ final class ChangeFeed {
             }
             perform(action, for: subscription)
         case .progress(let subscription):
-            guard subscription.isIdle || !subscription.isOver && subscription.watcher.isPoll else { return }
+            guard subscription.isIdle || subscription.watcher.isPoll, mayServe(subscription) else { return }
             wake(subscription)
             subscription.watcher.node = node
             perform(subscription.watcher.reportProgress(), for: subscription)
         case .end(let subscription, let reason, let failure): end(subscription, reason, failure)
+        case .checkAccess(let subscription):
+            work += Cost.accessCheck + subscription.watcher.request.filter.ranges.count * Cost.indexTerm
+            _ = mayServe(subscription)
         case .unindex(let id, let filter):
             index.remove(id: id, filter)
             work += filter.ranges.count * Cost.indexTerm
@@ -297,6 +304,14 @@ final class ChangeFeed {
             }
         case .resumeHistory: history.isBusy = false
         }
+    }
+
+    /// Ends the watch if its token no longer allows it. The tokens are never older than what is about to be sent.
+    private func mayServe(_ subscription: Subscription) -> Bool {
+        guard !subscription.isOver else { return false }
+        guard let failure = subscription.connection.accessFailure() else { return true }
+        end(subscription, .forbidden, failure)
+        return false
     }
 
     private func isQuiet(_ subscription: Subscription) -> Bool {
@@ -449,6 +464,10 @@ final class ChangeFeed {
     }
 
     private func checkWatchers() {
+        if case let version = service.tokens.version, version != tokenVersion, jobs.count < subscriptions.count {
+            tokenVersion = version
+            for case let subscription? in subscriptions { jobs.append(.checkAccess(subscription)) }
+        }
         let isInDoubt = now >= confirmation.tick + Self.maxDoubtTicks
         for case let subscription? in subscriptions
         where isInDoubt || subscription.deadline < .max || subscription.watcher.isSilent {

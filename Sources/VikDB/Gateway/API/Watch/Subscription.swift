@@ -46,6 +46,8 @@ protocol WatcherConnection: AnyObject {
     func close()
     /// Postpones the timeout for the node's next reply.
     func waitsForOthers()
+    /// Why the client may no longer see what it watches; nil if it may.
+    func accessFailure() -> HTTPFailure?
     /// Whether the client has stopped waiting.
     var hasGivenUp: Bool { get }
 }

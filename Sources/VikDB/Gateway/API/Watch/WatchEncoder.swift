@@ -148,4 +148,6 @@ package enum WatchEnd: String, Sendable {
     case closing
     /// The node cannot tell whether it is behind.
     case unavailable
+    /// The client's token no longer allows the watch.
+    case forbidden
 }

@@ -222,7 +222,7 @@ package struct Watcher {
     ///   - failure: the response if no stream has begun.
     package func end(_ reason: WatchEnd, pause: Int, failure: HTTPFailure? = nil) -> Action {
         // A browser would never reconnect after an error response.
-        guard hasBegun || request.format == .events && reason != .gone else {
+        guard hasBegun || request.format == .events && reason != .gone && reason != .forbidden else {
             if reason == .gone {
                 return request.isHint ? .respond(WatchResult(id: 0, lines: ByteBuffer())) : .reject(.changesGone)
             }

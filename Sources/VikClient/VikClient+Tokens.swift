@@ -1,0 +1,114 @@
+extension VikClient {
+    /// How a cluster treats tokens.
+    public enum TokenMode: String, Sendable {
+        case off
+        /// Requests that ``enforce`` would deny are counted and logged, but served.
+        case observe
+        case enforce
+    }
+
+    /// A token without its secret.
+    public struct TokenInfo: Hashable, Sendable {
+        public let name: String
+        /// Each is `read:PREFIX`, `write:PREFIX`, `metrics` or `admin`, with the prefix percent-encoded.
+        public let rights: [String]
+        /// Whether it has two secrets. Known only to ``tokens()``.
+        public let isRotating: Bool
+    }
+
+    /// Makes this client and all its copies send another token from their next request on, as a rotation needs. Watches
+    /// and held locks continue.
+    public func replaceToken(with token: String) throws {
+        let token = try Self.checked(token: token)
+        guard let current = try pool.get().dialer.token else {
+            throw VikError(.invalidConfiguration, "only a client that was created with a token can replace it")
+        }
+        current.value = token
+    }
+
+    /// This client's token; nil if it has none.
+    public func ownToken() async throws -> TokenInfo? {
+        try await send(APIRequest(.get, "/auth/self"), for: TokenBody.self).info
+    }
+
+    public func tokenMode() async throws -> TokenMode {
+        let mode = try await send(APIRequest(.get, "/auth/self"), for: ModeBody.self).mode
+        guard let mode = TokenMode(rawValue: mode) else { throw VikError.unexpectedResponse() }
+        return mode
+    }
+
+    /// Like all methods that manage tokens, this is for admins.
+    public func setTokenMode(_ mode: TokenMode) async throws {
+        try await send(APIRequest(.put, "/auth/mode", json: ModeBody(mode: mode.rawValue)))
+    }
+
+    /// - Returns: the token, as `NAME.SECRET`. The cluster cannot show it again.
+    public func createToken(_ name: String, allowing rights: [String]) async throws -> String {
+        let request = APIRequest(.post, "/auth/tokens", json: TokenBody(name: name, allow: rights))
+        return try await send(request, for: SecretBody.self).token
+    }
+
+    /// Replaces a token's rights.
+    public func updateToken(_ name: String, allowing rights: [String]) async throws {
+        try await send(APIRequest(.put, Self.path(ofToken: name), json: TokenBody(allow: rights)))
+    }
+
+    public func deleteToken(_ name: String) async throws {
+        try await send(APIRequest(.delete, Self.path(ofToken: name)))
+    }
+
+    /// Gives a token a second secret. Both are valid until the rotation is finished or cancelled.
+    ///
+    /// - Returns: the token with its new secret.
+    public func beginRotation(ofToken name: String) async throws -> String {
+        try await send(APIRequest(.post, Self.path(ofToken: name) + "/rotation"), for: SecretBody.self).token
+    }
+
+    /// Drops the old secret.
+    public func finishRotation(ofToken name: String) async throws {
+        try await send(APIRequest(.post, Self.path(ofToken: name) + "/rotation/finish"))
+    }
+
+    /// Drops the new secret.
+    public func cancelRotation(ofToken name: String) async throws {
+        try await send(APIRequest(.delete, Self.path(ofToken: name) + "/rotation"))
+    }
+
+    /// All tokens, by name.
+    public func tokens() async throws -> [TokenInfo] {
+        struct Page: Decodable {
+            let tokens: [TokenBody]
+            let nextPath: String?
+        }
+        var (tokens, next): ([TokenInfo], String?) = ([], "/auth/tokens")
+        while let path = next {
+            let page = try await send(APIRequest(.get, path), for: Page.self)
+            tokens += page.tokens.compactMap(\.info)
+            next = page.nextPath
+        }
+        return tokens
+    }
+
+    private static func path(ofToken name: String) throws(VikError) -> String {
+        guard !name.isEmpty, name.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber) || "-_".contains($0) }) else {
+            throw VikError(.badRequest, "a token's name has only letters, digits, \"-\" and \"_\"")
+        }
+        return "/auth/tokens/" + name
+    }
+}
+
+private struct TokenBody: Codable {
+    var name: String?
+    var allow: [String]
+    var rotating: Bool?
+
+    var info: VikClient.TokenInfo? { name.map { .init(name: $0, rights: allow, isRotating: rotating ?? false) } }
+}
+
+private struct ModeBody: Codable {
+    let mode: String
+}
+
+private struct SecretBody: Decodable {
+    let token: String
+}

@@ -1,0 +1,86 @@
+import NIOCore
+import VikWire
+
+/// Parses the requests under `/auth`. Errors quote no names, which may be whole tokens given by mistake.
+enum TokenBody {
+    private static let rightsShape = #""allow": ["read:PREFIX", "write:PREFIX", "metrics", "admin"]"#
+
+    static func name(_ text: Span<UInt8>) throws(HTTPFailure) -> String {
+        let name = String(copying: text)
+        guard Token.isValid(name: name.utf8) else {
+            throw .malformed(
+                "the token's name is not valid, expected 1 to \(Token.maxNameBytes) letters, digits, \"-\" or \"_\", without its secret"
+            )
+        }
+        return name
+    }
+
+    /// - Parameter hasName: whether the body names the token. If not, the name returned is empty.
+    static func token(_ body: ByteBuffer, hasName: Bool) throws(HTTPFailure) -> (name: String, rights: Rights) {
+        let bytes = body.readableBytesUInt8Span
+        let shape = hasName ? #"{"name": "…", \#(rightsShape)}"# : "{\(rightsShape)}"
+        try RequestBody.refuseEmpty(bytes, expected: shape)
+        var (reader, seen) = (JSONReader(), UInt8(0))
+        var (name, rights) = ("", [Right]())
+        try reader.beginObject(bytes)
+        while let field = try reader.nextField(of: hasName ? ["allow", "name"] : ["allow"], seen: &seen, in: bytes) {
+            if field == 1 {
+                let text = try reader.readString(bytes)
+                name = try reader.withText(of: text, in: bytes) { text throws(HTTPFailure) in try Self.name(text) }
+                continue
+            }
+            try reader.beginArray(bytes)
+            while try reader.nextElement(after: rights.count, in: bytes) {
+                let text = try reader.readString(bytes)
+                rights.append(
+                    try reader.withText(of: text, in: bytes) { text throws(HTTPFailure) in
+                        try right(text, at: rights.count)
+                    })
+            }
+        }
+        try reader.end(bytes)
+        guard seen == (hasName ? 0b11 : 0b01) else {
+            throw .malformed("\"\(seen & 1 == 0 ? "allow" : "name")\" is missing, expected \(shape)")
+        }
+        let all = Rights(rights)
+        guard all.isWithinLimits else {
+            throw HTTPFailure(
+                .tooLarge,
+                "a token may have \(Rights.maxPrefixes) prefixes with \(Rights.maxPrefixBytes) bytes in total (fixed); use shorter prefixes that cover more keys"
+            )
+        }
+        return (name, all)
+    }
+
+    private static func right(_ text: Span<UInt8>, at position: Int) throws(HTTPFailure) -> Right {
+        if text.isEqual(to: "admin") { return .admin }
+        if text.isEqual(to: "metrics") { return .metrics }
+        let place = "right \(position + 1)"
+        guard text.hasPrefix("read:") || text.hasPrefix("write:"), let colon = text.firstOffset(of: UInt8(ascii: ":"))
+        else {
+            throw .malformed(
+                "\(place) is unknown, expected read:PREFIX, write:PREFIX, metrics or admin; an empty prefix means all keys"
+            )
+        }
+        guard text[text.count - 1] != UInt8(ascii: "*") else {
+            throw .malformed("\(place) ends in \"*\", but a prefix needs no wildcard; leave it out, or write %2A")
+        }
+        guard let prefix = PercentDecoding.decode(text.extracting(colon + 1..<text.count)) else {
+            throw .malformed("\(place) has a \"%\" that is not followed by two hexadecimal digits; write %25")
+        }
+        return text.hasPrefix("read:") ? .read(prefix) : .write(prefix)
+    }
+
+    static func mode(_ body: ByteBuffer) throws(HTTPFailure) -> TokenMode {
+        let bytes = body.readableBytesUInt8Span
+        try RequestBody.refuseEmpty(bytes, expected: #"{"mode": "observe"}"#)
+        var (reader, seen, mode) = (JSONReader(), UInt8(0), TokenMode?.none)
+        try reader.beginObject(bytes)
+        while try reader.nextField(of: ["mode"], seen: &seen, in: bytes) != nil {
+            mode = TokenMode(name: try reader.readText(bytes))
+        }
+        try reader.end(bytes)
+        guard let mode else { throw .malformed(#""mode" is missing or unknown, expected off, observe or enforce"#) }
+        return mode
+    }
+}

@@ -1,0 +1,90 @@
+import Logging
+import NIOCore
+
+/// Counts and logs what happens to the tokens of one event loop's requests, within limits that no client can exceed.
+/// Bound to that loop.
+final class AccessLog {
+    /// A 403 lists all of a token's rights.
+    static let maxReasonCharacters = 300
+
+    private let service: any KeyValueService
+    private let logger: Logger
+    private var warnings = LineQuota(perSubject: 1, total: 20)
+    private var auditLines = LineQuota(perSubject: 10, total: 600)
+    /// Whether the warning about plain HTTP is still to come.
+    private var warnsOfPlainHTTP: Bool
+
+    init(service: any KeyValueService, isSecure: Bool, logger: Logger) {
+        self.service = service
+        self.logger = logger
+        warnsOfPlainHTTP = !isSecure
+    }
+
+    /// Called once for each request with a valid token.
+    func noteUse(of identity: Identity, route: String, from address: SocketAddress?) {
+        if warnsOfPlainHTTP {
+            warnsOfPlainHTTP = false
+            logger.warning("tokens arrive over plain HTTP, where the network can read them; set -tls-cert-file")
+        }
+        guard identity.isRoot else { return }
+        logger.notice("a request used the root token", metadata: Self.metadata(identity, route, address))
+    }
+
+    /// - Parameter isRejected: false if the request is served, because tokens are only observed.
+    func note(
+        _ failure: HTTPFailure, isRejected: Bool, of identity: Identity, route: String, from address: SocketAddress?,
+        at now: UInt64
+    ) {
+        service.observe(failure.code == .unauthorized ? .unauthorized : .forbidden, isRejected: isRejected)
+        guard let omitted = warnings.admit("\(address?.ipAddress ?? "") \(identity.name ?? "") \(route)", at: now)
+        else {
+            return
+        }
+        var metadata = Self.metadata(identity, route, address)
+        metadata["reason"] = "\(failure.message.prefix(Self.maxReasonCharacters))"
+        if omitted > 0 { metadata["omitted"] = "\(omitted)" }
+        logger.warning(
+            isRejected ? "denied a request" : "would deny a request if tokens were enforced", metadata: metadata)
+    }
+
+    /// - Returns: nil if the audit log has no room for this denial; otherwise how many it has omitted since the last.
+    func admitAuditLine(of identity: Identity, from address: String, at now: UInt64) -> Int? {
+        auditLines.admit("\(address) \(identity.name ?? "")", at: now)
+    }
+
+    private static func metadata(_ identity: Identity, _ route: String, _ address: SocketAddress?) -> Logger.Metadata {
+        var metadata: Logger.Metadata = ["route": "\(route)", "address": "\(address?.ipAddress ?? "unknown")"]
+        metadata["token"] = identity.name.map { "\($0)" }
+        return metadata
+    }
+}
+
+/// Limits the lines of a log per minute, in total and for each subject, so that one client cannot hide the others.
+private struct LineQuota {
+    private static let periodTicks: UInt64 = 600
+
+    private let perSubject: Int
+    private let total: Int
+    private var periodEnd: UInt64 = 0
+    private var counts: [String: Int] = [:]
+    private var admitted = 0
+    private var omitted = 0
+
+    init(perSubject: Int, total: Int) {
+        self.perSubject = perSubject
+        self.total = total
+    }
+
+    /// - Parameter now: in ticks of 100 ms.
+    /// - Returns: nil if the line must be omitted; otherwise how many were since the last one.
+    mutating func admit(_ subject: String, at now: UInt64) -> Int? {
+        if now >= periodEnd { (periodEnd, counts, admitted) = (now + Self.periodTicks, [:], 0) }
+        guard admitted < total, counts[subject] ?? 0 < perSubject else {
+            omitted += 1
+            return nil
+        }
+        counts[subject, default: 0] += 1
+        admitted += 1
+        return exchange(&omitted, with: 0)
+    }
+}

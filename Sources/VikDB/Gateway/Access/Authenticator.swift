@@ -1,0 +1,89 @@
+import VikWire
+
+/// Who sent a request, according to this node's tokens.
+final class Identity: Sendable {
+    enum Kind {
+        case anonymous
+        case malformed
+        /// The name is unknown or the secret wrong. This node may only be behind.
+        case invalid
+        case valid
+    }
+
+    static let anonymous = Identity(.anonymous)
+    static let malformed = Identity(.malformed)
+
+    let kind: Kind
+    /// Set only for a valid token.
+    let token: Token?
+    /// Set only if a token has this name. Any other name may be a secret in the wrong place, and is never logged.
+    let name: String?
+
+    fileprivate init(_ kind: Kind, name: String? = nil, token: Token? = nil) {
+        self.kind = kind
+        self.name = name
+        self.token = token
+    }
+
+    var isRoot: Bool { token?.id == Token.rootID }
+}
+
+/// Finds the tokens of one event loop's requests. Bound to that loop.
+final class Authenticator {
+    /// Changes whenever a token, the mode or the root token does.
+    struct Generation: Equatable {
+        fileprivate let version: LogIndex
+        fileprivate let rootReplacements: Int
+    }
+
+    /// A client can spell one token in many ways.
+    private static let maxCached = 2 * Token.maxCount
+
+    private let tokens: any TokenDirectory
+    private let root: Rotating<Token?>?
+    private var current: Generation?
+    private(set) var policy = TokenPolicy()
+    /// Valid headers, so that most requests need no SHA-256. etcd's routes accept more forms than the others.
+    private var cached: [String: Identity] = [:]
+    private var cachedForEtcd: [String: Identity] = [:]
+
+    init(tokens: any TokenDirectory, root: Rotating<Token?>?) {
+        self.tokens = tokens
+        self.root = root
+    }
+
+    /// False until the cluster's first token entry.
+    var isInUse: Bool { tokens.version > 0 }
+
+    /// Brings ``policy`` up to date. Identities from another generation may no longer hold.
+    @discardableResult
+    func refresh() -> Generation {
+        let generation = Generation(version: tokens.version, rootReplacements: root?.replacements ?? 0)
+        if generation != current { (current, policy, cached, cachedForEtcd) = (generation, tokens.policy, [:], [:]) }
+        return generation
+    }
+
+    /// Call ``refresh()`` first.
+    func identity(of header: String?, isEtcd: Bool) -> Identity {
+        guard let header else { return .anonymous }
+        if let known = isEtcd ? cachedForEtcd[header] : cached[header] { return known }
+        guard let credentials = Credentials(header: header), isEtcd || !credentials.isBare else { return .malformed }
+        let identity = identity(of: credentials, acceptsSessions: isEtcd)
+        guard identity.kind == .valid else { return identity }
+        if cached.count + cachedForEtcd.count >= Self.maxCached { (cached, cachedForEtcd) = ([:], [:]) }
+        if isEtcd { cachedForEtcd[header] = identity } else { cached[header] = identity }
+        return identity
+    }
+
+    /// Only digests are compared, so the time that it takes reveals nothing about a secret.
+    func identity(of credentials: Credentials, acceptsSessions: Bool) -> Identity {
+        let digest = credentials.secret.digest
+        let named = [root?.current ?? nil, tokens.token(named: credentials.name)].compactMap(\.self).filter {
+            $0.name == credentials.name
+        }
+        let token = named.first {
+            $0.secrets.contains { $0.secret == digest || acceptsSessions && $0.session == digest }
+        }
+        return Identity(token == nil ? .invalid : .valid, name: named.first?.name, token: token)
+    }
+}

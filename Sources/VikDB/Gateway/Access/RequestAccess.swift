@@ -1,0 +1,149 @@
+import NIOCore
+import VikWire
+
+/// Decides what one request may do, and decides again whenever the tokens change while it runs (invariant 44). Most
+/// requests in a cluster without tokens have none. Bound to its connection's loop.
+final class RequestAccess {
+    /// For an operator's request: why it is refused by the rule that applies without tokens, and why even with an admin
+    /// token.
+    var operatorRefusals: (byAddress: HTTPFailure?, byToken: HTTPFailure?)
+    private(set) var identity = Identity.anonymous
+    /// The last step that was allowed, before ``seal(_:)``.
+    private(set) var step: RequestStep?
+    /// How often the node has caught up for this request.
+    var catchUps = 0
+    /// Whether the request has failed because of its token.
+    private(set) var isDenied = false
+
+    private let endpoint: Endpoint
+    private let context: RequestContext
+    private let authenticator: Authenticator
+    private let address: SocketAddress?
+    private var policy = TokenPolicy()
+    private var generation: Authenticator.Generation?
+    private var isUseNoted = false
+    private var isObserved = false
+
+    init(_ endpoint: Endpoint, _ context: RequestContext, from address: SocketAddress?) {
+        self.endpoint = endpoint
+        self.context = context
+        authenticator = context.host.authenticator
+        self.address = address
+    }
+
+    var stamp: AuthorizationStamp { AuthorizationStamp(token: identity.token?.id ?? 0, version: policy.version) }
+
+    private var principal: Principal? {
+        guard policy.version > 0, let token = identity.token else { return nil }
+        return Principal(token: token.id, isEnforced: policy.mode == .enforce, isAdmin: token.rights.isAdmin)
+    }
+
+    /// Checks the request's route and, if given, its next step.
+    ///
+    /// - Parameter handler: the request's handler, if it has read the body.
+    /// - Returns: false if the node must catch up first, because a token or right that it lacks may be new.
+    func allows(_ step: RequestStep? = nil, of handler: (any RequestHandler)? = nil) throws(HTTPFailure) -> Bool {
+        if case .open = endpoint.access { return true }
+        refresh()
+        let mayBeBehind = catchUps == 0 && (identity.kind == .invalid || identity.kind == .valid)
+        if policy.mode != .off, let denial = denial(of: step, handler) {
+            if policy.mode == .enforce {
+                guard mayBeBehind else { throw denial }
+                return false
+            }
+            if !exchange(&isObserved, with: true) { note(denial, isRejected: false) }
+        }
+        let isAboutTokens = endpoint.traits.contains(.concernsTokens)
+        let goesByToken = policy.mode == .enforce || isAboutTokens && identity.isRoot
+        if let refusal = goesByToken ? operatorRefusals.byToken : operatorRefusals.byAddress { throw refusal }
+        if isAboutTokens, mayBeBehind, identity.kind == .invalid { return false }
+        if let step { self.step = step }
+        return true
+    }
+
+    /// Checks the last step again, before its result is shown. The tokens are then at least as new as that result.
+    func confirm() throws(HTTPFailure) {
+        guard generation != authenticator.refresh() else { return }
+        catchUps = max(catchUps, 1)
+        _ = try allows(step)
+    }
+
+    private func refresh() {
+        let current = authenticator.refresh()
+        guard current != generation else { return }
+        (generation, policy) = (current, authenticator.policy)
+        guard policy.version > 0 || endpoint.traits.contains(.concernsTokens) else { return }
+        identity = authenticator.identity(of: context.authorization, isEtcd: context.isEtcd)
+        guard identity.kind == .valid, !exchange(&isUseNoted, with: true) else { return }
+        context.host.accessLog.noteUse(of: identity, route: endpoint.path, from: address)
+    }
+
+    private func denial(of step: RequestStep?, _ handler: (any RequestHandler)?) -> HTTPFailure? {
+        guard let token = identity.token else { return .unauthorized(identity) }
+        let rights = token.rights
+        guard !rights.isAdmin else { return nil }
+        let missing: String? =
+            switch endpoint.access {
+            case .admin: Rights.administering
+            case .metrics: rights.mayReadMetrics ? nil : "read metrics"
+            case .open, .token:
+                handler?.allBranches.flatMap { rights.missing(for: $0.transaction, $0.reads) }
+                    ?? step.flatMap { rights.missing(for: $0) }
+            }
+        return missing.map { .forbidden(token, to: $0) }
+    }
+
+    /// Adds what the leader and the state machine need to know about the token.
+    func seal(_ proposal: Proposal) throws(HTTPFailure) -> Proposal {
+        var proposal = proposal
+        proposal.stamp = stamp
+        guard proposal.kind != .command, let principal, proposal.dependsOnPrincipal else { return proposal }
+        guard proposal.payload.readableBytes + Principal.encodedBytes <= WireLimits.maxEntryPayloadBytes else {
+            throw .tooLarge("with a token the request is too large", context.limits.batch)
+        }
+        proposal.payload = principal.marking(proposal.payload)
+        return proposal
+    }
+
+    /// Removes the leases and keys that the token may not see.
+    func filter(_ result: QueryResult) throws(HTTPFailure) -> QueryResult {
+        guard policy.mode == .enforce else { return result }
+        switch result {
+        case .lease(var lease?):
+            guard principal?.controlsLease(of: lease.owner) == true, let readable = identity.token?.rights.readable
+            else {
+                throw .leaseForbidden(lease.id)
+            }
+            lease.keys?.removeAll { !readable.contains($0) }
+            return .lease(lease)
+        case .leases(let leases, let next):
+            return .leases(leases.filter { [principal] in principal?.controlsLease(of: $0.owner) == true }, next: next)
+        default: return result
+        }
+    }
+
+    /// Counts and logs the request's failure if its token was the cause.
+    func noteEnd(with failure: HTTPFailure) {
+        isDenied = failure.code == .unauthorized || failure.code == .forbidden && policy.mode == .enforce
+        if isDenied { note(failure, isRejected: true) }
+    }
+
+    private func note(_ failure: HTTPFailure, isRejected: Bool) {
+        let host = context.host
+        host.accessLog.note(
+            failure, isRejected: isRejected, of: identity, route: endpoint.path, from: address, at: host.now)
+    }
+}
+
+extension Proposal {
+    fileprivate var dependsOnPrincipal: Bool {
+        guard kind == .transaction else { return kind == .lease }
+        guard level >= .lifetimes else { return false }
+        var rest = payload
+        if (try? IdempotencyKey.remove(from: &rest)) != nil { return true }
+        guard let transaction = try? Transaction(from: payload) else { return false }
+        return (transaction.then + transaction.otherwise).contains {
+            if case .put(_, _, .leased) = $0 { true } else { false }
+        }
+    }
+}

@@ -1,0 +1,21 @@
+import VikWire
+
+/// A node's newest applied tokens. They are never older than the result of any read. Thread-safe.
+package protocol TokenDirectory: AnyObject, Sendable {
+    /// The version of ``policy``, cheap enough to read for every request.
+    var version: LogIndex { get }
+    var policy: TokenPolicy { get }
+    var count: Int { get }
+
+    func token(named name: String) -> Token?
+}
+
+extension TokenRegistry: TokenDirectory {}
+
+/// The ways in which a request can fail the check of its token.
+package enum AuthFailure: String, CaseIterable, Sendable {
+    /// It has no valid token.
+    case unauthorized
+    /// Its token lacks a right.
+    case forbidden
+}

@@ -1,0 +1,38 @@
+import Synchronization
+import VikWire
+
+/// The engine's token records in memory, so that checking a request reads no table. It changes before the entry becomes
+/// visible, so it is never older than any view (invariant 44). Thread-safe.
+package final class TokenRegistry: Sendable {
+    private let table = Mutex(TokenTable())
+    private let newestVersion = Atomic<LogIndex>(0)
+
+    package init() {}
+
+    /// The ``/VikWire/TokenPolicy/version``, without a lock.
+    package var version: LogIndex { newestVersion.load(ordering: .acquiring) }
+    package var policy: TokenPolicy { table.withLock { $0.policy } }
+    package var count: Int { table.withLock { $0.count } }
+
+    package func token(named name: String) -> Token? { table.withLock { $0[name] } }
+    func name(of id: TokenID) -> String? { table.withLock { $0.name(of: id) } }
+
+    /// Whether a request with this stamp would still be allowed.
+    package func honors(_ stamp: AuthorizationStamp) -> Bool {
+        stamp.version >= version || table.withLock { $0.honors(stamp) }
+    }
+
+    package func apply(_ command: TokenCommand, at index: LogIndex) -> TokenOutcome {
+        table.withLock { table in
+            defer { newestVersion.store(index, ordering: .releasing) }
+            return table.apply(command, at: index)
+        }
+    }
+
+    func replace(with new: TokenTable) {
+        table.withLock { table in
+            table = new
+            newestVersion.store(new.policy.version, ordering: .releasing)
+        }
+    }
+}

@@ -1,0 +1,65 @@
+import VikWire
+
+/// The cluster's tokens and mode as of one entry.
+package struct TokenTable: Sendable {
+    package private(set) var policy: TokenPolicy
+    private var tokens: [String: Token] = [:]
+    private var names: [TokenID: String] = [:]
+
+    package init(_ policy: TokenPolicy = TokenPolicy(), _ all: [Token] = []) {
+        self.policy = policy
+        for token in all { store(token) }
+    }
+
+    package var count: Int { tokens.count }
+
+    package subscript(name: String) -> Token? { tokens[name] }
+
+    package func name(of id: TokenID) -> String? { names[id] }
+
+    /// Whether a request with this stamp would still be allowed.
+    package func honors(_ stamp: AuthorizationStamp) -> Bool {
+        guard stamp.version < policy.version else { return true }
+        guard stamp.version >= policy.enforcementChangedAt else { return false }
+        guard stamp.token > Token.rootID else { return true }
+        return names[stamp.token].flatMap { tokens[$0] }.map { $0.changedAt <= stamp.version } ?? false
+    }
+
+    package mutating func apply(_ command: TokenCommand, at index: LogIndex) -> TokenOutcome {
+        policy.version = index
+        let existing = command.name.flatMap { tokens[$0] }
+        switch (command, existing) {
+        case (.setMode(let mode), _):
+            if (mode == .enforce) != (policy.mode == .enforce) { policy.enforcementChangedAt = index }
+            policy.mode = mode
+        case (.create, .some): return .exists
+        case (.create(let name, let secret, let rights), nil):
+            guard count < Token.maxCount else { return .tooMany }
+            store(Token(name: name, id: index, rights: rights, secret: secret))
+        case (_, nil): return .notFound
+        case (.update(_, let rights), var token?):
+            (token.rights, token.changedAt) = (rights, index)
+            store(token)
+        case (.delete, let token?): (tokens[token.name], names[token.id]) = (nil, nil)
+        case (.beginRotation(_, let secret), var token?):
+            guard !token.isRotating else { return .alreadyRotating }
+            token.secrets.append(secret)
+            store(token)
+        case (.finishRotation, let token?): return endRotation(of: token, keeping: 1, at: index)
+        case (.cancelRotation, let token?): return endRotation(of: token, keeping: 0, at: index)
+        }
+        return .done
+    }
+
+    private mutating func endRotation(of token: Token, keeping position: Int, at index: LogIndex) -> TokenOutcome {
+        guard token.isRotating else { return .notRotating }
+        var token = token
+        (token.secrets, token.changedAt) = ([token.secrets[position]], index)
+        store(token)
+        return .done
+    }
+
+    private mutating func store(_ token: Token) {
+        (tokens[token.name], names[token.id]) = (token, token.name)
+    }
+}

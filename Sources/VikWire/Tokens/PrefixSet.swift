@@ -1,0 +1,63 @@
+/// The keys that begin with any of several prefixes, along with the queues of the locks among them.
+///
+/// Clients that wait for a lock store keys under `.vikdb/waiters/LENGTH:LOCK/`. Those count as the lock's key, so that
+/// the right to take a lock includes the right to wait for it.
+package struct PrefixSet: Equatable, Sendable {
+    private static let queues = Array(".vikdb/waiters/".utf8)
+    /// The digits of ``WireLimits/maxKeyBytes``.
+    private static let maxLengthDigits = 4
+
+    /// In ascending order, with a gap between any two.
+    private let ranges: [KeyRange]
+
+    init(_ prefixes: [[UInt8]]) {
+        ranges = prefixes.sorted { $0.lexicographicallyPrecedes($1) }.reduce(into: []) { ranges, prefix in
+            let range = KeyRange(prefix: prefix)
+            guard let last = ranges.last, last.end.isEmpty || !last.end.lexicographicallyPrecedes(prefix) else {
+                return ranges.append(range)
+            }
+            if !last.reaches(range.end) { ranges[ranges.count - 1].end = range.end }
+        }
+    }
+
+    package func contains(_ key: some RandomAccessCollection<UInt8>) -> Bool {
+        range(around: key) != nil || Self.queue(of: Array(key)).flatMap { range(around: $0.lock) } != nil
+    }
+
+    /// Whether the set has every key of `keys`.
+    package func covers(_ keys: KeyRange) -> Bool {
+        if !keys.end.isEmpty, !keys.start.lexicographicallyPrecedes(keys.end) { return true }
+        if range(around: keys.start)?.reaches(keys.end) == true { return true }
+        guard let (prefix, lock) = Self.queue(of: keys.start) else { return false }
+        return KeyRange(prefix: Array(prefix)).reaches(keys.end) && range(around: lock) != nil
+    }
+
+    private func range(around key: some RandomAccessCollection<UInt8>) -> KeyRange? {
+        var (low, high) = (0, ranges.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if key.lexicographicallyPrecedes(ranges[middle].start) { high = middle } else { low = middle + 1 }
+        }
+        guard low > 0, ranges[low - 1].end.isEmpty || key.lexicographicallyPrecedes(ranges[low - 1].end) else {
+            return nil
+        }
+        return ranges[low - 1]
+    }
+
+    /// The prefix of the queue that `key` is in, and the key of its lock.
+    private static func queue(of key: [UInt8]) -> (prefix: ArraySlice<UInt8>, lock: ArraySlice<UInt8>)? {
+        guard key.starts(with: queues),
+            let colon = key[queues.count...].prefix(maxLengthDigits + 1).firstIndex(of: UInt8(ascii: ":")),
+            let length = UInt16(String(decoding: key[queues.count..<colon], as: UTF8.self)),
+            case let end = colon + 1 + Int(length), end < key.count, key[end] == UInt8(ascii: "/")
+        else { return nil }
+        return (key[...end], key[colon + 1..<end])
+    }
+}
+
+extension KeyRange {
+    /// Whether it ends no earlier than a range with this end.
+    fileprivate func reaches(_ other: [UInt8]) -> Bool {
+        end.isEmpty || !other.isEmpty && !end.lexicographicallyPrecedes(other)
+    }
+}

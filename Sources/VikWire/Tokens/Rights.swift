@@ -1,0 +1,117 @@
+import NIOCore
+
+/// One thing that a token allows.
+package enum Right: Hashable, Sendable {
+    /// The keys with this prefix.
+    case read([UInt8])
+    case write([UInt8])
+    case metrics
+    /// Includes every other right.
+    case admin
+
+    package var prefix: [UInt8]? {
+        switch self {
+        case .read(let prefix), .write(let prefix): prefix
+        case .metrics, .admin: nil
+        }
+    }
+}
+
+extension Right: CustomStringConvertible {
+    /// As users write it, with the prefix percent-encoded.
+    package var description: String {
+        switch self {
+        case .read(let prefix): "read:" + Self.text(of: prefix)
+        case .write(let prefix): "write:" + Self.text(of: prefix)
+        case .metrics: "metrics"
+        case .admin: "admin"
+        }
+    }
+
+    package static func text(of key: some Sequence<UInt8>) -> String {
+        key.map { byte in
+            let isPlain = 0x21...0x7E ~= byte && !",%*".utf8.contains(byte)
+            return isPlain ? String(UnicodeScalar(byte)) : "%" + String(byte, radix: 16, width: 2).uppercased()
+        }.joined()
+    }
+}
+
+/// Everything that a token allows. The layout is in `proto-spec.md`.
+package struct Rights: Equatable, Sendable {
+    package static let maxPrefixes = 64
+    /// The limit on all prefixes together, in bytes.
+    package static let maxPrefixBytes = WireLimits.maxKeyBytes
+
+    /// In the order in which they were given, without duplicates.
+    package let all: [Right]
+    package let isAdmin: Bool
+    package let mayReadMetrics: Bool
+    package let readable: PrefixSet
+    package let writable: PrefixSet
+
+    package init(_ rights: [Right]) {
+        var seen: Set<Right> = []
+        all = rights.filter { seen.insert($0).inserted }
+        isAdmin = seen.contains(.admin)
+        mayReadMetrics = isAdmin || seen.contains(.metrics)
+        readable = PrefixSet(isAdmin ? [[]] : all.compactMap { if case .read(let prefix) = $0 { prefix } else { nil } })
+        writable = PrefixSet(
+            isAdmin ? [[]] : all.compactMap { if case .write(let prefix) = $0 { prefix } else { nil } })
+    }
+
+    package var isWithinLimits: Bool {
+        let prefixes = all.compactMap(\.prefix)
+        return prefixes.count <= Self.maxPrefixes && prefixes.reduce(0) { $0 + $1.count } <= Self.maxPrefixBytes
+    }
+
+    private enum Kind: UInt8 {
+        case read = 1
+        case write = 2
+        case metrics = 3
+        case admin = 4
+    }
+
+    func write(into buffer: inout ByteBuffer) {
+        buffer.writeInteger(UInt8(all.count))
+        for right in all {
+            let kind: Kind =
+                switch right {
+                case .read: .read
+                case .write: .write
+                case .metrics: .metrics
+                case .admin: .admin
+                }
+            buffer.writeInteger(kind.rawValue)
+            guard let prefix = right.prefix else { continue }
+            buffer.writeInteger(UInt16(prefix.count))
+            buffer.writeBytes(prefix)
+        }
+    }
+
+    init(from buffer: inout ByteBuffer) throws(WireError) {
+        func prefix() throws(WireError) -> [UInt8] {
+            guard let length: UInt16 = buffer.readInteger(), let bytes = buffer.readBytes(length: Int(length)) else {
+                throw .truncated("prefix")
+            }
+            return bytes
+        }
+        guard let count: UInt8 = buffer.readInteger() else { throw .truncated("rights") }
+        var rights: [Right] = []
+        for _ in 0..<count {
+            guard let kind: UInt8 = buffer.readInteger() else { throw .truncated("rights") }
+            switch Kind(rawValue: kind) {
+            case .read: rights.append(.read(try prefix()))
+            case .write: rights.append(.write(try prefix()))
+            case .metrics: rights.append(.metrics)
+            case .admin: rights.append(.admin)
+            case nil: throw .unknown(field: "right", value: UInt64(kind))
+            }
+        }
+        self.init(rights)
+        guard all.count == count, isWithinLimits else { throw .invalid("rights are repeated or exceed their limits") }
+    }
+}
+
+extension Rights: CustomStringConvertible {
+    package var description: String { all.isEmpty ? "nothing" : all.map(\.description).joined(separator: ",") }
+}

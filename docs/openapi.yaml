@@ -24,10 +24,13 @@ info:
     - An unknown path returns 404 `path_not_found`. An unsupported method returns 405 `method_not_allowed` with `Allow`.
     - Every response has `Date` and `Cache-Control: no-cache`.
     - Clients other than browsers may omit `Content-Type: application/json` or send the form type, as `curl -d` does.
-    - Pages from `-allowed-origins` get CORS headers, and 204 for an `OPTIONS` preflight.
+    - Pages from `-allowed-origins` get CORS headers, and 204 for an `OPTIONS` preflight, which needs no token and
+      allows `Authorization`.
     - An unescaped `;` in a query returns 400, because some clients use it as a separator.
     - Admin requests must come from the node's own machine. If `-admin-addr` is set, they are accepted only at that
       address, which also serves the rest of the API.
+    - While tokens are enforced, requests need one with sufficient rights, as docs/security.md says. For admin requests,
+      the right `admin` then replaces the rule about the node's own machine.
 
     On every connection:
 
@@ -46,6 +49,11 @@ info:
 servers:
   - url: /
     description: The node that serves this document.
+# A token is optional unless the mode is `enforce`.
+security:
+  - {}
+  - bearer: []
+  - basic: []
 tags:
   - name: keys
     description: Reading and writing keys.
@@ -55,6 +63,8 @@ tags:
     description: Status and maintenance of one node.
   - name: cluster
     description: Membership and leadership.
+  - name: tokens
+    description: Access tokens. Followers forward changes to the leader, and `Idempotency-Key` is ignored.
 
 paths:
   /kv/{key}:
@@ -93,6 +103,7 @@ paths:
         "200": {$ref: "#/components/responses/Stored"}
         "307": {$ref: "#/components/responses/NotLeader"}
         "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/LeaseNotFound"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
@@ -149,6 +160,7 @@ paths:
               example: {success: true, value: bXktdmFsdWU=, version: 2, index: 2}
         "304": {$ref: "#/components/responses/NotModified"}
         "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/KeyNotFound"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
@@ -169,6 +181,7 @@ paths:
           headers: *readKeyHeaders
         "304": {$ref: "#/components/responses/NotModified"}
         "400": {$ref: "#/components/responses/NoBody"}
+        "401": {$ref: "#/components/responses/NoBodyUnauthorized"}
         "403": {$ref: "#/components/responses/NoBody"}
         "404": {$ref: "#/components/responses/NoBody"}
         "408": {$ref: "#/components/responses/NoBody"}
@@ -205,6 +218,7 @@ paths:
               example: {success: true, message: key deleted successfully, version: 3}
         "307": {$ref: "#/components/responses/NotLeader"}
         "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
         "410": {$ref: "#/components/responses/IdempotencyKeyForgotten"}
@@ -268,6 +282,7 @@ paths:
               example: {success: true, count: 2, version: 4}
         "307": {$ref: "#/components/responses/NotLeader"}
         "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
         "410": {$ref: "#/components/responses/IdempotencyKeyForgotten"}
@@ -349,6 +364,7 @@ paths:
             text/event-stream:
               schema: {type: string}
         "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
         "410":
@@ -373,6 +389,7 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/NoBody"}
         "400": {$ref: "#/components/responses/NoBody"}
+        "401": {$ref: "#/components/responses/NoBodyUnauthorized"}
         "403": {$ref: "#/components/responses/NoBody"}
         "408": {$ref: "#/components/responses/NoBody"}
         "410": {$ref: "#/components/responses/NoBody"}
@@ -433,6 +450,7 @@ paths:
                 $ref: "#/components/schemas/Failure"
                 properties: {code: {const: other_node}}
         "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
         "410":
@@ -456,6 +474,7 @@ paths:
         "200": {$ref: "#/components/responses/NoBody"}
         "307": {$ref: "#/components/responses/NoBodyRedirect"}
         "400": {$ref: "#/components/responses/NoBody"}
+        "401": {$ref: "#/components/responses/NoBodyUnauthorized"}
         "403": {$ref: "#/components/responses/NoBody"}
         "408": {$ref: "#/components/responses/NoBody"}
         "410": {$ref: "#/components/responses/NoBody"}
@@ -494,6 +513,7 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/Range"}
         "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
         "413": {$ref: "#/components/responses/TooLarge"}
@@ -541,6 +561,7 @@ paths:
               example: {success: true, deleted: 2, version: 5}
         "307": {$ref: "#/components/responses/NotLeader"}
         "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
         "410": {$ref: "#/components/responses/IdempotencyKeyForgotten"}
@@ -605,6 +626,7 @@ paths:
                 results: [{op: delete, previous: {value: am9i, version: 8, created: 8, writes: 1}}, {op: put}]
         "307": {$ref: "#/components/responses/NotLeader"}
         "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404":
           description: "`lease_not_found`, or `key_not_found` for a key to touch. Nothing was changed."
@@ -665,6 +687,7 @@ paths:
                   replayed: {$ref: "#/components/schemas/Replayed"}
               example: {success: true, id: 812, ttl: 30, renew_in: 10}
         "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
         "410": {$ref: "#/components/responses/IdempotencyKeyForgotten"}
@@ -693,7 +716,9 @@ paths:
         - $ref: "#/components/parameters/MinIndex"
       responses:
         "200":
-          description: The leases, ordered by id.
+          description: |
+            The leases, ordered by id. While tokens are enforced, only admins see those of others, so a page with
+            `next_path` may be empty.
           content:
             application/json:
               schema:
@@ -707,6 +732,7 @@ paths:
                   index: {$ref: "#/components/schemas/ReadIndex"}
                   next_path: {$ref: "#/components/schemas/NextPath"}
         "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
         "413": {$ref: "#/components/responses/TooLarge"}
@@ -722,6 +748,7 @@ paths:
       responses: &headLeasesResponses
         "200": {$ref: "#/components/responses/NoBody"}
         "400": {$ref: "#/components/responses/NoBody"}
+        "401": {$ref: "#/components/responses/NoBodyUnauthorized"}
         "403": {$ref: "#/components/responses/NoBody"}
         "408": {$ref: "#/components/responses/NoBody"}
         "413": {$ref: "#/components/responses/NoBody"}
@@ -765,6 +792,7 @@ paths:
                   renew_in: {$ref: "#/components/schemas/RenewIn"}
               example: {success: true, renewed: [812], gone: [813], renew_in: 10}
         "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
         "413": {$ref: "#/components/responses/TooLarge"}
@@ -791,7 +819,7 @@ paths:
         - $ref: "#/components/parameters/MinIndex"
       responses:
         "200":
-          description: The lease.
+          description: The lease, without the keys that the caller may not read.
           content:
             application/json:
               schema:
@@ -805,6 +833,7 @@ paths:
                         items: {$ref: "#/components/schemas/Key"}
                       index: {$ref: "#/components/schemas/ReadIndex"}
         "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/LeaseNotFound"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
@@ -821,6 +850,7 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/NoBody"}
         "400": {$ref: "#/components/responses/NoBody"}
+        "401": {$ref: "#/components/responses/NoBodyUnauthorized"}
         "403": {$ref: "#/components/responses/NoBody"}
         "404": {$ref: "#/components/responses/NoBody"}
         "408": {$ref: "#/components/responses/NoBody"}
@@ -851,6 +881,7 @@ paths:
                   replayed: {$ref: "#/components/schemas/Replayed"}
               example: {success: true, deleted: 2, version: 813}
         "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/LeaseNotFound"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
@@ -908,6 +939,7 @@ paths:
         "200": {$ref: "#/components/responses/Stored"}
         "307": {$ref: "#/components/responses/NotLeader"}
         "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/LeaseNotFound"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
@@ -958,6 +990,7 @@ paths:
               example: {success: true, number: 5, version: 12}
         "307": {$ref: "#/components/responses/NotLeader"}
         "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
         "409": {$ref: "#/components/responses/Conflict"}
@@ -1004,6 +1037,7 @@ paths:
               example: my-value
         "304": {$ref: "#/components/responses/NotModified"}
         "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/KeyNotFound"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
@@ -1024,6 +1058,7 @@ paths:
           headers: *readRawHeaders
         "304": {$ref: "#/components/responses/NotModified"}
         "400": {$ref: "#/components/responses/NoBody"}
+        "401": {$ref: "#/components/responses/NoBodyUnauthorized"}
         "403": {$ref: "#/components/responses/NoBody"}
         "404": {$ref: "#/components/responses/NoBody"}
         "408": {$ref: "#/components/responses/NoBody"}
@@ -1044,6 +1079,7 @@ paths:
     get:
       operationId: getHealth
       tags: [node]
+      security: []
       summary: Get the node's health and storage sizes
       responses:
         "200":
@@ -1071,6 +1107,7 @@ paths:
     head:
       operationId: headHealth
       tags: [node]
+      security: []
       summary: Same as `GET`, without the body
       responses: &headHealthResponses
         "200": {$ref: "#/components/responses/NoBody"}
@@ -1086,6 +1123,7 @@ paths:
     get:
       operationId: getLivez
       tags: [node]
+      security: []
       summary: Liveness probe
       responses:
         "200":
@@ -1113,6 +1151,7 @@ paths:
     head:
       operationId: headLivez
       tags: [node]
+      security: []
       summary: Same as `GET`, without the body
       responses:
         "200":
@@ -1130,6 +1169,7 @@ paths:
     get:
       operationId: getReadyz
       tags: [node]
+      security: []
       summary: Readiness probe
       responses:
         "200":
@@ -1154,6 +1194,7 @@ paths:
     head:
       operationId: headReadyz
       tags: [node]
+      security: []
       summary: Same as `GET`, without the body
       responses: *headHealthResponses
 
@@ -1173,11 +1214,13 @@ paths:
                 # TYPE vikdb_is_leader gauge
                 vikdb_is_leader 1
         "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
         "413": {$ref: "#/components/responses/TooLarge"}
         "417": {$ref: "#/components/responses/ExpectationFailed"}
         "431": {$ref: "#/components/responses/HeadTooLarge"}
+        "503": {$ref: "#/components/responses/Unavailable"}
     head:
       operationId: headMetrics
       tags: [node]
@@ -1185,16 +1228,19 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/NoBody"}
         "400": {$ref: "#/components/responses/NoBody"}
+        "401": {$ref: "#/components/responses/NoBodyUnauthorized"}
         "403": {$ref: "#/components/responses/NoBody"}
         "408": {$ref: "#/components/responses/NoBody"}
         "413": {$ref: "#/components/responses/NoBody"}
         "417": {$ref: "#/components/responses/NoBody"}
         "431": {$ref: "#/components/responses/NoBody"}
+        "503": {$ref: "#/components/responses/NoBodyRetry"}
 
   /openapi.yaml:
     get:
       operationId: getDescription
       tags: [node]
+      security: []
       summary: This document
       responses:
         "200":
@@ -1210,13 +1256,24 @@ paths:
     head:
       operationId: headDescription
       tags: [node]
+      security: []
       summary: Same as `GET`, without the body
-      responses: *headLeasesResponses
+      responses: &headDocumentResponses
+        "200": {$ref: "#/components/responses/NoBody"}
+        "400": {$ref: "#/components/responses/NoBody"}
+        "403": {$ref: "#/components/responses/NoBody"}
+        "408": {$ref: "#/components/responses/NoBody"}
+        "413": {$ref: "#/components/responses/NoBody"}
+        "417": {$ref: "#/components/responses/NoBody"}
+        "429": {$ref: "#/components/responses/NoBodyRetry"}
+        "431": {$ref: "#/components/responses/NoBody"}
+        "503": {$ref: "#/components/responses/NoBodyRetry"}
 
   /ui:
     get:
       operationId: getPage
       tags: [node]
+      security: []
       summary: A web page that shows the cluster and its keys
       description: Its scripts and styles are under `/ui/`.
       responses:
@@ -1236,8 +1293,9 @@ paths:
     head:
       operationId: headPage
       tags: [node]
+      security: []
       summary: Same as `GET`, without the body
-      responses: *headLeasesResponses
+      responses: *headDocumentResponses
 
   /cluster/status:
     get:
@@ -1274,6 +1332,7 @@ paths:
                     leads: true
                 peer_security: none
         "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
         "413": {$ref: "#/components/responses/TooLarge"}
@@ -1287,6 +1346,7 @@ paths:
       responses: &headClusterStatusResponses
         "200": {$ref: "#/components/responses/NoBody"}
         "400": {$ref: "#/components/responses/NoBody"}
+        "401": {$ref: "#/components/responses/NoBodyUnauthorized"}
         "403": {$ref: "#/components/responses/NoBody"}
         "408": {$ref: "#/components/responses/NoBody"}
         "413": {$ref: "#/components/responses/NoBody"}
@@ -1325,6 +1385,7 @@ paths:
                     role: voter
                     leads: true
         "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
         "413": {$ref: "#/components/responses/TooLarge"}
@@ -1364,6 +1425,7 @@ paths:
         "200": {$ref: "#/components/responses/Changed"}
         "307": {$ref: "#/components/responses/NotLeader"}
         "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
         "409": {$ref: "#/components/responses/Conflict"}
@@ -1387,6 +1449,7 @@ paths:
         "200": {$ref: "#/components/responses/Changed"}
         "307": {$ref: "#/components/responses/NotLeader"}
         "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/MemberNotFound"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
@@ -1413,6 +1476,7 @@ paths:
             application/json:
               schema: {$ref: "#/components/schemas/ClusterStatus"}
         "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/MemberNotFound"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
@@ -1427,6 +1491,7 @@ paths:
       responses: &headMemberStatusResponses
         "200": {$ref: "#/components/responses/NoBody"}
         "400": {$ref: "#/components/responses/NoBody"}
+        "401": {$ref: "#/components/responses/NoBodyUnauthorized"}
         "403": {$ref: "#/components/responses/NoBody"}
         "404": {$ref: "#/components/responses/NoBody"}
         "408": {$ref: "#/components/responses/NoBody"}
@@ -1449,6 +1514,7 @@ paths:
             text/plain:
               schema: {type: string}
         "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/MemberNotFound"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
@@ -1521,6 +1587,7 @@ paths:
                   index: {$ref: "#/components/schemas/ReadIndex"}
               example: {success: true, hash: 39ca1b9e1fb3a5c5, index: 1004}
         "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
         "413": {$ref: "#/components/responses/TooLarge"}
@@ -1556,6 +1623,7 @@ paths:
             application/octet-stream:
               schema: {type: string, format: binary}
         "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
         "413": {$ref: "#/components/responses/TooLarge"}
@@ -1573,6 +1641,7 @@ paths:
           description: As for `GET`.
           headers: *backupHeaders
         "400": {$ref: "#/components/responses/NoBody"}
+        "401": {$ref: "#/components/responses/NoBodyUnauthorized"}
         "403": {$ref: "#/components/responses/NoBody"}
         "408": {$ref: "#/components/responses/NoBody"}
         "413": {$ref: "#/components/responses/NoBody"}
@@ -1594,6 +1663,7 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/Changed"}
         "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
         "413": {$ref: "#/components/responses/TooLarge"}
@@ -1602,7 +1672,248 @@ paths:
         "431": {$ref: "#/components/responses/HeadTooLarge"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
+  /auth/self:
+    get:
+      operationId: getOwnToken
+      tags: [tokens]
+      summary: Get the mode and the caller's rights
+      description: An invalid token returns 401 in every mode.
+      responses:
+        "200":
+          description: The caller. Without a token, `name` is `null` and `allow` is empty.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [success, mode, name, allow]
+                properties:
+                  success: {const: true}
+                  mode: {$ref: "#/components/schemas/TokenMode"}
+                  name: {type: [string, "null"]}
+                  allow: {$ref: "#/components/schemas/Rights"}
+              example: {success: true, mode: enforce, name: app, allow: ["read:config/", "write:jobs/"]}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "408": {$ref: "#/components/responses/BodyTooSlow"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "417": {$ref: "#/components/responses/ExpectationFailed"}
+        "429": {$ref: "#/components/responses/Overloaded"}
+        "431": {$ref: "#/components/responses/HeadTooLarge"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+    head:
+      operationId: headOwnToken
+      tags: [tokens]
+      summary: Same as `GET`, without the body
+      responses: *headLeasesResponses
+
+  /auth/tokens:
+    get:
+      operationId: getTokens
+      tags: [tokens]
+      summary: List tokens, page by page
+      description: Admin request. The read is always linearizable.
+      parameters: &tokensParameters
+        - name: from
+          in: query
+          description: The first name of the page.
+          schema: {$ref: "#/components/schemas/TokenName"}
+        - name: limit
+          in: query
+          schema: {type: integer, minimum: 1, maximum: 1000, default: 1000}
+      responses:
+        "200":
+          description: The tokens, ordered by name.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [success, mode, tokens, index]
+                properties:
+                  success: {const: true}
+                  mode: {$ref: "#/components/schemas/TokenMode"}
+                  tokens:
+                    type: array
+                    items: {$ref: "#/components/schemas/Token"}
+                  index: {$ref: "#/components/schemas/ReadIndex"}
+                  next_path: {$ref: "#/components/schemas/NextPath"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "408": {$ref: "#/components/responses/BodyTooSlow"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "417": {$ref: "#/components/responses/ExpectationFailed"}
+        "429": {$ref: "#/components/responses/Overloaded"}
+        "431": {$ref: "#/components/responses/HeadTooLarge"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+    head:
+      operationId: headTokens
+      tags: [tokens]
+      summary: Same as `GET`, without the body
+      parameters: *tokensParameters
+      responses: *headLeasesResponses
+    post:
+      operationId: createToken
+      tags: [tokens]
+      summary: Create a token
+      description: Admin request. Returns 409 if the name exists, or the cluster has 20,000 tokens.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [name, allow]
+              additionalProperties: false
+              properties:
+                name: {$ref: "#/components/schemas/TokenName"}
+                allow: {$ref: "#/components/schemas/Rights"}
+            example: {name: app, allow: ["read:config/", "write:jobs/"]}
+      responses:
+        "200": {$ref: "#/components/responses/NewSecret"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "408": {$ref: "#/components/responses/BodyTooSlow"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "415": {$ref: "#/components/responses/UnsupportedMediaType"}
+        "417": {$ref: "#/components/responses/ExpectationFailed"}
+        "429": {$ref: "#/components/responses/Overloaded"}
+        "431": {$ref: "#/components/responses/HeadTooLarge"}
+        "501": {$ref: "#/components/responses/NotEnabled"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "507": {$ref: "#/components/responses/DiskFull"}
+
+  /auth/tokens/{id}:
+    parameters:
+      - $ref: "#/components/parameters/TokenID"
+    put:
+      operationId: updateToken
+      tags: [tokens]
+      summary: Replace a token's rights
+      description: Admin request.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [allow]
+              additionalProperties: false
+              properties:
+                allow: {$ref: "#/components/schemas/Rights"}
+            example: {allow: ["read:config/"]}
+      responses: &changeOfTokenResponses
+        "200": {$ref: "#/components/responses/Changed"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/TokenNotFound"}
+        "408": {$ref: "#/components/responses/BodyTooSlow"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "415": {$ref: "#/components/responses/UnsupportedMediaType"}
+        "417": {$ref: "#/components/responses/ExpectationFailed"}
+        "429": {$ref: "#/components/responses/Overloaded"}
+        "431": {$ref: "#/components/responses/HeadTooLarge"}
+        "501": {$ref: "#/components/responses/NotEnabled"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "507": {$ref: "#/components/responses/DiskFull"}
+    delete:
+      operationId: deleteToken
+      tags: [tokens]
+      summary: Delete a token
+      description: Admin request.
+      responses: *changeOfTokenResponses
+
+  /auth/tokens/{id}/rotation:
+    parameters:
+      - $ref: "#/components/parameters/TokenID"
+    post:
+      operationId: startRotation
+      tags: [tokens]
+      summary: Give a token a second secret
+      description: Admin request. Both secrets are valid until the rotation ends. Returns 409 if one is in progress.
+      responses:
+        "200": {$ref: "#/components/responses/NewSecret"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/TokenNotFound"}
+        "408": {$ref: "#/components/responses/BodyTooSlow"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "415": {$ref: "#/components/responses/UnsupportedMediaType"}
+        "417": {$ref: "#/components/responses/ExpectationFailed"}
+        "429": {$ref: "#/components/responses/Overloaded"}
+        "431": {$ref: "#/components/responses/HeadTooLarge"}
+        "501": {$ref: "#/components/responses/NotEnabled"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "507": {$ref: "#/components/responses/DiskFull"}
+    delete:
+      operationId: cancelRotation
+      tags: [tokens]
+      summary: End a rotation by dropping the new secret
+      description: Admin request. Returns 409 if no rotation is in progress.
+      responses: *changeOfTokenResponses
+
+  /auth/tokens/{id}/rotation/finish:
+    parameters:
+      - $ref: "#/components/parameters/TokenID"
+    post:
+      operationId: finishRotation
+      tags: [tokens]
+      summary: End a rotation by dropping the old secret
+      description: Admin request. Returns 409 if no rotation is in progress.
+      responses: *changeOfTokenResponses
+
+  /auth/mode:
+    put:
+      operationId: setTokenMode
+      tags: [tokens]
+      summary: Set whether tokens are required
+      description: |
+        Admin request. Switching to `enforce` needs a token with the right `admin` on this request. It returns 409
+        unless the node is standalone or its peers are authenticated, without `-accept-plain-peers`.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [mode]
+              additionalProperties: false
+              properties:
+                mode: {$ref: "#/components/schemas/TokenMode"}
+            example: {mode: observe}
+      responses:
+        "200": {$ref: "#/components/responses/Changed"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "408": {$ref: "#/components/responses/BodyTooSlow"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "415": {$ref: "#/components/responses/UnsupportedMediaType"}
+        "417": {$ref: "#/components/responses/ExpectationFailed"}
+        "429": {$ref: "#/components/responses/Overloaded"}
+        "431": {$ref: "#/components/responses/HeadTooLarge"}
+        "501": {$ref: "#/components/responses/NotEnabled"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "507": {$ref: "#/components/responses/DiskFull"}
+
 components:
+  securitySchemes:
+    bearer:
+      type: http
+      scheme: bearer
+      bearerFormat: NAME.SECRET
+    basic:
+      type: http
+      scheme: basic
+      description: The token's name as the user, and its secret as the password.
+
   parameters:
     Key:
       name: key
@@ -1630,6 +1941,13 @@ components:
         only ASCII names, where each character is one byte.
       schema: {type: string, minLength: 1, maxLength: 128, pattern: '^[ -~]+$'}
       example: node4
+    TokenID:
+      name: id
+      in: path
+      required: true
+      description: The token's name.
+      schema: {$ref: "#/components/schemas/TokenName"}
+      example: app
     IfMatch:
       name: If-Match
       in: header
@@ -1659,7 +1977,8 @@ components:
         knows is closed.
 
         The default is `false`, except with `-forward-writes` and under `/raw/`. Many clients can send a file or stream
-        only once, and would store an empty value after a redirect.
+        only once, and would store an empty value after a redirect. Once any token exists, it is also `true` for a write
+        with an `Authorization` header, which clients drop at a redirect.
 
         Without forwarding, an admin request is redirected to the leader's API address, where the caller must also be
         local. At `-admin-addr` it gets 503 instead, because nodes do not advertise that address.
@@ -1740,6 +2059,9 @@ components:
     RetryAfter:
       description: Seconds to wait. Present only if a retry may succeed soon.
       schema: {type: integer, minimum: 1}
+    Authenticate:
+      required: true
+      schema: {const: Bearer realm="vikdb"}
 
   responses:
     Stored:
@@ -1807,12 +2129,27 @@ components:
               success: {const: true}
               version: {$ref: "#/components/schemas/Version"}
           example: {success: true, version: 1003}
+    NewSecret:
+      description: The token with its new secret, which cannot be read again.
+      content:
+        application/json:
+          schema:
+            type: object
+            required: [success, token, version]
+            properties:
+              success: {const: true}
+              token: {type: string, description: "`NAME.SECRET`.", pattern: '^[0-9A-Za-z_-]{1,64}\.[0-9a-f]{64}$'}
+              version: {$ref: "#/components/schemas/Version"}
     NoBody:
       description: As for `GET`.
     NoBodyRedirect:
       description: As for `GET`.
       headers:
         Location: {$ref: "#/components/headers/Location"}
+    NoBodyUnauthorized:
+      description: As for `GET`.
+      headers:
+        WWW-Authenticate: {$ref: "#/components/headers/Authenticate"}
     NoBodyPreconditionFailed:
       description: As for `GET`.
       headers:
@@ -1850,10 +2187,19 @@ components:
           schema:
             $ref: "#/components/schemas/Failure"
             properties: {code: {const: bad_request}}
+    Unauthorized:
+      description: "`unauthorized`: the token is missing or invalid."
+      headers:
+        WWW-Authenticate: {$ref: "#/components/headers/Authenticate"}
+      content:
+        application/json:
+          schema:
+            $ref: "#/components/schemas/Failure"
+            properties: {code: {const: unauthorized}}
     Forbidden:
       description: |
-        `forbidden`: an admin request came from the wrong address or through a proxy, or the origin or host name is not
-        allowed.
+        `forbidden`: the token lacks a right or does not own the lease, an admin request came from the wrong address or
+        through a proxy, or the origin or host name is not allowed.
       content:
         application/json:
           schema:
@@ -1881,6 +2227,13 @@ components:
           schema:
             $ref: "#/components/schemas/Failure"
             properties: {code: {const: member_not_found}}
+    TokenNotFound:
+      description: "`token_not_found`: there is no such token."
+      content:
+        application/json:
+          schema:
+            $ref: "#/components/schemas/Failure"
+            properties: {code: {const: token_not_found}}
     BodyTooSlow:
       description: "`body_too_slow`: the body arrived too slowly."
       content:
@@ -1890,8 +2243,8 @@ components:
             properties: {code: {const: body_too_slow}}
     Conflict:
       description: |
-        `conflict`: a value to increment is not a number or would overflow, a key to touch is leased, or a change of
-        members is invalid or would leave too few reachable voters.
+        `conflict`: a value to increment is not a number or would overflow, a key to touch is leased, a change of
+        members is invalid or would leave too few reachable voters, or a change of tokens is not possible now.
       content:
         application/json:
           schema:
@@ -1979,7 +2332,7 @@ components:
     NotEnabled:
       description: |
         `not_enabled`: a member runs a build that does not support this feature (conditions, transactions, times to
-        live, leases or idempotency keys).
+        live, leases, idempotency keys or tokens).
       content:
         application/json:
           schema:
@@ -1987,7 +2340,8 @@ components:
             properties: {code: {const: not_enabled}}
     Unavailable:
       description: |
-        - `no_leader`: no majority is reachable, or no leader is known.
+        - `no_leader`: no majority is reachable, or no leader is known. A node also needs a majority to tell that a
+          token is invalid.
         - `leader_unreachable`: the node cannot redirect to the leader, for example because members advertise each
           other's addresses and the redirect would loop. `error` names the leader's address. There is no `Retry-After`.
         - `behind`: the node has not yet applied the entries that the read must see.
@@ -2057,6 +2411,23 @@ components:
         id: {$ref: "#/components/schemas/LeaseID"}
         ttl: {$ref: "#/components/schemas/TimeToLive"}
         expires_in: {$ref: "#/components/schemas/ExpiresIn"}
+    TokenName: {type: string, pattern: "^[0-9A-Za-z_-]{1,64}$"}
+    TokenMode: {type: string, enum: ["off", observe, enforce]}
+    Rights:
+      type: array
+      description: |
+        `read:PREFIX`, `write:PREFIX`, `metrics` or `admin`. Prefixes are percent-encoded; responses encode space, `,`,
+        `%`, `*` and everything outside printable ASCII. A prefix that ends in an unescaped `*` returns 400. A token may
+        have 64 prefixes, of 4,096 bytes in total.
+      items: {type: string, pattern: "^(read:|write:|metrics$|admin$)"}
+    Token:
+      type: object
+      required: [name, allow, created, rotating]
+      properties:
+        name: {$ref: "#/components/schemas/TokenName"}
+        allow: {$ref: "#/components/schemas/Rights"}
+        created: {$ref: "#/components/schemas/Version"}
+        rotating: {type: boolean, description: Whether the token has two secrets.}
     ClusterToken:
       type: string
       description: Identifies a cluster to its watchers.
@@ -2103,6 +2474,7 @@ components:
         - `closing`: the node is stopping.
         - `unavailable`: the node has not heard from a majority for 30 s, or needs the slot for another client address.
         - `gone`: the client read so slowly that the next entry is no longer in the log.
+        - `forbidden`: the client may no longer read these keys. Resuming with the same token returns 401 or 403.
       oneOf:
         - $ref: "#/components/schemas/WatchEvent"
         - type: object
@@ -2118,7 +2490,7 @@ components:
             writes: {$ref: "#/components/schemas/Writes"}
             expires_in: {$ref: "#/components/schemas/ExpiresIn"}
             lease: {$ref: "#/components/schemas/LeaseID"}
-            code: {type: string, enum: [closing, unavailable, gone]}
+            code: {type: string, enum: [closing, unavailable, gone, forbidden]}
             retry_ms: {type: integer, minimum: 0}
     Base64:
       type: string
@@ -2554,10 +2926,12 @@ components:
         - not_leader
         - other_node
         - bad_request
+        - unauthorized
         - forbidden
         - key_not_found
         - lease_not_found
         - member_not_found
+        - token_not_found
         - path_not_found
         - method_not_allowed
         - body_too_slow

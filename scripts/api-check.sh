@@ -5,16 +5,18 @@
 #     scripts/api-check.sh
 #     VIK_SEED=7 scripts/api-check.sh                                  # different requests
 #     scripts/api-check.sh --include-path /kv/txn --max-time 20        # schemathesis options
+#     VIKDB=/usr/local/bin/vikdb scripts/api-check.sh                  # another program
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 readonly document=$PWD/docs/openapi.yaml
+readonly program=${VIKDB:-./vikdb}
 readonly seed=${VIK_SEED:-1}
 readonly max_seconds=120 start_seconds=30 stop_seconds=20
 readonly tools=$PWD/.build-api
 
-if [ ! -x vikdb ]; then
-    echo "./vikdb is missing: run make build first" >&2
+if [ ! -x "$program" ]; then
+    echo "$program is missing: run make build first" >&2
     exit 1
 fi
 
@@ -71,7 +73,7 @@ END
 readonly url=http://127.0.0.1:$port
 
 # Without this SWIFT_BACKTRACE setting, a crashing node takes seconds to exit.
-SWIFT_BACKTRACE=enable=no ./vikdb -addr "127.0.0.1:$port" -wal-path "$work/wal" -sstable-dir "$work/sstables" \
+SWIFT_BACKTRACE=enable=no "$program" -addr "127.0.0.1:$port" -wal-path "$work/wal" -sstable-dir "$work/sstables" \
     >"$work/node.log" 2>&1 &
 node=$!
 deadline=$((SECONDS + start_seconds))
@@ -118,8 +120,10 @@ hooks = "$work/hooks.py"
 [cache]
 enabled = false
 
+# Without a token, schemathesis cannot enforce tokens, which would lock it out. The generated client checks that mode.
 [generation]
 database = "none"
+with-security-parameters = false
 
 # Otherwise keys are redacted from the commands that reproduce a request.
 [output.sanitization]
@@ -143,6 +147,15 @@ checks.positive_data_acceptance.enabled = false
 [[operations]]
 include-path = ["/cluster/members", "/cluster/members/{id}", "/cluster/members/{id}/promote", "/cluster/leader"]
 checks.positive_data_acceptance.enabled = false
+
+# Likewise: a prefix is percent-encoded and does not end in "*".
+[[operations]]
+include-path = ["/auth/tokens", "/auth/tokens/{id}"]
+checks.positive_data_acceptance.enabled = false
+
+[[operations]]
+include-path = "/auth/mode"
+checks.positive_data_acceptance.expected-statuses = ["200", "401"]
 END
 
 status=0
@@ -155,5 +168,7 @@ status=0
 
 kill -0 "$node" 2>/dev/null || fail node.log "The node crashed (VIK_SEED=$seed)"
 [ "$status" = 0 ] || fail schemathesis.log "docs/openapi.yaml and the node disagree (VIK_SEED=$seed)"
+# 401 is documented almost everywhere, so a run that had locked itself out could pass.
+curl -sS -f -m 10 "$url/auth/self" >"$work/self.log" 2>&1 || fail self.log "schemathesis locked itself out"
 requests=$(sed -n 's/^ *\([0-9]*\) generated.*/\1/p' "$work/schemathesis.log")
 echo "docs/openapi.yaml and the node agree on $requests requests (VIK_SEED=$seed)"

@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Any
 
 import vikdb_client
-from vikdb_client import Client, models
+from vikdb_client import AuthenticatedClient, Client, models
 from vikdb_client.api.cluster import get_cluster_status
 from vikdb_client.api.keys import (
     delete_key,
@@ -38,6 +38,17 @@ from vikdb_client.api.keys import (
 )
 from vikdb_client.api.leases import end_lease, get_lease, get_leases, grant_lease, renew_leases
 from vikdb_client.api.node import get_health
+from vikdb_client.api.tokens import (
+    cancel_rotation,
+    create_token,
+    delete_token,
+    finish_rotation,
+    get_own_token,
+    get_tokens,
+    set_token_mode,
+    start_rotation,
+    update_token,
+)
 from vikdb_client.types import UNSET, File
 
 
@@ -51,9 +62,11 @@ def expect(actual: object, expected: object) -> None:
 
 
 class Node:
-    def __init__(self, url: str) -> None:
+    def __init__(self, url: str, token: str | None = None) -> None:
+        self.url = url
         # Proxy settings in the environment must not divert requests to a local node.
-        self.client = Client(url, timeout=30, raise_on_unexpected_status=True, httpx_args={"trust_env": False})
+        settings = {"timeout": 30, "raise_on_unexpected_status": True, "httpx_args": {"trust_env": False}}
+        self.client = AuthenticatedClient(url, token, **settings) if token else Client(url, **settings)
 
     def send(self, operation: Any, *path: object, status: int = 200, **arguments: object) -> Any:
         """Returns the whole response, which must have the given status."""
@@ -176,11 +189,46 @@ def check_leases(node: Node) -> None:
     expect(node.call(get_lease, lease, status=404).code, models.FailureCode.LEASE_NOT_FOUND)
 
 
+def check_tokens(node: Node) -> None:
+    def create(name: str, *rights: str) -> Node:
+        return Node(node.url, node.call(create_token, body=models.CreateTokenBody(name, list(rights))).token)
+
+    expect(node.call(get_own_token).name, None)
+    admin, app = create("admin", "admin"), create("app", "read:a%20b/")
+    enforce = models.SetTokenModeBody(models.TokenMode.ENFORCE)
+    node.call(set_token_mode, body=enforce, status=401)
+    admin.call(set_token_mode, body=enforce)
+    own = app.call(get_own_token)
+    expect((own.mode, own.name, own.allow), (models.TokenMode.ENFORCE, "app", ["read:a%20b/"]))
+
+    expect(node.call(get_raw, "a b/1", status=401).code, models.FailureCode.UNAUTHORIZED)
+    node.call(head_raw, "a b/1", status=401)
+    app.call(get_raw, "a b/1", status=404)
+    expect(app.call(delete_raw, "a b/1", status=403).code, models.FailureCode.FORBIDDEN)
+    admin.call(update_token, "app", body=models.UpdateTokenBody(["write:a%20b/"]))
+    app.call(delete_raw, "a b/1")
+
+    cancelled = Node(node.url, admin.call(start_rotation, "app").token)
+    admin.call(cancel_rotation, "app")
+    cancelled.call(get_own_token, status=401)
+    rotated = Node(node.url, admin.call(start_rotation, "app").token)
+    expect([(token.name, token.rotating) for token in admin.call(get_tokens).tokens], [("admin", False), ("app", True)])
+    admin.call(finish_rotation, "app")
+    app.call(get_own_token, status=401)
+    rotated.call(get_own_token)
+
+    admin.call(set_token_mode, body=models.SetTokenModeBody(models.TokenMode.OFF))
+    for name in ("app", "admin"):
+        node.call(delete_token, name)
+    expect(node.call(delete_token, "app", status=404).code, models.FailureCode.TOKEN_NOT_FOUND)
+
+
 def main() -> None:
     document, url = sys.argv[1:]
     operations = check_modules(Path(document))
     node = Node(url)
-    for check in (check_node, check_keys, check_plain_bytes, check_ranges, check_transactions, check_leases):
+    checks = (check_node, check_keys, check_plain_bytes, check_ranges, check_transactions, check_leases, check_tokens)
+    for check in checks:
         check(node)
         expect(node.call(get_range).items, [])
     print(f"The generated Python client has all {operations} operations, and works with the node")

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Checks deploy/monitoring: the rules, configuration and dashboard are valid, and the rules pass their tests. With three
-# nodes under load and a real Prometheus, every dashboard query must return data and no alert may fire.
+# nodes under load and a real Prometheus, every dashboard query must return data and no alert may fire. Scraping must
+# go on once tokens are enforced.
 #
 #     scripts/monitoring-check.sh
 #     VIK_PROGRAMS=/usr/local/bin scripts/monitoring-check.sh      # use vikdb and vikbench from that folder
@@ -125,9 +126,19 @@ for index in 0 1 2; do
 done
 for index in 0 1 2; do wait_for "http://${apis[index]}/readyz" "${processes[index]}" "$work/node$index.log"; done
 
-# The sample configuration, with these nodes as targets and one-second intervals.
+# Tokens need a level that the cluster enables shortly after its first election.
+export VIKDB_ENDPOINTS=http://${apis[0]}
+deadline=$((SECONDS + start_seconds))
+until (umask 077 && "$programs/vikdb" token create admin -allow admin >"$work/admin.token"); do
+    [ "$SECONDS" -lt "$deadline" ] || exit 1
+    sleep 0.5
+done
+"$programs/vikdb" token create prometheus -allow metrics >"$work/vikdb.token"
+
+# The sample configuration, with these nodes as targets, one-second intervals and the token.
 targets=$(printf '"%s", ' "${apis[@]}")
 sed -e "s/targets: .*/targets: [${targets%, }]/" -e 's/_interval: .*/_interval: 1s/' \
+    -e 's/# authorization:/authorization:/' -e 's/#   credentials_file: .*/  credentials_file: vikdb.token/' \
     "$monitoring/prometheus.yaml" >"$work/prometheus.yaml"
 cp "$monitoring/alerts.yaml" "$work"
 prometheus --config.file="$work/prometheus.yaml" --storage.tsdb.path="$work/prometheus" \
@@ -144,6 +155,17 @@ unset 'processes[-1]'
 
 echo "== metrics"
 for api in "${apis[@]}"; do curl -s -f "http://$api/metrics" | promtool check metrics; done
+
+echo "== scraping with a token"
+"$programs/vikdb" token mode enforce -token-file "$work/admin.token"
+deadline=$((SECONDS + start_seconds))
+until [[ $(promtool query instant "http://$prometheus" 'sum(vikdb_token_mode{mode="enforce"})') == *"=> 3 @"* ]]; do
+    if [ "$SECONDS" -ge "$deadline" ]; then
+        echo "Prometheus cannot scrape every node while tokens are enforced" >&2
+        exit 1
+    fi
+    sleep 0.5
+done
 
 echo "== dashboard and alerts"
 python3 - "http://$prometheus" "$monitoring" <<'END'

@@ -497,3 +497,24 @@ tests:
         exp_samples:
           - labels: ALERTS{alertname="VikDBPlainPeers",alertstate="firing",severity="warning",instance="a"}
             value: 1
+
+  - name: a client keeps trying two nodes with an old token, unlike a burst and observed requests
+    interval: 1m
+    input_series:
+      - series: vikdb_auth_failures_total{cluster="main",instance="a",reason="unauthorized",action="rejected"}
+        values: 0+2x40
+      - series: vikdb_auth_failures_total{cluster="main",instance="b",reason="unauthorized",action="rejected"}
+        values: 0+2x40
+      - series: vikdb_auth_failures_total{cluster="main",instance="a",reason="forbidden",action="rejected"}
+        values: 0x19 5000x20
+      - series: vikdb_auth_failures_total{cluster="test",instance="c",reason="forbidden",action="observed"}
+        values: 0+600x40
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 10m
+        exp_samples: []
+      - expr: group without (alertstate) (count_over_time(ALERTS{alertstate="firing"}[40m]))
+        eval_time: 40m
+        exp_samples:
+          - labels: '{alertname="VikDBRequestsRejected",severity="warning",cluster="main",reason="unauthorized"}'
+            value: 1

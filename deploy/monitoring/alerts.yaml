@@ -227,6 +227,19 @@ groups:
           description: Its disk is full or too slow. Free space there, or move the -audit-log file to another disk.
           runbook: 'docs/operations.md, "The audit log"'
 
+      # One client that retries every ten seconds is enough, whichever nodes it tries.
+      - alert: VikDBRequestsRejected
+        expr: sum by (cluster, reason) (rate(vikdb_auth_failures_total{action="rejected"}[5m])) > 0.05
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} keeps rejecting requests as {{ $labels.reason }}"
+          description: >-
+            A client has no valid token (unauthorized) or lacks a right (forbidden). Find it in the audit log. Look for
+            a token that was deleted, or rotated before all its clients had the new secret.
+          runbook: 'docs/security.md, "Tokens"'
+
       - alert: VikDBCertificateExpiresSoon
         expr: 86400 <= vikdb_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         for: 10m

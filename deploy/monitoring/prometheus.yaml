@@ -12,6 +12,10 @@ scrape_configs:
     # scheme: https
     # tls_config:
     #   ca_file: /etc/vikdb/ca.pem
+    # If tokens are enforced, save the output of `vikdb token create prometheus -allow metrics` in a file that only
+    # Prometheus can read:
+    # authorization:
+    #   credentials_file: /etc/prometheus/vikdb.token
     static_configs:
       - targets: ["192.168.1.10:8080", "192.168.1.11:8080", "192.168.1.12:8080"]
         labels:

@@ -2,6 +2,7 @@
 #
 #     docker compose -f deploy/compose.yaml up --build --wait
 #     curl http://localhost:8080/cluster/status        # also at 8082 and 8084
+#     docker compose -f deploy/compose.yaml exec node1 vikdb token list -token-file /etc/vikdb/root.token
 name: vikdb
 
 x-node: &node
@@ -15,17 +16,24 @@ x-node: &node
 x-settings: &settings
   VIKDB_FLAG_CLUSTER: node1:8081,node2:8081,node3:8081
   VIKDB_FLAG_CLUSTER_SECRET_FILE: /etc/vikdb/cluster.secret
+  VIKDB_FLAG_ROOT_TOKEN_FILE: /etc/vikdb/root.token
   # External clients cannot resolve the nodes' names, so they cannot be redirected.
   VIKDB_FLAG_FORWARD_WRITES: "true"
 
 services:
-  # Generates the cluster secret on the first run.
+  # Generates the cluster secret and the root token on the first run.
   secret:
     image: vikdb
     build:
       context: ../dist
       dockerfile: ../deploy/Containerfile
-    entrypoint: [sh, -c, "umask 077; test -s cluster.secret || vikdb secret >cluster.secret"]
+    entrypoint:
+      - sh
+      - -ec
+      - |
+        umask 077
+        test -s cluster.secret || vikdb secret >cluster.secret
+        test -e root.token || echo "root.$$(vikdb secret)" >root.token
     working_dir: /etc/vikdb
     volumes: [secret:/etc/vikdb]
 

@@ -3,6 +3,10 @@
 #     vikdb secret | kubectl create secret generic vikdb --from-file=cluster.secret=/dev/stdin
 #     kubectl apply -f deploy/kubernetes/vikdb.yaml
 #
+# To enforce tokens, the pods need a root token when they start:
+#
+#     kubectl create secret generic vikdb-root --from-file=root.token
+#
 # After changing the pod template, apply this file again and run deploy/kubernetes/update.sh.
 
 # For clients: http://vikdb:8080
@@ -104,6 +108,7 @@ spec:
                   vikdb-[012]) start=-cluster ;;
                   *) start=-join ;;
               esac
+              [ ! -e /etc/vikdb/root.token ] || export VIKDB_FLAG_ROOT_TOKEN_FILE=/etc/vikdb/root.token
               exec vikdb -node-id "$name" \
                   "$start" "vikdb-0.$domain:8081,vikdb-1.$domain:8081,vikdb-2.$domain:8081" \
                   -advertise-replication "$name.$domain:8081" -advertise-addr "$name.$domain:8080"
@@ -140,7 +145,13 @@ spec:
             preStop:
               exec:
                 # Services take a few seconds to notice that a node is stopping.
-                command: [sh, -c, "vikdb transfer -from-self; sleep 5"]
+                command:
+                  - sh
+                  - -c
+                  - |
+                    [ ! -s /etc/vikdb/root.token ] || export VIKDB_TOKEN_FILE=/etc/vikdb/root.token
+                    vikdb transfer -from-self
+                    sleep 5
           resources:
             requests:
               cpu: 500m
@@ -165,9 +176,14 @@ spec:
         - name: tmp
           emptyDir: {}
         - name: secret
-          secret:
-            secretName: vikdb
+          projected:
             defaultMode: 0440
+            sources:
+              - secret:
+                  name: vikdb
+              - secret:
+                  name: vikdb-root
+                  optional: true
   volumeClaimTemplates:
     - metadata:
         name: data

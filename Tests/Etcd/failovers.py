@@ -3,7 +3,7 @@
     failovers.py DIRECTORY      the directory with `patroni` and `patronictl`
 
 There must never be two writable servers, no acknowledged row may be lost, and trouble in VikDB alone must not make
-PostgreSQL fail over.
+PostgreSQL fail over. Patroni has a token for its own keys only, whose secrets must not appear in any log.
 """
 import contextlib
 import itertools
@@ -18,7 +18,7 @@ import threading
 import time
 
 import psycopg2
-from gateway import Client, b64, free_port, vikdb_cluster, wait_for, wait_until_serving
+from gateway import ROOT_TOKEN, Client, TokenCluster, b64, free_port, wait_for, wait_until_serving
 
 # The smallest values that Patroni accepts.
 TTL, LOOP_WAIT, RETRY_TIMEOUT = 20, 2, 8
@@ -27,13 +27,14 @@ ACCOUNT = {"user": "nobody", "group": "nogroup", "extra_groups": []} if os.geteu
 
 
 class Member:
-    def __init__(self, name, directory, programs, cluster):
+    def __init__(self, name, directory, programs, cluster, secret):
         self.name, self.programs, self.port, self.process = name, programs, free_port(), None
         self.path, self.data = f"{directory}/{name}.yml", f"{directory}/{name}"
         api, address = f"127.0.0.1:{free_port()}", f"127.0.0.1:{self.port}"
-        settings = {
+        self.settings = {
             "scope": "shop", "name": name, "restapi": {"listen": api, "connect_address": api},
-            "etcd3": {"hosts": [f"127.0.0.1:{node.api}" for node in cluster.nodes]}, "watchdog": {"mode": "off"},
+            "etcd3": {"hosts": [f"127.0.0.1:{node.api}" for node in cluster.nodes], "username": "shop"},
+            "watchdog": {"mode": "off"},
             "bootstrap": {"initdb": [{"auth": "trust"}, "data-checksums"], "dcs": {
                 "ttl": TTL, "loop_wait": LOOP_WAIT, "retry_timeout": RETRY_TIMEOUT, "synchronous_mode": True,
                 "synchronous_mode_strict": True, "postgresql": {"use_pg_rewind": True}}},
@@ -42,8 +43,17 @@ class Member:
                 "bin_dir": "/usr/lib/postgresql/15/bin",
                 "parameters": {"unix_socket_directories": directory, "log_min_messages": "log"},
                 "authentication": {"superuser": {"username": "postgres"}, "replication": {"username": "replicator"}}}}
+        self.set_password(secret)
+
+    def set_password(self, secret: str) -> None:
+        self.settings["etcd3"]["password"] = secret
         with open(self.path, "w") as file:
-            json.dump(settings, file)
+            json.dump(self.settings, file)
+
+    @property
+    def log(self) -> str:
+        with open(f"{self.data}.log") as file:
+            return file.read()
 
     def start(self):
         with open(f"{self.data}.log", "a") as log:
@@ -85,8 +95,8 @@ class Member:
 
 
 class Trial:
-    def __init__(self, cluster, members):
-        self.cluster, self.members = cluster, members
+    def __init__(self, cluster, members, secret):
+        self.cluster, self.members, self.secrets = cluster, members, [secret]
         self.acknowledged, self.is_over, self.has_seen_two = [], False, False
 
     def write(self):
@@ -139,11 +149,33 @@ class Trial:
     def idle(self, _):
         """A leader that cannot see its own lease in the events would write its key in every round."""
         def leader_key():
-            return Client(self.cluster.nodes[0].api).post("kv/range", {"key": b64("/service/shop/leader")})[1]["kvs"]
+            client = Client(self.cluster.nodes[0].api, ROOT_TOKEN)
+            return client.post("kv/range", {"key": b64("/service/shop/leader")})[1]["kvs"]
 
         before = leader_key()
         time.sleep(4 * LOOP_WAIT)
         assert leader_key() == before
+
+    def enforce(self, _: Member) -> None:
+        self.cluster.enforce()
+        time.sleep(TTL + 5)
+
+    def rotate(self, _: Member) -> None:
+        """Patroni keeps what it got for the old secret until that is rejected, and then logs it."""
+        self.secrets.append(self.cluster.start_rotation("shop"))
+        for member in self.members:
+            member.set_password(self.secrets[-1])
+            member.process.send_signal(signal.SIGHUP)
+        time.sleep(3 * LOOP_WAIT)
+        self.cluster.administer("POST", "tokens/shop/rotation/finish")
+        time.sleep(TTL + 5)
+        assert all("Invalid auth token: shop." in member.log for member in self.members)
+
+    def check_logs(self) -> None:
+        for secret in self.secrets:
+            assert not any(secret in member.log for member in self.members), "Patroni logged a secret"
+            assert not any(node.log_line(secret) for node in self.cluster.nodes), "VikDB logged a secret"
+        print("\nNo log has a secret")
 
     @contextlib.contextmanager
     def killed_leader(self):
@@ -191,21 +223,26 @@ class Trial:
         print(self.patronictl("version"), self.patronictl("list"), sep="")
         for work in (self.write, self.observe):
             threading.Thread(target=work, daemon=True).start()
+        self.step("tokens are enforced", self.enforce, False)
         self.step("nothing fails", self.idle, False)
+        self.step("Patroni's token is rotated", self.rotate, False)
         self.step("switchover", self.switch_over, True)
         self.step("VikDB's leader is killed", self.kill_leader, False)
         self.step("VikDB's nodes freeze in turn, the leader first", self.freeze_all, False)
         self.step("VikDB's nodes restart in turn", self.restart_all, False)
         self.step("PostgreSQL's primary is killed", self.kill_primary, True)
         self.step("both are killed", self.kill_both, True)
+        self.check_logs()
 
 
 def main(programs):
-    with tempfile.TemporaryDirectory(prefix="vik-patroni-") as directory, vikdb_cluster() as cluster:
+    with tempfile.TemporaryDirectory(prefix="vik-patroni-") as directory, TokenCluster() as cluster:
         if ACCOUNT:
             shutil.chown(directory, ACCOUNT["user"])
         wait_until_serving(cluster)
-        trial = Trial(cluster, [Member(name, directory, programs, cluster) for name in ("pg1", "pg2")])
+        secret = cluster.create_token("shop", "/service/shop/")
+        members = [Member(name, directory, programs, cluster, secret) for name in ("pg1", "pg2")]
+        trial = Trial(cluster, members, secret)
         try:
             trial.run()
         except BaseException:

@@ -5,18 +5,68 @@ import http.client
 import json
 import os
 import queue
+import secrets
 import socket
 import sys
 import tempfile
 import threading
+from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "scripts", "measure"))
-from cluster import ROOT, Cluster, free_port, wait_for  # noqa: E402, F401
+from cluster import ROOT, Cluster, Node, free_port, wait_for  # noqa: E402, F401
 from etcd import etcd_cluster  # noqa: E402
+
+PROGRAM = os.environ.get("VIKDB", f"{ROOT}/vikdb")
+ROOT_TOKEN = f"root.{secrets.token_hex(32)}"
 
 
 def vikdb_cluster():
-    return Cluster(tempfile.gettempdir(), program=os.environ.get("VIKDB", f"{ROOT}/vikdb"))
+    return Cluster(tempfile.gettempdir(), program=PROGRAM)
+
+
+class RootedNode(Node):
+    """Sends the root token with the requests that tell whether it leads."""
+
+    def request(self, method: str, path: str, body: str | None = None) -> str:
+        status, text = Client(self.api, f"Bearer {ROOT_TOKEN}").send(method, path, body)
+        if status != 200:
+            raise ValueError(f"{status}: {text}")
+        return text
+
+
+class TokenCluster(Cluster):
+    """Has what enforcing tokens takes: authenticated peers, and a root token."""
+
+    def __init__(self) -> None:
+        super().__init__(tempfile.gettempdir(), node=RootedNode, program=PROGRAM)
+        self.flags = []
+        for name, text in (("cluster-secret", secrets.token_hex(32)), ("root-token", ROOT_TOKEN)):
+            descriptor, path = tempfile.mkstemp(dir=self.directory)
+            with open(descriptor, "w") as file:
+                file.write(text)
+            self.flags += [f"-{name}-file", path]
+
+    def administer(self, method: str, route: str, message: object = None) -> Any:
+        body = None if message is None else json.dumps(message)
+        return json.loads(self.wait_for_leader().request(method, f"/auth/{route}", body))
+
+    def create_token(self, name: str, prefix: str) -> str:
+        """Returns the secret of a token that may read and write the keys with this prefix."""
+        rights = [f"read:{prefix}", f"write:{prefix}"]
+        return self.administer("POST", "tokens", {"name": name, "allow": rights})["token"].partition(".")[2]
+
+    def start_rotation(self, name: str) -> str:
+        """Returns the new secret."""
+        return self.administer("POST", f"tokens/{name}/rotation")["token"].partition(".")[2]
+
+    def enforce(self) -> None:
+        self.administer("PUT", "mode", {"mode": "enforce"})
+        self.catch_up()
+
+    def catch_up(self) -> None:
+        """A linearizable read makes each node apply every earlier change."""
+        for node in self.nodes:
+            node.request("GET", "/auth/tokens")
 
 
 def reference_cluster():
@@ -27,7 +77,8 @@ def wait_until_serving(cluster):
     """Returns the leader, once every node serves reads."""
     def serves(node):
         try:
-            return Client(node.api).post("kv/range", {"key": b64("any")})[0] == 200
+            token = ROOT_TOKEN if isinstance(cluster, TokenCluster) else None
+            return Client(node.api, token).post("kv/range", {"key": b64("any")})[0] == 200
         except OSError:
             return False
 
@@ -40,12 +91,13 @@ def b64(data):
 
 
 class Client:
-    def __init__(self, port):
+    def __init__(self, port: int, authorization: str | None = None) -> None:
+        self.headers = {"Authorization": authorization} if authorization else {}
         self.connection = http.client.HTTPConnection("127.0.0.1", port, timeout=20)
 
     def send(self, method, path, body=None):
         """Returns the status and the body. Like curl and lua-resty-etcd, it does not declare JSON."""
-        self.connection.request(method, path, body)
+        self.connection.request(method, path, body, self.headers)
         response = self.connection.getresponse()
         return response.status, response.read().decode()
 

@@ -5,6 +5,9 @@
 static const unsigned char openapi_yaml[] = {
 #embed "../../docs/openapi.yaml"
 };
+static const unsigned char access_js[] = {
+#embed "ui/access.js"
+};
 static const unsigned char api_js[] = {
 #embed "ui/api.js"
 };
@@ -92,6 +95,7 @@ static const unsigned char words_js[] = {
 
 static const vik_document documents[] = {
     DOCUMENT("openapi.yaml", "application/yaml", openapi_yaml),
+    DOCUMENT("access.js", SCRIPT, access_js),
     DOCUMENT("api.js", SCRIPT, api_js),
     DOCUMENT("app.js", SCRIPT, app_js),
     DOCUMENT("bytes.js", SCRIPT, bytes_js),

@@ -20,6 +20,7 @@ import sys
 import time
 
 import leases
+import tokens
 from browser import CONTROL, END, ENTER, NO_MODIFIER, TAB, Browser, WebDriverError
 from helpers import expect, get, path, put
 from load import Load, entries
@@ -355,6 +356,8 @@ def check(options, page, cluster):
     page.browser.resize(*DESKTOP)
     report(page, leases.reports_unreadable_leases, cluster)
     report(page, leases.handles_many_leases, cluster)
+    for step in tokens.STEPS:
+        report(page, step, cluster)
 
 
 def report(page, step, *arguments):
@@ -374,6 +377,7 @@ def main():
     os.makedirs(options.images, exist_ok=True)
 
     cluster = Cluster(None, ["-log-level", "warning"])
+    cluster.flags += tokens.node_flags(cluster.directory)
     if options.port:
         for place, node in enumerate(cluster.nodes):
             node.api, node.replication = options.port + 2 * place, options.port + 2 * place + 1

@@ -1,6 +1,7 @@
 """Requests and assertions that the checks share."""
 import base64
 import json
+import time
 
 
 def path(key):
@@ -19,6 +20,18 @@ def get(node, key):
         if "key_not_found" in str(error):
             return None
         raise
+
+
+def patiently(write):
+    """Repeats a write while it is refused as overloaded, as by a restarted leader that is still applying its log."""
+    deadline = time.monotonic() + 60
+    while True:
+        try:
+            return write()
+        except ValueError as error:
+            if not str(error).startswith("429") or time.monotonic() > deadline:
+                raise
+            time.sleep(0.5)
 
 
 def expect(found, expected):

@@ -7,7 +7,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from browser import ENTER
-from helpers import expect, path, put
+from helpers import expect, path, patiently, put
 
 MARKUP = "<img src=x onerror=alert(1)>"
 
@@ -190,7 +190,7 @@ def reports_unreadable_leases(page, cluster):
         cluster.start(node)
     page.wait("#verdict", "Healthy")
     page.wait("#lease-state", "1 lease.")
-    served.request("DELETE", f"/lease/{lease}")
+    patiently(lambda: served.request("DELETE", f"/lease/{lease}"))
 
 
 def handles_many_leases(page, cluster):

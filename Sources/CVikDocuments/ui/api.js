@@ -11,29 +11,30 @@ export class Failure extends Error {
 }
 
 /**
+ * The access token, which is kept nowhere else. When the node rejects it, or demands one, `rejected` is called, and
+ * requests fail without being sent for as long as `isRejected` is set.
+ */
+export const credentials = { token: '', isRejected: false, rejected: () => {} };
+
+/**
  * Sends a request to the node that served this page. Paths are relative, so that they work behind a proxy's prefix.
  *
+ * @param options `token` is a token to try instead of the page's own
  * @returns the response body
  * @throws {Failure}
  */
-export async function text(path, { method = 'GET', headers = {}, body, patience = 30_000 } = {}) {
-    let response;
-    let content;
+export async function text(path, { method = 'GET', headers = {}, body, patience = 30_000, token } = {}) {
     try {
-        response = await fetch(path, {
+        const response = await send(path, token, {
             method,
-            // A touch changes a key's TTL but not its ETag, so a revalidated copy could be wrong.
-            cache: 'no-store',
             headers: body === undefined ? headers : { 'Content-Type': 'application/json', ...headers },
             body: body === undefined ? undefined : JSON.stringify(body),
             signal: AbortSignal.timeout(patience),
         });
-        content = await response.text();
-    } catch {
-        throw unanswered();
+        return await response.text();
+    } catch (failure) {
+        throw failure instanceof Failure ? failure : unanswered();
     }
-    if (!response.ok) throw new Failure(response.status, parsed(content, response.status));
-    return content;
 }
 
 /** Like `text`, but parses the response as JSON. */
@@ -55,8 +56,7 @@ export async function* lines(path, request, patience) {
     };
     try {
         hear();
-        const response = await fetch(path, { cache: 'no-store', signal: request.signal });
-        if (!response.ok) throw new Failure(response.status, parsed(await response.text(), response.status));
+        const response = await send(path, undefined, { signal: request.signal });
         const reader = response.body.getReader();
         const decoder = new TextDecoder();
         let line = '';
@@ -77,6 +77,26 @@ export async function* lines(path, request, patience) {
         clearTimeout(silence);
         request.abort();
     }
+}
+
+/** Like `fetch`, but adds the token, and throws a `Failure` for an error response. */
+async function send(path, candidate, { headers, ...options }) {
+    if (credentials.isRejected && !candidate) throw new Failure(401, { code: 'unauthorized', error: 'no valid token' });
+    const token = candidate ?? credentials.token;
+    const response = await fetch(path, {
+        ...options,
+        // A touch changes a key's TTL but not its ETag, so a revalidated copy could be wrong.
+        cache: 'no-store',
+        headers: token ? { ...headers, Authorization: `Bearer ${token}` } : headers,
+    });
+    if (response.ok) return response;
+    const failure = new Failure(response.status, parsed(await response.text(), response.status));
+    // The user may have changed the token while the request was in flight.
+    if (failure.code === 'unauthorized' && token === credentials.token && !credentials.isRejected) {
+        credentials.isRejected = true;
+        credentials.rejected();
+    }
+    throw failure;
 }
 
 const unanswered = () => new Failure(0, { error: 'the node is not responding', outcome: 'unknown' });

@@ -1,3 +1,5 @@
+import { Access } from './access.js';
+import { credentials } from './api.js';
 import { Changes } from './changes.js';
 import { look } from './cluster.js';
 import { Curves } from './curves.js';
@@ -18,6 +20,7 @@ const curves = new Curves();
 const keys = new KeyList({
     chosen: (key) => editor.open(key),
     listed: (prefix, index) => changes.follow(prefix, index),
+    refused: () => changes.suspend(),
 });
 const editor = new Editor({
     opened: (key) => keys.mark(key),
@@ -30,6 +33,12 @@ const leases = new LeaseList(async (key) => {
     byId('key').focus({ preventScroll: true });
 });
 const changes = new Changes(keys);
+const access = new Access(() => {
+    changes.suspend();
+    keys.restart();
+    leases.restart();
+    editor.showRights();
+});
 
 byId('add-member').addEventListener('click', addMember);
 byId('new-key').addEventListener('click', () => editor.open());
@@ -38,9 +47,14 @@ keys.refresh();
 let view = {};
 for (;;) {
     const began = Date.now();
-    view = await look(view);
-    show(view);
+    const [seen] = await Promise.all([look(view), access.refresh()]);
+    // A rejected request says nothing about the cluster's health.
+    if (!credentials.isRejected && seen.failure?.code !== 'unauthorized') {
+        view = seen;
+        show(view);
+    }
     await new Promise((resolve) => setTimeout(resolve, period - (Date.now() - began)));
+    await access.isGranted();
     await isVisible();
 }
 

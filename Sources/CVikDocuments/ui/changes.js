@@ -49,7 +49,17 @@ export class Changes {
                 if (byId('connection').textContent !== text) warn(byId('connection'), text);
             },
             gone: () => this.#beginAnew(),
+            refused: () => {
+                this.#watch = null;
+                notify(byId('connection'), 'Stopped: this token may not follow these keys.');
+            },
         });
+    }
+
+    /** Stops following until the next list. */
+    suspend() {
+        this.#stop();
+        byId('follower').hidden = true;
     }
 
     #stop() {

@@ -1,3 +1,4 @@
+import { may } from './access.js';
 import { json, text } from './api.js';
 import { parseMetrics } from './metrics.js';
 
@@ -40,7 +41,7 @@ async function ask(member, status) {
     const asked = { ...member, isServing };
     try {
         asked.status = isServing ? status : await json(`${path}status`, { patience });
-        asked.metrics = parseMetrics(await text(`${path}metrics`, { patience }));
+        if (may('metrics')) asked.metrics = parseMetrics(await text(`${path}metrics`, { patience }));
     } catch {
         // A member without a status is shown as not responding.
     }

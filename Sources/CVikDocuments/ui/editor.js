@@ -1,8 +1,10 @@
+import { mayEdit } from './access.js';
 import { areEqual, escaped, fromBase64, toBase64, toPath, unescaped } from './bytes.js';
 import { json } from './api.js';
 import { byId, notify, warn } from './dom.js';
 import { Expiry, keepCurrent } from './expiry.js';
 import { bestFormat, formats, isJSON } from './formats.js';
+import { awaitedLock } from './lease-row.js';
 import { caveat, read, remedies } from './reads.js';
 import { size } from './words.js';
 
@@ -72,7 +74,8 @@ export class Editor {
         } catch (failure) {
             if (this.#wanted !== key) return;
             byId('editor').hidden = false;
-            warn(byId('notice'), `Could not read the key: ${failure.message}.`,
+            if (failure.code === 'forbidden') notify(byId('notice'), `This token may not read ${escaped(key)}.`);
+            else warn(byId('notice'), `Could not read the key: ${failure.message}.`,
                 remedies(failure, () => this.open(key)));
             return;
         }
@@ -84,6 +87,15 @@ export class Editor {
         else notify(byId('notice'), stored === missing ? 'Key not found. Save to create it.' : caveat().trim());
         // On a phone the editor is below the list.
         if (byId('editor').getBoundingClientRect().top > innerHeight) byId('editor').scrollIntoView();
+    }
+
+    /** Disables the buttons that change a stored key if the token may not use them. */
+    showRights() {
+        const key = toBase64(this.#expiry.key);
+        // A waiter's key needs the rights to its lock.
+        const isAllowed = this.#version === null || mayEdit(fromBase64(awaitedLock(key) ?? key));
+        for (const id of ['save', 'delete', 'touch', 'increment']) byId(id).disabled = !isAllowed;
+        byId('read-only').hidden = isAllowed;
     }
 
     #close() {
@@ -121,6 +133,7 @@ export class Editor {
         byId('key').readOnly = version !== null;
         byId('delete').hidden = version === null;
         byId('version').textContent = version === null ? 'new' : `version ${version}`;
+        this.showRights();
     }
 
     #write(bytes, format) {
@@ -254,6 +267,8 @@ export class Editor {
         if (failure.code === 'precondition_failed') {
             const fate = failure.version === null ? 'the key was deleted' : `the key is at version ${failure.version}`;
             warn(byId('notice'), `Write conflict: ${fate}. Nothing was changed, and your text is still here.`, [look]);
+        } else if (failure.code === 'forbidden' && failure.outcome !== 'unknown') {
+            notify(byId('notice'), `Nothing was changed: ${failure.message}.`);
         } else if (failure.outcome === 'unknown') {
             warn(byId('notice'), `The outcome is unknown: ${failure.message}. `
                 + 'The change may have been applied, or may be applied later, so check before retrying.', [look]);

@@ -1,4 +1,5 @@
 // @ts-check
+import { may } from './access.js';
 import { comesBefore, fromBase64, toBase64, toPath } from './bytes.js';
 import { Poller } from './poller.js';
 import { read } from './reads.js';
@@ -103,8 +104,8 @@ export class Expiry {
 export function keepCurrent(container, expiries) {
     new Poller(container, async () => {
         const { top, bottom } = container.getBoundingClientRect();
-        const shown = expiries().filter(({ isLive, element }) => {
-            const box = isLive && element.parentElement?.getBoundingClientRect();
+        const shown = expiries().filter(({ key, isLive, element }) => {
+            const box = isLive && may('read', key) && element.parentElement?.getBoundingClientRect();
             return box && box.bottom > top && box.top < bottom;
         });
         if (shown.length > 0) await refresh(shown);

@@ -1,4 +1,5 @@
-import { comesBefore, fromBase64, preview, toPath, unescaped } from './bytes.js';
+import { may, readablePrefix } from './access.js';
+import { comesBefore, escaped, fromBase64, preview, toPath, unescaped } from './bytes.js';
 import { byId, notify, warn } from './dom.js';
 import { caveat, isStale, read, remedies } from './reads.js';
 import { Rows } from './rows.js';
@@ -9,7 +10,7 @@ const largestPage = 1000;
 
 /** A paginated list of the keys with the prefix that the user typed. */
 export class KeyList {
-    #prefix = '';
+    #prefix = new Uint8Array();
     #rows;
     #next = null;
     /** The first key after the listed pages. */
@@ -26,7 +27,8 @@ export class KeyList {
 
     /**
      * @param on `chosen` is called with the key that the user selects; `listed` is called on each reload, with the
-     * prefix in URL-safe Base64 and the log index at which the list was read
+     * prefix in URL-safe Base64 and the log index at which the list was read; `refused` is called instead if the token
+     * may not read the keys
      */
     constructor(on) {
         this.on = on;
@@ -34,7 +36,7 @@ export class KeyList {
         byId('search').addEventListener('submit', (event) => {
             event.preventDefault();
             this.#search((prefix) => {
-                this.#prefix = toPath(prefix);
+                this.#prefix = prefix;
                 this.#load(pageSize);
             });
         });
@@ -50,6 +52,16 @@ export class KeyList {
     /** Reloads the listed keys. */
     refresh() {
         this.#load(Math.min(Math.max(pageSize, this.#rows.count), largestPage));
+    }
+
+    /** Lists the keys afresh for new rights, at another prefix if the token may not read the current one. */
+    restart() {
+        if (!may('read', this.#prefix)) {
+            this.#prefix = readablePrefix() ?? new Uint8Array();
+            byId('prefix').value = escaped(this.#prefix);
+        }
+        this.#clear('Loading…');
+        this.#load(pageSize);
     }
 
     /** Marks the key that is open. */
@@ -87,7 +99,7 @@ export class KeyList {
     }
 
     #load(limit) {
-        this.#append(`kv/range?prefix=${this.#prefix}&encoding=base64&limit=${limit}`, true);
+        this.#append(`kv/range?prefix=${toPath(this.#prefix)}&encoding=base64&limit=${limit}`, true);
     }
 
     async #append(path, isFirst = false) {
@@ -103,12 +115,23 @@ export class KeyList {
             this.#show(page, isFirst);
         } catch (failure) {
             if (turn !== this.#turn) return;
+            if (failure.code === 'forbidden') {
+                this.#clear(`This token may not read ${may('read') ? 'all keys with this prefix' : 'any keys'}.`);
+                this.on.refused();
+                return;
+            }
             this.#isUncertain = true;
             warn(byId('list-state'), `Could not read the keys: ${failure.message}.`,
                 remedies(failure, () => this.#append(path, isFirst)));
         } finally {
             if (turn === this.#turn) this.isReading = false;
         }
+    }
+
+    #clear(text) {
+        this.#rows.replace([]);
+        byId('more').hidden = true;
+        notify(byId('list-state'), text);
     }
 
     #show(page, isFirst) {
@@ -123,7 +146,7 @@ export class KeyList {
         notify(byId('list-state'), this.#number());
         if (!isFirst) return;
         this.#index = page.index;
-        this.on.listed(this.#prefix, page.index);
+        this.on.listed(toPath(this.#prefix), page.index);
     }
 
     /** A sentence stating how many keys are listed. */

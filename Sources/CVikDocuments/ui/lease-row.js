@@ -1,4 +1,5 @@
 // @ts-check
+import { may } from './access.js';
 import { fromBase64, preview, toPath } from './bytes.js';
 import { arrange, element, fill, fromTemplate } from './dom.js';
 import { patience, timeToLive } from './expiry.js';
@@ -93,7 +94,8 @@ export class LeaseRow {
         rows.forEach((row, place) => fill(row, { value: this.#values[place] ?? '' }));
         arrange(this.#list, rows);
         const rest = this.#keys.length - shown.length;
-        fill(this.element, { state: shown.length > 0 ? null : 'No keys.', rest: whole(rest) });
+        const none = may('read', new Uint8Array()) ? 'No keys.' : 'No keys that this token may read.';
+        fill(this.element, { state: shown.length > 0 ? null : none, rest: whole(rest) });
         this.#more.hidden = rest === 0;
     }
 
@@ -116,7 +118,7 @@ export class LeaseRow {
  *
  * @param {string} key
  */
-function awaitedLock(key) {
+export function awaitedLock(key) {
     const [, length, name] = waiterKey.exec(atob(key)) ?? [];
     return name?.length === Number(length) ? btoa(name) : null;
 }

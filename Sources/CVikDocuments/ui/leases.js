@@ -1,4 +1,5 @@
 // @ts-check
+import { may } from './access.js';
 import { Failure } from './api.js';
 import { arrange, byId, notify, warn } from './dom.js';
 import { patience } from './expiry.js';
@@ -9,6 +10,7 @@ import { count } from './words.js';
 
 /** Reading a lease's keys takes several requests, so pages are short. */
 const pageSize = 10;
+const largestPage = 1000;
 
 const section = /** @type {HTMLElement} */ (byId('leases'));
 const list = /** @type {HTMLElement} */ (byId('lease-list'));
@@ -18,9 +20,10 @@ const previous = /** @type {HTMLButtonElement} */ (byId('previous-leases'));
 const next = /** @type {HTMLButtonElement} */ (byId('next-leases'));
 
 /**
- * A page starts at the id `from`. `isSought` is set if the user asked for the lease with that id.
+ * A page starts at the id `from`. `isSought` is set if the user asked for the lease with that id. No leases of
+ * this token lie between `from` and `start`, and none ever will, since ids only grow.
  *
- * @typedef {{ from: number, isSought?: boolean, previous?: Position }} Position
+ * @typedef {{ from: number, start?: number, isSought?: boolean, previous?: Position }} Position
  */
 
 /** One page of leases, oldest first, which stays current while it is on screen. */
@@ -58,6 +61,14 @@ export class LeaseList {
         section.scrollIntoView();
     }
 
+    /** Lists the leases afresh for new rights. */
+    restart() {
+        field.value = '';
+        this.#rows.clear();
+        list.replaceChildren();
+        this.#moveTo({ from: 0 });
+    }
+
     /** @param {Position | undefined} position */
     #moveTo(position) {
         if (!position) return;
@@ -69,11 +80,9 @@ export class LeaseList {
     async #refresh() {
         const position = this.#position;
         try {
-            /** @type {{ leases: import('./expiry.js').Lease[], next_path?: string }} */
-            const { leases, next_path } = await read(`lease?from=${position.from}&limit=${pageSize}`, { patience });
+            const { leases, from } = await readPage(position);
             if (position !== this.#position) return;
-            const from = next_path?.match(/from=(\d+)/)?.[1];
-            this.#next = from === undefined ? undefined : { from: Number(from), previous: position };
+            this.#next = from === undefined ? undefined : { from, previous: position };
             this.#show(leases);
             for (const row of this.#rows.values()) {
                 await row.readKeys();
@@ -112,7 +121,27 @@ export class LeaseList {
         const { from, isSought } = this.#position;
         const number = count(this.#rows.size, 'lease');
         if (from === 0) return this.#next ? `The first ${number}.` : `${number}.`;
-        const missing = isSought && !this.#rows.has(from) ? `Lease ${from} has ended or never existed. ` : '';
+        const fate = may('admin') ? 'has ended or never existed' : 'has ended or does not belong to this token';
+        const missing = isSought && !this.#rows.has(from) ? `Lease ${from} ${fate}. ` : '';
         return `${missing}${number} from ID ${from}.`;
+    }
+}
+
+/**
+ * The leases of a page, and the id at which the next page starts, if there is one.
+ *
+ * @param {Position} position
+ */
+async function readPage(position) {
+    // The node leaves out other tokens' leases, so any number of its pages can be empty.
+    const limit = may('admin') ? pageSize : largestPage;
+    for (;;) {
+        const path = `lease?from=${position.start ?? position.from}&limit=${limit}`;
+        /** @type {{ leases: import('./expiry.js').Lease[], next_path?: string }} */
+        const { leases, next_path } = await read(path, { patience });
+        const id = leases.at(pageSize)?.id ?? next_path?.match(/from=(\d+)/)?.[1];
+        const from = id === undefined ? undefined : Number(id);
+        if (leases.length > 0 || from === undefined) return { leases: leases.slice(0, pageSize), from };
+        position.start = from;
     }
 }

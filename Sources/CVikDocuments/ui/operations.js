@@ -1,3 +1,4 @@
+import { isEnforced } from './access.js';
 import { json } from './api.js';
 import { byId, element, fill, notify, warn } from './dom.js';
 import { sentence } from './words.js';
@@ -77,7 +78,7 @@ function open(dialog, requestOf) {
             await json(`${path}?forward=true`, { method, body });
             dialog.close();
         } catch (failure) {
-            warn(notice, sentence(failure.message) + (failure.status === 403 ? whereItWorks() : ''));
+            warn(notice, sentence(failure.message) + (failure.status === 403 && !isEnforced() ? whereItWorks() : ''));
         } finally {
             button.disabled = false;
         }

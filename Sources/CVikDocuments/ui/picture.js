@@ -1,3 +1,4 @@
+import { may } from './access.js';
 import { condition, isCutOff, isHeard, isLeading } from './condition.js';
 import { arrange, byId, element, fill, fromTemplate } from './dom.js';
 import { isMeasured } from './metrics.js';
@@ -52,7 +53,7 @@ export class Picture {
             condition: isFollower || isTrouble ? text : null,
             contact: isFollower ? lastContact(member) : null,
             lag: isFollower ? told(member.lag, whole) : null,
-            disk: told(isMeasured(free) ? free : undefined, size),
+            disk: may('metrics') ? told(isMeasured(free) ? free : undefined, size) : null,
             address: member.api_address ?? null,
         });
         const link = card.querySelector('a');

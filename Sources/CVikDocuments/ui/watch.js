@@ -32,7 +32,8 @@ export class Watch {
      * @param prefix in URL-safe Base64
      * @param since the `index` of a range read; changes after it are reported
      * @param on callbacks: `connected`; `changed`, with the id and changes of one log entry; `lost`, with the cause,
-     * whenever a connection fails or ends; `gone`, once and last, if the node no longer has the next changes
+     * whenever a connection fails or ends; `gone`, once and last, if the node no longer has the next changes;
+     * `refused`, once and last, if the token does not allow the watch, or no longer does
      */
     constructor(prefix, since, on) {
         this.#prefix = prefix;
@@ -52,6 +53,10 @@ export class Watch {
             if (this.#isOver) return;
             const { code, cause, pause = this.#pause } = await this.#hear();
             if (this.#isOver) return;
+            if (code === 'forbidden' || code === 'unauthorized') {
+                this.#on.refused();
+                return;
+            }
             this.#on.lost(cause);
             this.#pause = Math.min(2 * this.#pause, longestPause);
             await new Promise((resolve) => setTimeout(resolve, pause));

@@ -211,6 +211,17 @@ package final class Engine: Sendable {
         }
     }
 
+    /// Seals the active memtable if it has a token entry, unless another is waiting to be flushed. A restarted node goes
+    /// by the tokens in its tables until it has replayed its log.
+    func requestFlushOfTokens() {
+        writer.withLock { writer in
+            guard tokens.version > writer.sealedIndex, writer.failure == nil,
+                published.withLock({ $0.state.sealed.isEmpty })
+            else { return }
+            seal(&writer, capacity: options.memtableMaxBytes)
+        }
+    }
+
     /// Ensures that the active memtable can hold a whole entry. An oversized entry gets a memtable of its own.
     func makeRoom(payloadBytes: Int, operations: Int, _ writer: inout Writer) {
         let room = Memtable.roomNeeded(payloadBytes: payloadBytes, operations: operations)

@@ -64,6 +64,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     private var bodies: Quota<Int>
     private var answers: Quota<Int>
     private var pages: PageQueue
+    private var catchUps = CatchUpQueue()
     let feed: ChangeFeed
     /// Connections with pipelined requests, in the order of their turns.
     private var turns = CircularBuffer<HTTPConnection>()
@@ -294,14 +295,27 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
             service.report(subject, of: nodeName, for: Caller(sinks.reports, token: nextToken(slot: slot)))
         case .catchUp(let bytes):
             guard bytes < GatewayOptions.countedBodyBytes || collect(bytes, slot: slot) else { throw .tooManyBodies }
-            service.read(
-                TypedQuery.nothing.query, .linearizable, for: Caller(sinks.catchUps, token: nextToken(slot: slot)))
+            if catchUps.add(nextToken(slot: slot)) { catchUp() }
         case .backUp(let options, _): backUp(.begin(options), slot: slot)
         case .watch(let request, _, _):
             guard let connection = slots[slot].connection else { return }
             try feed.add(request, for: connection, slot: slot, of: source(of: slot))
             connection.waitsForOthers()
         }
+    }
+
+    private func catchUp() {
+        let sink = ReplySink<ReadOutcome> { [self, waiting = sinks.catchUps] replies in
+            eventLoop.execute { [self] in
+                let outcome = replies[0].outcome
+                let isServed = if case .served = outcome { true } else { false }
+                let (requests, startsRead) = catchUps.finish(isServed: isServed)
+                waiting.deliver(requests.map { Reply(token: $0, outcome: outcome) })
+                // Once the loop has stopped, new sinks would retain it.
+                if startsRead, storedSinks != nil { catchUp() }
+            }
+        }
+        service.read(TypedQuery.nothing.query, .linearizable, for: Caller(sink, token: 0))
     }
 
     func backUp(_ step: BackupStep, slot: Int) {

@@ -8,10 +8,12 @@ extension NodeShell {
     /// proposed.
     func keepTime() {
         guard core.isLeader, level >= .lifetimes else { return cleanup.interrupt() }
-        let acceptsRenewals = !core.isTransferringLeadership && refusalOfWrite(Self.renewal) == nil
+        // A renewal may be waiting for a revocation to be applied.
+        let isHolding = writes.queue.mayHoldRenewal
+        let acceptsRenewals = !core.isTransferringLeadership && !isHolding && refusalOfWrite(Self.renewal) == nil
         countTime(isServing: core.leadsMajority && acceptsRenewals)
-        // Earlier leaders' clock entries must be applied first, and renewals that wait for a revocation be proposed.
-        guard phase == .running, core.termOfEntry(at: applied) == core.term, !writes.queue.hasAdmitted else { return }
+        // Earlier leaders' clock entries must be applied first.
+        guard phase == .running, core.termOfEntry(at: applied) == core.term, !isHolding else { return }
         expire()
         // A cleanup entry needs no more space in the log than a renewal.
         if level >= .cleanup, acceptsRenewals { cleanUp() }

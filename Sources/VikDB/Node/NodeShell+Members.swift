@@ -28,8 +28,9 @@ extension NodeShell {
             if forwards, forward(request, stamp, caller) { return }
             return refuse(.notLeader(leader: leaderHello?.apiAddress))
         }
-        guard barrier.isOpen(&core, applied: applied), lanes.engine.tokens.honors(stamp) else {
-            return refuse(.busy("the tokens may have changed since this request was checked; try again"))
+        guard knowsNewestTokens() else { return refuse(.busy("the leader has not applied earlier entries yet")) }
+        guard lanes.engine.tokens.honors(stamp) else {
+            return refuse(.busy("the tokens have changed since this request was checked; try again"))
         }
         do throws(AdminRefusal) {
             switch request {

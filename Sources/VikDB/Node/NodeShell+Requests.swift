@@ -61,8 +61,12 @@ extension NodeShell {
         }
     }
 
+    /// Whether this leader has applied every entry of its log that may revoke something.
+    func knowsNewestTokens() -> Bool { level < .tokens || barrier.isOpen(&core, applied: applied) }
+
     private func proposeAsLeader() {
-        guard barrier.isOpen(&core, applied: applied) else {
+        guard knowsNewestTokens() else {
+            if writes.queue.mayHoldRenewal { time.interrupt() }
             // These writes would have waited for the same entries after being proposed, so they get more time.
             let expiry = now - min(now, UInt64(options.requestWaitTicks / 2))
             return writes.queue.refuseAdmitted(
@@ -71,7 +75,7 @@ extension NodeShell {
         // Since these writes were admitted, the entry that raised the level may have been lost in a leader change.
         if writes.queue.neededLevel > level { writes.queue.lower(to: level, &replies) }
         let tokens = lanes.engine.tokens
-        if tokens.version > 0 { writes.queue.rejectOutdated(unless: tokens.honors, &replies) }
+        if tokens.version > 0, writes.queue.rejectOutdated(unless: tokens.honors, &replies) { time.interrupt() }
         guard writes.queue.hasAdmitted else { return }
         if writes.queue.neededLevel >= .lifetimes { proposeClockEntry() }
         let deadline = now + UInt64(options.requestWaitTicks)

@@ -19,9 +19,20 @@ extension NodeShell {
             installation.logProgress()
             // A full disk stops merges, and is logged on its own.
             if !disk.isFull { events.pressure(status.metrics.pressure) }
+            flushTokens()
         }
         upkeep.run(saving: core.hardState, on: lanes, now: now)
         catchingUp.needsReadIndex = core.leader != nil && !core.isLeader
+    }
+
+    private func flushTokens() {
+        let engine = lanes.engine
+        guard phase == .running, !disk.isFull, !installation.isReplacing, engine.tokens.version > engine.flushed.index
+        else { return }
+        lanes.run(.apply) {
+            engine.requestFlushOfTokens()
+            return nil
+        }
     }
 
     /// Tells the core what the log has discarded, and the log what it may discard.

@@ -28,7 +28,7 @@ struct Report: Sendable {
     var subject: String {
         switch plan.subject {
         case .nodes(let count, _), .processes(let count, _): "\(count) \(count == 1 ? "node" : "nodes") \(plan.mode)"
-        case .targets(let targets, _): "\(targets.map(\.address).joined(separator: ", ")): \(plan.mode)"
+        case .targets(let targets, _, _): "\(targets.map(\.address).joined(separator: ", ")): \(plan.mode)"
         }
     }
 

@@ -75,7 +75,7 @@ struct SettingsDocument: Codable {
     init(_ plan: ClusterPlan) {
         mode = plan.mode
         nodes = plan.nodes
-        targets = if case .targets(let targets, _) = plan.subject { targets.map(\.address) } else { nil }
+        targets = if case .targets(let targets, _, _) = plan.subject { targets.map(\.address) } else { nil }
         ops = plan.operations
         warmup = plan.warmup
         runs = plan.runs

@@ -1,8 +1,8 @@
 import Logging
 import NIOCore
 
-/// Counts and logs what happens to the tokens of one event loop's requests, within limits that no client can exceed.
-/// Bound to that loop.
+/// Counts one event loop's denials, and logs a limited number of them and each use of the root token. Bound to that
+/// loop.
 final class AccessLog {
     /// A 403 lists all of a token's rights.
     static let maxReasonCharacters = 300

@@ -4,6 +4,12 @@ import VikWire
 /// Decides what one request may do, and decides again whenever the tokens change while it runs (invariant 44). Most
 /// requests in a cluster without tokens have none. Bound to its connection's loop.
 final class RequestAccess {
+    enum Verdict {
+        case allowed
+        /// The request would be denied, but a token or right that this node lacks may be new.
+        case needsCatchUp
+    }
+
     /// For an operator's request: why it is refused by the rule that applies without tokens, and why even with an admin
     /// token.
     var operatorRefusals: (byAddress: HTTPFailure?, byToken: HTTPFailure?)
@@ -12,8 +18,8 @@ final class RequestAccess {
     private(set) var step: RequestStep?
     /// How often the node has caught up for this request.
     var catchUps = 0
-    /// Whether the request has failed because of its token.
-    private(set) var isDenied = false
+    /// Set once the request has failed because of its token.
+    private(set) var denial: HTTPFailure?
 
     private let endpoint: Endpoint
     private let context: RequestContext
@@ -33,6 +39,9 @@ final class RequestAccess {
 
     var stamp: AuthorizationStamp { AuthorizationStamp(token: identity.token?.id ?? 0, version: policy.version) }
 
+    /// Whether anyone could have sent the request, or it was denied, so that its audit lines must be limited.
+    var isSuspect: Bool { denial != nil || policy.mode == .enforce && identity.token == nil }
+
     private var principal: Principal? {
         guard policy.version > 0, let token = identity.token else { return nil }
         return Principal(token: token.id, isEnforced: policy.mode == .enforce, isAdmin: token.rights.isAdmin)
@@ -41,31 +50,56 @@ final class RequestAccess {
     /// Checks the request's route and, if given, its next step.
     ///
     /// - Parameter handler: the request's handler, if it has read the body.
-    /// - Returns: false if the node must catch up first, because a token or right that it lacks may be new.
-    func allows(_ step: RequestStep? = nil, of handler: (any RequestHandler)? = nil) throws(HTTPFailure) -> Bool {
-        if case .open = endpoint.access { return true }
+    /// - Throws: the denial.
+    func check(_ step: RequestStep? = nil, of handler: (any RequestHandler)? = nil) throws(HTTPFailure) -> Verdict {
+        try check(step, handler, mayWait: catchUps == 0)
+    }
+
+    private func check(_ step: RequestStep?, _ handler: (any RequestHandler)?, mayWait: Bool) throws(HTTPFailure)
+        -> Verdict
+    {
+        if case .open = endpoint.access { return .allowed }
         refresh()
-        let mayBeBehind = catchUps == 0 && (identity.kind == .invalid || identity.kind == .valid)
-        if policy.mode != .off, let denial = denial(of: step, handler) {
+        let mayBeBehind = mayWait && (identity.kind == .invalid || identity.kind == .valid)
+        if policy.mode != .off, let denial = denialByRights(step, handler) {
             if policy.mode == .enforce {
                 guard mayBeBehind else { throw denial }
-                return false
+                return .needsCatchUp
             }
             if !exchange(&isObserved, with: true) { note(denial, isRejected: false) }
         }
         let isAboutTokens = endpoint.traits.contains(.concernsTokens)
         let goesByToken = policy.mode == .enforce || isAboutTokens && identity.isRoot
         if let refusal = goesByToken ? operatorRefusals.byToken : operatorRefusals.byAddress { throw refusal }
-        if isAboutTokens, mayBeBehind, identity.kind == .invalid { return false }
+        if isAboutTokens {
+            if mayBeBehind, identity.kind == .invalid { return .needsCatchUp }
+            if let denial = denialOfEnforcing(step) {
+                guard mayBeBehind else { throw denial }
+                return .needsCatchUp
+            }
+        }
         if let step { self.step = step }
-        return true
+        return .allowed
+    }
+
+    /// In every mode, only an admin may begin enforcement, so that it cannot lock all operators out.
+    private func denialOfEnforcing(_ step: RequestStep?) -> HTTPFailure? {
+        guard case .write(let proposal, _) = step, (try? TokenCommand(from: proposal.payload)) == .setMode(.enforce)
+        else {
+            return nil
+        }
+        guard let token = identity.token else {
+            var failure = HTTPFailure.unauthorized(identity)
+            failure.hint = "enforcing needs an admin token, as proof that somebody can still manage the cluster"
+            return failure
+        }
+        return token.rights.isAdmin ? nil : .forbidden(token, to: "enforce tokens")
     }
 
     /// Checks the last step again, before its result is shown. The tokens are then at least as new as that result.
     func confirm() throws(HTTPFailure) {
         guard generation != authenticator.refresh() else { return }
-        catchUps = max(catchUps, 1)
-        _ = try allows(step)
+        _ = try check(step, nil, mayWait: false)
     }
 
     private func refresh() {
@@ -78,7 +112,7 @@ final class RequestAccess {
         context.host.accessLog.noteUse(of: identity, route: endpoint.path, from: address)
     }
 
-    private func denial(of step: RequestStep?, _ handler: (any RequestHandler)?) -> HTTPFailure? {
+    private func denialByRights(_ step: RequestStep?, _ handler: (any RequestHandler)?) -> HTTPFailure? {
         guard let token = identity.token else { return .unauthorized(identity) }
         let rights = token.rights
         guard !rights.isAdmin else { return nil }
@@ -124,8 +158,9 @@ final class RequestAccess {
 
     /// Counts and logs the request's failure if its token was the cause.
     func noteEnd(with failure: HTTPFailure) {
-        isDenied = failure.code == .unauthorized || failure.code == .forbidden && policy.mode == .enforce
-        if isDenied { note(failure, isRejected: true) }
+        guard failure.code == .unauthorized || failure.code == .forbidden && policy.mode == .enforce else { return }
+        denial = failure
+        note(failure, isRejected: true)
     }
 
     private func note(_ failure: HTTPFailure, isRejected: Bool) {

@@ -200,6 +200,8 @@ extension HTTPConnection: WatcherConnection {
             try request?.confirmAccess()
             return nil
         } catch {
+            // The stream ends without an error response.
+            if case .feed = source { request?.noteEnd(with: error) }
             return error
         }
     }

@@ -97,7 +97,7 @@ struct ClientRequest {
             throw objection
         }
         // If the node has to catch up first, it does so once the body has arrived.
-        _ = try access?.allows()
+        _ = try access?.check()
         if endpoint.isWrite { try context.redirectIfFollower(mayOnlyRead: endpoint.traits.contains(.mayOnlyRead)) }
         if let failure = handler.refusal(options.limits) { throw failure }
         if let pin = handler.pin { try context.redirect(to: pin) }
@@ -185,7 +185,7 @@ struct ClientRequest {
                 "the body is an empty stream: after a redirect the client may have had nothing left to "
                     + "send; add forward=true, which avoids the redirect")
         }
-        if try currentAccess()?.allows() == false { return catchUp(body: body, nil) }
+        if try currentAccess()?.check() == .needsCatchUp { return catchUp(body: body, nil) }
         return try begin(handler.serve(body, context))
     }
 
@@ -195,7 +195,7 @@ struct ClientRequest {
     private mutating func begin(_ step: RequestStep, isRepeat: Bool = false) throws(HTTPFailure) -> RequestStep {
         if case .respond = step { return start(step) }
         guard let access = currentAccess() else { return start(step) }
-        guard try access.allows(step, of: handler) else { return catchUp(body: nil, step) }
+        guard try access.check(step, of: handler) == .allowed else { return catchUp(body: nil, step) }
         switch step {
         case .write(let proposal, let then):
             let (earlier, sealed) = (retries, try access.seal(proposal))
@@ -349,16 +349,21 @@ struct ClientRequest {
         let isIncluded =
             status == .forbidden || endpoint.isForOperators || endpoint.traits.contains(.isAudited)
             || log.includesWrites && endpoint.isWrite
-        let isDenied = access?.isDenied == true
-        guard isIncluded || isDenied else { return }
+        guard isIncluded || access?.denial != nil else { return }
         var record = AuditRecord(
             client: client, token: access?.identity.name, method: method, path: endpoint.path, subject: handler.subject,
             status: status, reason: reason)
-        if let access, isDenied {
+        // A stream may be denied after its head was sent.
+        if let denial = access?.denial, status == .ok || status == nil {
+            (record.status, record.reason) = (denial.status, denial.message)
+        }
+        if let access, access.isSuspect {
             let host = context.host
             guard let omitted = host.accessLog.admitAuditLine(of: access.identity, from: client.address, at: host.now)
             else { return }
-            (record.omitted, record.reason) = (omitted, reason.map { String($0.prefix(AccessLog.maxReasonCharacters)) })
+            (record.omitted, record.reason) = (
+                omitted, record.reason.map { String($0.prefix(AccessLog.maxReasonCharacters)) }
+            )
         }
         log.write(record)
     }

@@ -14,6 +14,9 @@ struct WriteAdmission {
         let slowedBytesPerTick: Int
     }
 
+    /// Places in the queue that only token commands may take.
+    private static let tokenReserve = 64
+
     var queue = WriteQueue()
     private var throttle = ExpiryThrottle()
     private let options: NodeOptions
@@ -31,6 +34,10 @@ struct WriteAdmission {
     func rejection(of proposal: Proposal, _ disk: DiskSpace, _ backlog: Backlog) -> Refusal? {
         if disk.isFull, !(proposal.needsNoSpace && disk.hasRoomForDeletes(isEngineStalled: engine.isStalled)) {
             return .diskFull
+        }
+        // The client whose token is being revoked may be the cause of the overload.
+        if proposal.kind == .token {
+            return queue.count < options.maxWaitingWrites + Self.tokenReserve ? nil : .overloaded
         }
         if queue.count >= options.maxWaitingWrites
             || queue.admittedBytes + backlog.unsettledBytes >= options.raft.maxUncommittedBytes

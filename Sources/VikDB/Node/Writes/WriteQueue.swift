@@ -29,8 +29,12 @@ struct WriteQueue {
     var hasAdmitted: Bool { !admitted.isEmpty }
     /// The highest level needed by any write that has not been proposed yet.
     private(set) var neededLevel = Level.first
+    /// Whether a lease command has been admitted since the queue was last empty.
+    private var hadLeaseCommand = false
+    var mayHoldRenewal: Bool { hadLeaseCommand && hasAdmitted }
 
     mutating func admit(_ proposal: Proposal, _ caller: Caller<WriteOutcome>, deadline: UInt64) {
+        hadLeaseCommand = mayHoldRenewal || proposal.kind == .lease
         admitted.append(
             Admitted(caller: caller, deadline: deadline, since: MonotonicClock.nanoseconds))
         proposals.append(proposal)
@@ -69,15 +73,20 @@ struct WriteQueue {
     }
 
     /// Rejects the admitted writes whose authorization may no longer hold.
-    mutating func rejectOutdated(unless isHonored: (AuthorizationStamp) -> Bool, _ replies: inout ReplyBatch) {
-        guard !proposals.allSatisfy({ isHonored($0.stamp) }) else { return }
+    ///
+    /// - Returns: whether one of them was a renewal.
+    mutating func rejectOutdated(unless isHonored: (AuthorizationStamp) -> Bool, _ replies: inout ReplyBatch) -> Bool {
+        guard !proposals.allSatisfy({ isHonored($0.stamp) }) else { return false }
+        var wasRenewal = false
         for write in takeAdmitted() {
             if isHonored(write.proposal.stamp) {
                 admit(write.proposal, write.caller, deadline: write.deadline)
             } else {
                 replies.append(.notApplied(.tokensChanged), to: write.caller)
+                wasRenewal = wasRenewal || write.proposal.renewsLeases
             }
         }
+        return wasRenewal
     }
 
     /// Refuses admitted writes that have waited for a leader until their deadline.

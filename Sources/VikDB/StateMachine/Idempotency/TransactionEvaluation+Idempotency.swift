@@ -38,13 +38,14 @@ extension TransactionEvaluation {
         // From here on the outcome is remembered, even if the transaction is rejected.
         let decision = try write(&self)
         for item in evicted.keys { try forget(item, &memory) }
-        if owner == nil { memory.continueAfter(evicted) }
+        if !evicted.areOfOneToken { memory.continueAfter(evicted) }
         let remembered = RememberedKey(key.bytes, of: owner, time: time, end: time + UInt64(key.memory.milliseconds))
         set(remembered.firstRun, IdempotencyRecord(index: index, key, decision).bytes)
         set(.idempotencyKey(index), remembered.bytes)
         if let owner {
-            share.count = share.count - min(share.count, UInt64(evicted.keys.count)) + 1
-            share.forgotten = evicted.keys.last?.index ?? share.forgotten
+            let own = evicted.keys.filter { $0.key.owner == owner }
+            share.count = share.count - min(share.count, UInt64(own.count)) + 1
+            share.forgotten = own.last?.index ?? share.forgotten
             set(.ownedIdempotencyKey(owner, index), [])
             set(.idempotencyShare(owner), share.bytes)
         }
@@ -69,19 +70,26 @@ extension TransactionEvaluation {
 
     /// The keys that make room for a new one; nil if there is no room.
     ///
-    /// A token evicts only its own keys, and always has room for an equal share of the limit. So no token can crowd out
-    /// another, at the price of up to twice as many keys.
+    /// A token always has room for an equal share of the limit, so the cluster may hold about twice as many keys. Beyond
+    /// its share a token evicts its own keys first, and never other tokens' once it has half of the limit.
     private mutating func evictions(
         for key: IdempotencyKey, of owner: TokenID?, _ memory: IdempotencyMemory, _ share: IdempotencyShare
     ) throws(StorageError) -> OldestKeys? {
-        let fairShare = max(1, UInt64(key.memory.maxKeys) / UInt64(max(1, tokenCount)))
-        guard memory.count >= key.memory.maxKeys, owner == nil || share.count >= fairShare else { return OldestKeys() }
+        let limit = UInt64(key.memory.maxKeys)
+        let isWithinShare = owner != nil && share.count < max(1, limit / UInt64(max(1, tokenCount)))
+        guard memory.count >= limit, !isWithinShare else { return OldestKeys() }
         let least = time - min(time, UInt64(key.memory.leastMilliseconds))
-        let candidates =
-            if let owner { try oldestKeys(of: owner, after: max(memory.forgotten, share.forgotten)) } else {
-                try oldestKeys(memory, atMost: Self.forgottenForOne + 1)
-            }
-        let evicted = OldestKeys(candidates, atMost: Self.forgottenForOne) { $0.time < least }
+        if let owner {
+            let list = try oldestKeys(of: owner, after: max(memory.forgotten, share.forgotten))
+            var own = OldestKeys(list, atMost: Self.forgottenForOne) { $0.time < least }
+            own.areOfOneToken = true
+            if !own.keys.isEmpty { return own }
+        }
+        let sparesOthers = owner != nil && share.count > limit / 2
+        let evicted = OldestKeys(try oldestKeys(memory, atMost: Self.forgottenForOne + 1), atMost: Self.forgottenForOne)
+        {
+            $0.time < least && !(sparesOthers && $0.owner != nil)
+        }
         return evicted.keys.isEmpty ? nil : evicted
     }
 
@@ -163,6 +171,8 @@ private struct OldestKeys {
     var keys: [ListedKey] = []
     /// The first key that remains or, if none is known to, the last one that goes.
     var oldest: RememberedKey?
+    /// Whether the list is a token's, rather than the cluster's.
+    var areOfOneToken = false
 
     init() {}
 

@@ -44,6 +44,14 @@ struct RangeDeletionHandler: RequestHandler {
 
     var subject: AuditRecord.Subject? { .range(KeyRange(start: range.start, end: range.end)) }
 
+    /// The proposal may cover only the beginning of the range.
+    var allBranches: (transaction: Transaction, reads: TransactionReads)? {
+        (
+            Transaction(then: [.deleteRange(start: range.start, end: range.end, limit: nil)]),
+            TransactionReads(maxBytes: 0)
+        )
+    }
+
     /// This node first finds where the keys to delete end, so that no node has to scan further when it applies the
     /// entry. The scan may be stale, because the entry limits the number of keys to delete.
     func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {

@@ -7,7 +7,9 @@ enum TokenBody {
 
     static func name(_ text: Span<UInt8>) throws(HTTPFailure) -> String {
         let name = String(copying: text)
-        guard Token.isValid(name: name.utf8) else {
+        // It would be stored in the log.
+        let looksLikeSecret = name.utf8.count == 64 && name.allSatisfy(\.isHexDigit) && Set(name).count > 8
+        guard Token.isValid(name: name.utf8), !looksLikeSecret else {
             throw .malformed(
                 "the token's name is not valid, expected 1 to \(Token.maxNameBytes) letters, digits, \"-\" or \"_\", without its secret"
             )

@@ -22,7 +22,7 @@ struct TokenChangeHandler: RequestHandler {
     mutating func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
         let (command, secret) = try command(body, context)
         subject = .change(command.description)
-        if command == .setMode(.enforce) { try Self.checkEnforcement(context) }
+        if command == .setMode(.enforce) { try Self.checkPeers(context) }
         var proposal = Proposal(command)
         proposal.mayBeForwarded = true
         return .write(proposal) { written, _ throws(HTTPFailure) in
@@ -59,15 +59,7 @@ struct TokenChangeHandler: RequestHandler {
         }
     }
 
-    /// Enforcement must neither lock the operator out, nor promise what the replication port does not keep.
-    private static func checkEnforcement(_ context: RequestContext) throws(HTTPFailure) {
-        let identity = context.identity
-        guard let token = identity.token else {
-            var failure = HTTPFailure.unauthorized(identity)
-            failure.hint = "enforcing needs an admin token, as proof that somebody can still manage the cluster"
-            throw failure
-        }
-        guard token.rights.isAdmin else { throw .forbidden(token, to: "enforce tokens") }
+    private static func checkPeers(_ context: RequestContext) throws(HTTPFailure) {
         let status = context.host.service.status
         guard !status.isReplicated || status.peerSecurity != .none && !status.acceptsPlainPeers else {
             throw HTTPFailure(

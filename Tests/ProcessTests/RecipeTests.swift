@@ -10,12 +10,10 @@ extension ProcessTests {
             var output = ""
         }
 
-        private static func blocks() -> [Block] {
+        private static func blocks(in page: Substring) -> [Block] {
             var blocks: [Block] = []
             var language = ""
-            for line in TextFile.read(Repository.root + "/docs/recipes.md").split(
-                separator: "\n", omittingEmptySubsequences: false)
-            {
+            for line in page.split(separator: "\n", omittingEmptySubsequences: false) {
                 switch line {
                 case "```bash":
                     language = "bash"
@@ -31,15 +29,18 @@ extension ProcessTests {
         }
 
         /// Runs the page's blocks with the API at `port`.
-        private static func run(at port: Int) throws {
-            let blocks = blocks()
+        private static func run(
+            _ page: Substring = TextFile.read(Repository.root + "/docs/recipes.md")[...], after setUp: String = "",
+            at port: Int
+        ) throws {
+            let blocks = blocks(in: page)
             try #require(blocks.count >= 6)
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let mark = "-- next"
             let script = blocks.map(\.script).joined(separator: "echo '\(mark)'\n")
                 .replacing("localhost:8080", with: "127.0.0.1:\(port)")
-            TextFile.write(script, to: directory.path + "/recipes.sh")
+            TextFile.write(setUp + script, to: directory.path + "/recipes.sh")
             let run = try Finished("/bin/sh", ["-c", "cd \(directory.path) && sh recipes.sh"], within: 60)
             #expect(run.exit == .code(0), "\(run.errors)")
             #expect(run.output == blocks.map(\.output).joined(separator: mark + "\n"), "\(run.errors)")
@@ -51,6 +52,19 @@ extension ProcessTests {
             try cluster.start()
             for node in cluster.nodes { try node.waitUntilReady() }
             try Self.run(at: cluster.nodes[node].apiPort)
+        }
+
+        @Test(arguments: [0, 1, 2]) func everyTokenRecipePrintsItsDocumentedOutput(at node: Int) throws {
+            let secured = try SecuredCluster()
+            defer { extendLifetime(secured) }
+            let page = TextFile.read(Repository.root + "/docs/security.md")
+            let section = try #require(page.split(separator: "\n## ").first { $0.hasPrefix("Tokens\n") })
+            let port = secured.cluster.nodes[node].apiPort
+            let setUp = """
+                ln -s \(Program.vikdb) \(secured.rootTokenFile) .; PATH=$PWD:$PATH; export VIKDB_ENDPOINTS=127.0.0.1:\(port)
+
+                """
+            try Self.run(section, after: setUp, at: port)
         }
 
         /// Clients reach the cluster only through a proxy, configured as in docs/operations.md.

@@ -68,5 +68,37 @@ extension ProcessTests {
             try last.start()
             try last.waitUntilServing()
         }
+
+        @Test(.enabled(if: earlier != nil, "VIK_OLD_VIKDB names a vikdb of an earlier commit"))
+        func anUpgradeWithAHeldLevelCanBeUndoneUnderLoad() throws {
+            let earlier = try #require(Self.earlier)
+            let cluster = ClusterProcess()
+            defer { extendLifetime(cluster) }
+            for node in cluster.nodes { try node.start(earlier) }
+            for node in cluster.nodes { try node.waitUntilReady() }
+            let level = try #require(try cluster.waitForLeader().status()?.level)
+            let load = RecordedLoad(cluster)
+            defer { load.cancel() }
+            load.start(seed: 2)
+            func restartAll(_ program: String, _ flags: [String] = []) throws {
+                for node in cluster.nodes {
+                    sleep(1)
+                    node.signal(SIGTERM)
+                    #expect(try node.waitForExit(within: 20) == .code(0))
+                    try node.start(program, adding: flags)
+                    try node.waitUntilReady()
+                }
+            }
+            func createToken(at node: NodeProcess) throws -> Int {
+                try node.client().request("POST", "/auth/tokens", body: #"{"name":"app","allow":[]}"#).status
+            }
+            try restartAll(Program.vikdb, ["-hold-level", "\(level)"])
+            sleep(2)
+            if level < Level.tokens.rawValue { #expect(try cluster.nodes.map(createToken) == [501, 501, 501]) }
+            try restartAll(earlier)
+            try restartAll(Program.vikdb)
+            try poll(within: 30, for: "the first token") { try createToken(at: cluster.nodes[0]) == 200 ? () : nil }
+            try judge(try load.finish())
+        }
     }
 }

@@ -44,6 +44,8 @@ package enum ForgedMessages {
             case .lease: payload = [Field(offset: 61, width: 2)] + wide(63)
             // Number of ranges, and the lengths of the first one's keys.
             case .cleanup: payload = [60, 62, 64].map { Field(offset: $0, width: 2) }
+            // Length of the name.
+            case .token: payload = [Field(offset: 61, width: 2)]
             }
             return fields + [Field(offset: 36, width: 4)] + wide(44, 52) + payload
         case .appendReply(let reply):
@@ -60,7 +62,7 @@ package enum ForgedMessages {
             ]
         case .forwardedReply(let reply):
             return switch reply.outcome {
-            case .applied: wide(0, 9)
+            case .applied, .token: wide(0, 9)
             // Version that was found, ranges, reads.
             case .decided: wide(0, 9, 18) + [Field(offset: 26, width: 2), Field(offset: 28, width: 2)]
             case .leased: wide(0, 9, 18) + [Field(offset: 26, width: 2)]

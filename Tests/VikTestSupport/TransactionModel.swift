@@ -9,6 +9,7 @@ package struct ClusterModel {
         package var deadline: UInt64
         /// The time under which the lease appears in the deadline list.
         package var listed: UInt64
+        let owner: TokenID?
     }
 
     package var values: [[UInt8]: StoredValue] = [:]
@@ -19,9 +20,15 @@ package struct ClusterModel {
     package private(set) var runs: [Run] = []
     /// Runs up to this index have been forgotten.
     private var forgotten: LogIndex = 0
+    /// The same for the runs of each token that has any.
+    private var forgottenByOwner: [TokenID: LogIndex] = [:]
+    package private(set) var access = TokenModel()
+    /// The principal of the entry being applied.
+    private var principal: Principal?
 
     package struct Run: Equatable {
         let key: [UInt8]
+        let owner: TokenID?
         let index: LogIndex
         let time: UInt64
         let end: UInt64
@@ -45,7 +52,7 @@ package struct ClusterModel {
     package init(of engine: Engine) throws {
         let reader = engine.snapshotReader()
         var records = SnapshotRecords(of: reader.index)
-        var firstRuns: [[UInt8]: IdempotencyRecord] = [:]
+        var firstRuns: [TokenID?: [[UInt8]: IdempotencyRecord]] = [:]
         while let chunk = try reader.next(targetBytes: 1 << 20) {
             let outcome: Result<Void, SnapshotError> = chunk.withUnsafeReadableBytes { bytes in
                 Result { () throws(SnapshotError) in
@@ -62,14 +69,19 @@ package struct ClusterModel {
                             let lease = LeaseRecord(value)!
                             leases[id] = Lease(
                                 milliseconds: lease.milliseconds, deadline: lease.deadline,
-                                listed: lease.listedDeadline)
-                        case .firstRun(let key): firstRuns[key] = IdempotencyRecord(value)!
+                                listed: lease.listedDeadline, owner: lease.owner)
+                        case .firstRun(let key): firstRuns[nil, default: [:]][key] = IdempotencyRecord(value)!
+                        case .ownedFirstRun(let owner, let key):
+                            firstRuns[owner, default: [:]][key] = IdempotencyRecord(value)!
+                        case .idempotencyShare(let owner): forgottenByOwner[owner] = IdempotencyShare(value)!.forgotten
+                        case .token(let name): access.tokens[name] = TokenModel.Holder(Token(name: name, value)!)
+                        case .tokenPolicy: access.mode = TokenPolicy(value)!.mode
                         case .idempotencyKey(let index):
                             let known = RememberedKey(value)!
-                            let run = firstRuns[known.key]!
+                            let run = firstRuns[known.owner]![known.key]!
                             runs.append(
                                 Run(
-                                    key: known.key, index: index, time: known.time, end: known.end,
+                                    key: known.key, owner: known.owner, index: index, time: known.time, end: known.end,
                                     checksum: run.checksum, digest: run.digest,
                                     transaction: nil, decision: run.decision))
                         case .idempotencyMemory: forgotten = IdempotencyMemory(value)!.forgotten
@@ -93,10 +105,10 @@ package struct ClusterModel {
     // MARK: Entries
 
     package mutating func apply(_ transaction: Transaction, at index: LogIndex) -> Decision {
-        changes = []
+        (changes, principal) = ([], transaction.principal)
         guard let key = transaction.idempotencyKey else { return decide(transaction, at: index) }
         var transaction = transaction
-        transaction.idempotencyKey = nil
+        (transaction.idempotencyKey, transaction.principal) = (nil, nil)
         return once(key, transaction, at: index) { model in
             var decision = model.decide(transaction, at: index)
             if decision.deletions.count == 1, decision.deletions[0].next == nil,
@@ -108,12 +120,50 @@ package struct ClusterModel {
         }
     }
 
+    package mutating func apply(_ command: TokenCommand, at index: LogIndex) -> TokenOutcome {
+        access.apply(command, at: index)
+    }
+
+    /// - Returns: the entry's result; and the command's outcome and deleted keys, unless it did not run.
+    package mutating func apply(
+        lease payload: ByteBuffer, at index: LogIndex
+    ) throws -> (result: CommandResult, outcome: LeaseOutcome?, ended: [[UInt8]]) {
+        var rest = payload
+        let (command, prefixes) = (try LeaseCommand(from: payload), try LeaseCommand.removePrefixes(from: &rest))
+        principal = prefixes.principal
+        guard let key = prefixes.key else {
+            let (outcome, ended) = apply(command, at: index)
+            return (.leased(outcome), outcome, ended)
+        }
+        var run: (outcome: LeaseOutcome, ended: [[UInt8]])?
+        let decision = once(key, at: index) { model in
+            run = model.apply(command, at: index)
+            return Decision(run!.outcome)
+        }
+        return (.decided(decision, []), run?.outcome, run?.ended ?? [])
+    }
+
+    /// Whether the principal is kept from a lease.
+    private func isForbidden(_ id: LogIndex, evenIfOwnerless: Bool = false) -> Bool {
+        guard let principal, principal.isEnforced, !principal.isAdmin, let lease = leases[id] else { return false }
+        return lease.owner.map { $0 != principal.token } ?? evenIfOwnerless
+    }
+
+    private mutating func forget(_ old: [Run]) {
+        runs.removeAll { run in old.contains { $0.index == run.index } }
+        for run in old {
+            guard let owner = run.owner else { continue }
+            forgottenByOwner[owner] = runs.contains { $0.owner == owner } ? run.index : nil
+        }
+    }
+
     /// Runs a write with an idempotency key.
-    package mutating func once(
+    private mutating func once(
         _ key: IdempotencyKey, _ transaction: Transaction? = nil, at index: LogIndex,
         _ write: (inout ClusterModel) -> Decision
     ) -> Decision {
-        if let first = runs.first(where: { $0.key == key.bytes }) {
+        let same = runs.filter { $0.key == key.bytes }
+        if let first = same.first(where: { $0.owner == principal?.token }) ?? same.first(where: { $0.owner == nil }) {
             var decision = first.decision
             decision.firstRun = first.index
             if let digest = first.digest, let other = key.fingerprint?.digest {
@@ -122,17 +172,28 @@ package struct ClusterModel {
             }
             return first.checksum == key.checksum ? decision : Decision(.keyReused)
         }
-        guard key.since == 0 || key.since >= forgotten else { return Decision(.keyForgotten) }
-        if runs.count >= key.memory.maxKeys {
-            let old = runs.prefix(2).prefix { $0.time + UInt64(key.memory.leastMilliseconds) < time }
-            guard let last = old.last else { return Decision(.tooManyKeys) }
-            runs.removeFirst(old.count)
-            forgotten = last.index
+        let forgottenOwn = principal.flatMap { forgottenByOwner[$0.token] } ?? 0
+        guard key.since == 0 || key.since >= max(forgotten, forgottenOwn) else { return Decision(.keyForgotten) }
+        let owner = principal?.isEnforced == true ? principal?.token : nil
+        let own = owner == nil ? runs : runs.filter { $0.owner == owner }
+        let share = owner == nil ? 0 : max(1, Int(key.memory.maxKeys) / max(1, access.tokens.count))
+        if runs.count >= key.memory.maxKeys, own.count >= share {
+            let isOld = { [time] (run: Run) in run.time + UInt64(key.memory.leastMilliseconds) < time }
+            let isLargest = owner != nil && own.count > key.memory.maxKeys / 2
+            if let owner, case let old = own.prefix(2).prefix(while: isOld), let last = old.last {
+                forget(Array(old))
+                forgottenByOwner[owner] = last.index
+            } else {
+                let old = runs.prefix(2).prefix { isOld($0) && (!isLargest || $0.owner == nil) }
+                guard let last = old.last else { return Decision(.tooManyKeys) }
+                forget(Array(old))
+                forgotten = last.index
+            }
         }
         let decision = write(&self)
         runs.append(
             Run(
-                key: key.bytes, index: index, time: time, end: time + UInt64(key.memory.milliseconds),
+                key: key.bytes, owner: owner, index: index, time: time, end: time + UInt64(key.memory.milliseconds),
                 checksum: key.checksum, digest: key.fingerprint?.digest, transaction: transaction,
                 decision: decision.withoutKeys))
         return decision
@@ -164,6 +225,7 @@ package struct ClusterModel {
                     guard leases[lease] != nil else {
                         return Decision(.leaseOver, found: decision.found, lease: lease)
                     }
+                    if isForbidden(lease) { return Decision(.leaseForbidden, found: decision.found, lease: lease) }
                     ending = .withLease(lease)
                 }
                 store(
@@ -224,7 +286,7 @@ package struct ClusterModel {
             case .idempotencyKeys:
                 let old = runs.prefix(1_000).prefix { $0.end < time }
                 forgotten = old.last?.index ?? forgotten
-                runs.removeFirst(old.count)
+                forget(Array(old))
             case .key, .lease: break
             }
         }
@@ -232,19 +294,24 @@ package struct ClusterModel {
     }
 
     /// - Returns: the outcome, and the keys that were deleted.
-    package mutating func apply(_ command: LeaseCommand, at index: LogIndex) -> (LeaseOutcome, ended: [[UInt8]]) {
+    private mutating func apply(_ command: LeaseCommand, at index: LogIndex) -> (
+        outcome: LeaseOutcome, ended: [[UInt8]]
+    ) {
         switch command {
         case .grant(let milliseconds):
             leases[index] = Lease(
-                milliseconds: milliseconds, deadline: time + milliseconds, listed: time + milliseconds)
+                milliseconds: milliseconds, deadline: time + milliseconds, listed: time + milliseconds,
+                owner: principal?.token)
             return (.granted, [])
         case .renew(let ids):
+            if let other = ids.first(where: { isForbidden($0) }) { return (.forbidden(other), []) }
             let known = ids.filter { leases[$0] != nil }
             for id in known { leases[id]!.deadline = time + leases[id]!.milliseconds }
             let shortest = known.map { leases[$0]!.milliseconds }.min()
             return (.renewed(milliseconds: shortest ?? 0, gone: ids.filter { leases[$0] == nil }), [])
         case .end(let id):
             guard leases[id] != nil else { return (.ended(keys: nil), []) }
+            if isForbidden(id, evenIfOwnerless: true) { return (.forbidden(id), []) }
             let ended = end(id)
             return (.ended(keys: ended.count), ended)
         }

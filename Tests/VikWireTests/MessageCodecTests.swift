@@ -201,7 +201,7 @@ import VikWire
     }
 
     @Test func unknownEntryKindsAndFlagsAreRefused() {
-        #expect(Self.append(36 + 4, UInt8(7)) == .unknown(field: "entry kind", value: 7))
+        #expect(Self.append(36 + 4, UInt8(8)) == .unknown(field: "entry kind", value: 8))
         #expect(Self.append(36 + 5, UInt8(1)) == .unknown(field: "entry flags", value: 1))
         #expect(Self.append(36 + 6, UInt16(1)) == .unknown(field: "entry reserved field", value: 1))
     }

@@ -28,10 +28,12 @@ final class NodeProcess: Sendable {
             ] + flags
     }
 
-    /// - Parameter program: another build of `vikdb`.
-    func start(_ program: String = Program.vikdb) throws {
+    /// - Parameters:
+    ///   - program: another build of `vikdb`.
+    ///   - flags: for this run only.
+    func start(_ program: String = Program.vikdb, adding flags: [String] = []) throws {
         mkdir(directory, 0o700)
-        let command = command.map { $0 == Program.vikdb ? program : $0 }
+        let command = command.map { $0 == Program.vikdb ? program : $0 } + flags
         let child = try ChildProcess(command[0], Array(command.dropFirst()), logs: directory + "/node")
         process.withLock { $0 = child }
     }

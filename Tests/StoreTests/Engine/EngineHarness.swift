@@ -32,12 +32,8 @@ struct Model {
         case .transaction:
             return .decided(cluster.apply(try Transaction(from: entry.payload), at: entry.index), [])
         case .clock: _ = cluster.apply(try ClockEntry(from: entry.payload), in: entry.term)
-        case .lease:
-            let command = try LeaseCommand(from: entry.payload)
-            guard let key = try LeaseCommand.idempotencyKey(in: entry.payload) else {
-                return .leased(cluster.apply(command, at: entry.index).0)
-            }
-            return .decided(cluster.once(key, at: entry.index) { Decision($0.apply(command, at: entry.index).0) }, [])
+        case .lease: return try cluster.apply(lease: entry.payload, at: entry.index).result
+        case .token: return .token(cluster.apply(try TokenCommand(from: entry.payload), at: entry.index))
         }
         return nil
     }
@@ -194,6 +190,11 @@ func expectEqual(_ engine: Engine, _ model: Model, _ comment: Comment? = nil) th
     }
     let configuration = try engine.storedConfiguration()
     try #require(configuration == model.configuration, comment)
+    let access = model.cluster.access
+    try #require(engine.tokens.policy.mode == access.mode && engine.tokens.count == access.tokens.count, comment)
+    for (name, holder) in access.tokens {
+        try #require(engine.tokens.token(named: name).map(TokenModel.Holder.init) == holder, comment)
+    }
 }
 
 extension TableBytes {

@@ -180,12 +180,15 @@ struct ModelPlan {
     }
 
     private mutating func appendEntry() throws {
-        switch Int.random(in: 0..<35, using: &random) {
+        switch Int.random(in: 0..<37, using: &random) {
+        case 35..<37: try log.append(TokenCommand.random(&random).encoded(), kind: .token)
         case 34: try log.append(CleanupEntry.everything.encoded(), kind: .cleanup)
         case 30..<32:
             let entry = ClockEntry.random(on: log.model.cluster, in: log.term, &random)
             try log.append(entry.encoded(), kind: .clock)
-        case 32..<34: try log.append(LeaseCommand.random(on: log.model.cluster, &random).encoded(), kind: .lease)
+        case 32..<34:
+            let command = LeaseCommand.random(on: log.model.cluster, &random)
+            try log.append(Principal.markingAtRandom(command.encoded(), &random), kind: .lease)
         case 0: try log.append(ByteBuffer(), kind: .noOp)
         case 1:
             // Applying a transaction reads the cluster's level from the configuration.
@@ -200,7 +203,7 @@ struct ModelPlan {
                     [UInt8](repeating: .random(in: 0...255, using: &$0), count: .random(in: 0...600, using: &$0))
                 },
                 &random)
-            try log.append(transaction.encoded(), kind: .transaction)
+            try log.append(Principal.markingAtRandom(transaction.encoded(), &random), kind: .transaction)
         default:
             var command = ByteBuffer()
             let count = Int.random(in: 1...6, using: &random)

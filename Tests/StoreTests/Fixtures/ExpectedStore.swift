@@ -88,7 +88,7 @@ extension ExpectedStore.LogEntry {
         case .configuration:
             kind = "configuration"
             configuration = .init(try Configuration(from: entry.payload))
-        case .transaction, .clock, .lease, .cleanup:
+        case .transaction, .clock, .lease, .cleanup, .token:
             kind = "\(entry.kind)"
             payload = FixtureText.text(Array(entry.payload.readableBytesView))
         case .command:

@@ -7,7 +7,7 @@ import VikWire
 
 /// Writes fixtures in the current formats after a format has changed. It is not part of a normal test run.
 ///
-///     VIK_NEW_FIXTURES=store-log1-tables7-manifest1 swift test --filter FixtureWriting
+///     VIK_NEW_FIXTURES=store-log1-tables8-manifest1 swift test --filter FixtureWriting
 ///
 /// Existing fixtures are never overwritten.
 struct FixtureWriting {
@@ -315,13 +315,30 @@ final class StoreMaker {
         return switch index % 10 {
         case 2, 7: Proposal(transaction(index, lease: model.leases.keys.max()))
         case 0 where index % 20 == 0: Proposal(counting(index))
+        case 1 where index % 30 == 11: owned(once(command(index), index))
         case 1: once(command(index), index)
+        case 3 where index % 20 == 13: Proposal(tokenCommand(index))
         case 4 where index % 20 == 4: Proposal(LeaseCommand.random(on: model, &random))
         case 6: Proposal(ClockEntry.random(on: model, in: term, &random))
-        case 8 where index % 20 == 8: Proposal(LeaseCommand.grant(milliseconds: 1_000 * index))
+        case 8 where index % 20 == 8: owned(Proposal(LeaseCommand.grant(milliseconds: 1_000 * index)))
         case 8: once(LeaseCommand.grant(milliseconds: 1_000 * index), index)
         case 9 where index % 20 == 19: Proposal(CleanupEntry.everything)
         default: Proposal(.command, command(index))
+        }
+    }
+
+    private static func owned(_ proposal: Proposal) -> Proposal {
+        Proposal(proposal.kind, Principal(token: 13, isEnforced: true, isAdmin: false).marking(proposal.payload))
+    }
+
+    /// Never enforces tokens, because tests read these stores without one.
+    private static func tokenCommand(_ index: LogIndex) -> TokenCommand {
+        let secret = TokenSecret(text: "secret \(index)".utf8).hashes
+        return switch index {
+        case 13: .create(name: "app", secret, Rights([.read([]), .write(Array("key".utf8)), .metrics]))
+        case 33: .beginRotation(name: "app", secret)
+        case 53: .create(name: "ops", secret, Rights([.admin]))
+        default: .setMode(.observe)
         }
     }
 

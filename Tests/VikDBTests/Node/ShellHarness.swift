@@ -178,9 +178,9 @@ final class ShellHarness {
         return lastToken
     }
 
-    func administer(_ request: AdminRequest, forwards: Bool = false) -> UInt64 {
+    func administer(_ request: AdminRequest, forwards: Bool = false, stamp: AuthorizationStamp = .none) -> UInt64 {
         lastToken += 1
-        shell.handle(.administer(request, forwards: forwards, replies.sink.caller(lastToken)))
+        shell.handle(.administer(request, forwards: forwards, stamp: stamp, replies.sink.caller(lastToken)))
         return lastToken
     }
 
@@ -319,30 +319,6 @@ private final class HeldInbox: NodeInbox {
             defer { inputs = [] }
             return inputs
         }
-    }
-}
-
-/// Records log lines.
-private final class LineRecorder: LogHandler, Sendable {
-    let lines = Mutex<[(text: String, metadata: String)]>([])
-
-    var logLevel: Logger.Level {
-        get { .info }
-        set {}
-    }
-    var metadata: Logger.Metadata {
-        get { [:] }
-        set {}
-    }
-
-    subscript(metadataKey key: String) -> Logger.Metadata.Value? {
-        get { nil }
-        set {}
-    }
-
-    func log(event: LogEvent) {
-        let metadata = event.metadata.map { " \($0)" } ?? ""
-        lines.withLock { $0.append(("\(event.level) \(event.message)", metadata)) }
     }
 }
 

@@ -119,6 +119,12 @@ package struct Coverage: Sendable {
         case throttledWrites = "runs in which writes with a TTL were throttled"
         case staleRecords = "runs in which stale records were removed"
         case levelsRaised = "levels raised under load"
+        case revocations = "tokens deleted, narrowed or rotated"
+        case authorizedWrites = "writes checked against the tokens before their entry"
+        case authorizedReads = "results and events checked against the tokens"
+        case denials = "denials checked against the tokens"
+        case forbiddenWatches = "watches ended by a revocation"
+        case forbiddenLeases = "requests for another token's lease"
     }
 
     private var counts: [Int] = Array(repeating: 0, count: Counter.allCases.count)

@@ -143,6 +143,7 @@ struct SafetyOracle {
         case .transaction: try model.decide(entry.payload, at: index, configuration?.level ?? .first)
         case .clock: try model.advance(entry.payload, in: term, at: index)
         case .lease: try model.carryOut(entry.payload, at: index)
+        case .token: try model.changeTokens(entry.payload, at: index)
         case .configuration: try recordConfiguration(entry)
         }
         defer { lives.follow(entry, to: model, since: known.since) }
@@ -218,6 +219,7 @@ struct TrueLifetimes {
                 }
             }
         case .lease:
+            if case .forbidden = model.leaseOutcomes[entry.index] { return }
             let renewed: [LogIndex]
             switch try? LeaseCommand(from: entry.payload) {
             case .grant: renewed = [entry.index]

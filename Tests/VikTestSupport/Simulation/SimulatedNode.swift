@@ -163,7 +163,7 @@ final class SimulatedProcess {
         let identity = NodeIdentity(
             identity, cluster: cluster, bootstrapWithout: bootstrapWithout, joined: joined)
         var status = NodeStatus(isReplicated: true, nodeID: node.nodeName)
-        status.memberID = node.member
+        (status.memberID, status.peerSecurity) = (node.member, .secret)
         board = StatusBoard(status)
         shell = NodeShell(
             identity: identity, options: options, recovered: recovered, executor: executor, inbox: inbox,

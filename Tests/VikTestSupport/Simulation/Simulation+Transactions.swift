@@ -86,7 +86,7 @@ extension Simulation {
         case .renewed(_, let gone):
             guard case .renew(let leases) = command else { return }
             coverage[.leasesRenewed] += leases.count - gone.count
-        case .ended: break
+        case .ended, .forbidden: break
         }
     }
 

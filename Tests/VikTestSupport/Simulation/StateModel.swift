@@ -24,6 +24,8 @@ struct StateModel {
     /// The cluster's clock as of each entry.
     private var times: [(index: LogIndex, time: UInt64)] = []
 
+    private var accessHistory: [(index: LogIndex, state: TokenModel)] = [(0, TokenModel())]
+
     init() {}
 
     /// A cluster that starts with existing data.
@@ -77,21 +79,26 @@ struct StateModel {
     }
 
     mutating func carryOut(_ payload: ByteBuffer, at index: LogIndex) throws(Violation) {
-        guard let command = try? LeaseCommand(from: payload) else {
+        guard let (result, outcome, ended) = try? newest.apply(lease: payload, at: index) else {
             throw Violation("committed lease command \(index) does not decode")
         }
-        var result: (outcome: LeaseOutcome, ended: [[UInt8]])?
-        if let key = try? LeaseCommand.idempotencyKey(in: payload) {
-            decisions[index] = newest.once(key, at: index) { model in
-                result = model.apply(command, at: index)
-                return Decision(result!.outcome)
-            }
-        } else {
-            result = newest.apply(command, at: index)
+        if case .decided(let decision, _) = result { decisions[index] = decision }
+        leaseOutcomes[index] = outcome
+        ends[index] = ended.map { ($0, .lease) }
+        adopt(ended, at: index)
+    }
+
+    mutating func changeTokens(_ payload: ByteBuffer, at index: LogIndex) throws(Violation) {
+        guard let command = try? TokenCommand(from: payload) else {
+            throw Violation("committed token command \(index) does not decode")
         }
-        leaseOutcomes[index] = result?.outcome
-        ends[index] = (result?.ended ?? []).map { ($0, .lease) }
-        adopt(result?.ended ?? [], at: index)
+        _ = newest.apply(command, at: index)
+        accessHistory.append((index, newest.access))
+    }
+
+    /// Every state of the tokens from `index` on.
+    func access(since index: LogIndex) -> [TokenModel] {
+        accessHistory[(accessHistory.lastIndex { $0.index <= index } ?? 0)...].map(\.state)
     }
 
     /// Records the versions that these keys have in ``newest``.

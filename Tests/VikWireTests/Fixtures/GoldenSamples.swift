@@ -151,7 +151,7 @@ enum GoldenSamples {
             ("configuration", .configuration(configuration)),
             ("configuration-alone", .configuration(alone)),
             ("configuration-fifteen", .configuration(fifteen)),
-        ] + messages + ofVersion2 + questions + ofVersion3 + ofVersion4 + ofVersion5 + ofVersion6
+        ] + messages + ofVersion2 + questions + ofVersion3 + ofVersion4 + ofVersion5 + ofVersion6 + ofVersion7
 
     private static let ofVersion2: [(name: String, value: GoldenValue)] = {
         let key = Array("key1".utf8)
@@ -337,6 +337,45 @@ enum GoldenSamples {
             ("forwarded-reply-key-missing", reply(Decision(.keyMissing))),
             ("forwarded-reply-key-leased", reply(Decision(.keyLeased, found: 7, lease: 5))),
             ("forwarded-reply-version-differs", reply(Decision(.versionDiffers, found: 7))),
+        ]
+    }()
+
+    private static let ofVersion7: [(name: String, value: GoldenValue)] = {
+        func entry(_ proposal: Proposal) -> GoldenValue {
+            .entry(Entry(index: 1_003, term: 7, kind: proposal.kind, payload: proposal.payload))
+        }
+        func reply(_ outcome: ForwardedReply.Outcome) -> GoldenValue {
+            .message(.forwardedReply(ForwardedReply(id: transfer, outcome: outcome)))
+        }
+        let secret = SecretHashes(secret: Array(0..<32), session: Array(32..<64))
+        let rights = Rights([.read([]), .write(Array("jobs/".utf8)), .metrics, .admin])
+        let principal = Principal(token: 12, isEnforced: true, isAdmin: false)
+        let put = Transaction(then: [.put(key: [0x61], value: [], .leased(812))]).encoded()
+        let stamp = AuthorizationStamp(token: 12, version: 40)
+        let mode = TokenCommand.setMode(.enforce).encoded()
+        return [
+            ("entry-token-create", entry(Proposal(.create(name: "app", secret, rights)))),
+            ("entry-token-update", entry(Proposal(.update(name: "app", rights)))),
+            ("entry-token-delete", entry(Proposal(.delete(name: "app")))),
+            ("entry-token-rotate", entry(Proposal(.beginRotation(name: "app", secret)))),
+            ("entry-token-finish", entry(Proposal(.finishRotation(name: "app")))),
+            ("entry-token-cancel", entry(Proposal(.cancelRotation(name: "app")))),
+            ("entry-token-mode", entry(Proposal(.token, mode))),
+            ("entry-principal", entry(Proposal(.transaction, principal.marking(put)))),
+            ("entry-principal-lease", entry(Proposal(.lease, principal.marking(LeaseCommand.end(812).encoded())))),
+            ("configuration-level-7", .configuration(configuration.raising(to: .tokens))),
+            (
+                "forwarded-stamp",
+                .message(.forwardedWrite(ForwardedWrite(id: transfer, kind: .token, payload: mode, stamp: stamp)))
+            ),
+            ("forwarded-reply-token", reply(.token(1_003, .exists))),
+            ("forwarded-reply-tokens-changed", reply(.notApplied(.tokensChanged))),
+            ("forwarded-reply-lease-forbidden", reply(.leased(1_003, .forbidden(812)))),
+            ("forwarded-reply-put-forbidden", reply(.decided(1_003, Decision(.leaseForbidden, lease: 812), []))),
+            (
+                "ask-with-stamp",
+                .message(.peerRequest(PeerRequest(id: 7, .change(.remove(nodeName: "node4")), stamp: stamp)))
+            ),
         ]
     }()
 

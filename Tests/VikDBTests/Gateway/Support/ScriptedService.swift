@@ -43,6 +43,8 @@ final class ScriptedService: KeyValueService {
     }
 
     private let state: Mutex<State>
+    let registry = TokenRegistry()
+    var tokens: any TokenDirectory { registry }
 
     init() {
         state = Mutex(State(status: Self.leader))
@@ -133,7 +135,7 @@ final class ScriptedService: KeyValueService {
             state.writes += 1
             let index = state.index
             // It has no clock.
-            if proposal.kind == .lease { return .notApplied(.notEnabled) }
+            if proposal.kind == .lease || proposal.kind == .token { return .notApplied(.notEnabled) }
             if proposal.kind == .transaction {
                 let transaction = try! Transaction(from: proposal.payload)
                 state.model.values = state.values
@@ -165,7 +167,7 @@ final class ScriptedService: KeyValueService {
                 return .served(.value(state.values[key]), index: state.index)
             case .stateHash: return .served(.stateHash(0x0123_4567_89AB_CDEF), index: state.index)
             // It has no log.
-            case .changes, .listing, .lease, .leases: return .notServed(.overloaded)
+            case .changes, .listing, .lease, .leases, .tokens: return .notServed(.overloaded)
             case .decide(let transaction, let along):
                 var model = ClusterModel()
                 model.values = state.values
@@ -200,7 +202,9 @@ final class ScriptedService: KeyValueService {
         }
     }
 
-    func administer(_ request: AdminRequest, forwards: Bool, for caller: Caller<AdminOutcome>) {
+    func administer(
+        _ request: AdminRequest, forwards: Bool, stamp: AuthorizationStamp, for caller: Caller<AdminOutcome>
+    ) {
         reply(caller) { state in
             if case .notChanged(let refusal) = state.dictated { return .notChanged(refusal) }
             if case .unknown(let reason) = state.dictated { return .unknown(reason) }

@@ -70,14 +70,16 @@ struct WatchingClient {
     }
 }
 
-func withNode(stopsItself: Bool = false, limits: GatewayLimits = GatewayLimits(), _ body: (WatchedNode) throws -> Void)
-    throws
-{
+func withNode(
+    stopsItself: Bool = false, limits: GatewayLimits = GatewayLimits(), logger: Logger = GatewayHarness.silent,
+    configure: (inout NodeSettings) -> Void = { _ in }, _ body: (WatchedNode) throws -> Void
+) throws {
     try withTemporaryDirectory { directory in
         var settings = NodeSettings(logDirectory: directory + "/wal", tableDirectory: directory + "/tables")
         settings.apiListen = try HostPort.parse("127.0.0.1:0", forListening: true)
         settings.gateway.limits = limits
-        let node = try Node.start(settings, logger: Logger(label: "node") { _ in SwiftLogNoOpLogHandler() })
+        configure(&settings)
+        let node = try Node.start(settings, logger: logger)
         defer { if !stopsItself { node.stop() } }
         let port = try #require(node.api.port)
         try poll(within: 60, for: "readiness") {

@@ -17,6 +17,8 @@ struct HTTPProfile: Sendable {
     var raisesLevel = false
     /// Whether the disks are filled to their reserve for a while.
     var fillsDisks = false
+    /// Whether the clients are those of ``TokenWorkload``.
+    var usesTokens = false
 }
 
 extension NodeOptions {
@@ -66,6 +68,7 @@ extension SimulationProfile {
         case 3: (http.bulkKeys, http.watchers) = (1_000, 30)
         default: (http.watchers, http.writers) = (.random(in: 3...12, using: &random), pick(2, 5))
         }
+        if seed % 5 == 0 { (http.usesTokens, http.firstLevel) = (true, .newest) }
         http.gateway.adminAccess = .everyone
         for number in 1...nodeCount { http.gateway.browserRules.addHost(of: "node\(number):8080") }
         http.gateway.maxConnections = 600

@@ -31,6 +31,7 @@ final class HTTPWorkload {
         defer { for node in simulation.nodes { node.process?.gateway.take()?.shutDown() } }
         guard simulation.startCluster() != nil else { return simulation.fail("the cluster does not start") }
         simulation.run(for: 300_000)
+        guard !profile.usesTokens else { return runWithTokens() }
         let writers = (0..<profile.writers).map { HTTPWriter(number: $0, self) }
         let watchers = (0..<profile.watchers).map { HTTPWatcher(number: $0, self) }
         let (bulk, reader) = (BulkWriter(self), HTTPReader(self))
@@ -64,6 +65,20 @@ final class HTTPWorkload {
         proveEveryNodeServes()
         proveNothingIsLeft()
         withExtendedLifetime((writers, watchers, bulk, reader, holders, counter, etcdClients, etcdWatcher)) {}
+    }
+
+    private func runWithTokens() {
+        guard let tokens = TokenWorkload(self) else { return simulation.fail("the first token cannot be created") }
+        simulation.startFaults()
+        simulation.run(for: simulation.profile.faultyTime)
+        (isIssuing, isHostile) = (false, false)
+        simulation.endFaults(restarting: true)
+        simulation.run(for: 6_000_000)
+        guard simulation.run(within: Simulation.livenessBound, until: { simulation.isSettled }) else {
+            return simulation.fail("the cluster does not settle")
+        }
+        simulation.checkStates()
+        tokens.finish()
     }
 
     // MARK: Requests
@@ -122,7 +137,8 @@ final class HTTPWorkload {
             text: "\(node.nodeName) answers \(request.brief): \(response.status) \(response.body.prefix(200))")
         if response.status == 501 { simulation.coverage[.httpNotEnabled] += 1 }
         if response.status == 507 { simulation.coverage[.httpDiskFull] += 1 }
-        if [0, 400, 403, 405, 413, 500].contains(response.status)
+        if [0, 400, 405, 413, 500].contains(response.status)
+            || !profile.usesTokens && [401, 403].contains(response.status)
             || response.status == 501 && request.level <= profile.firstLevel
         {
             fail(request, response)
@@ -189,7 +205,7 @@ final class HTTPWorkload {
 
     // MARK: The calm phase
 
-    private func callNow(_ request: HTTPCall, at node: SimulatedNode) -> SimulatedResponse? {
+    func callNow(_ request: HTTPCall, at node: SimulatedNode) -> SimulatedResponse? {
         var result: SimulatedResponse??
         call(request, at: node) { result = $0 }
         simulation.run(within: Simulation.livenessBound) { result != nil }
@@ -295,6 +311,12 @@ struct HTTPCall {
         var call = self
         call.headers.append("Idempotency-Key: \(key)")
         call.level = max(call.level, level)
+        return call
+    }
+
+    func withToken(_ token: String?) -> HTTPCall {
+        var call = self
+        if let token { call.headers.append("Authorization: Bearer \(token)") }
         return call
     }
 

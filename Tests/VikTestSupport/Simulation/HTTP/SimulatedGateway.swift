@@ -1,6 +1,7 @@
 import Logging
 import NIOCore
 import NIOEmbedded
+import Synchronization
 import VikDB
 import VikWire
 
@@ -36,7 +37,7 @@ final class SimulatedGateway {
         self.simulation = simulation
         self.process = process
         self.options = options
-        service = SimulatedService(board: process.board)
+        service = SimulatedService(board: process.board, tokens: process.engine.tokens, seed: UInt64(process.number))
         loop = GatewayLoop(
             eventLoop: eventLoop, service: service, options: options,
             redirect: LeaderRedirect(ownAddress: APIAddress("\(process.node.nodeName):8080")),
@@ -125,11 +126,17 @@ final class SimulatedGateway {
 private final class SimulatedService: KeyValueService {
     let inputs = Mailbox<NodeInput>()
     let violations = Mailbox<String>()
+    let tokens: any TokenDirectory
     private let board: StatusBoard
+    private let random: Mutex<SplitMix64>
 
-    init(board: StatusBoard) {
+    init(board: StatusBoard, tokens: any TokenDirectory, seed: UInt64) {
         self.board = board
+        self.tokens = tokens
+        random = Mutex(SplitMix64(seed: seed))
     }
+
+    func randomSecret() -> [UInt8] { random.withLock { random in (0..<32).map { _ in random.next() } } }
 
     func write(_ proposal: Proposal, for caller: Caller<WriteOutcome>) { inputs.append(.write(proposal, caller)) }
 
@@ -146,8 +153,10 @@ private final class SimulatedService: KeyValueService {
         inputs.append(.read(query, options, Caller(sink, token: caller.token)))
     }
 
-    func administer(_ request: AdminRequest, forwards: Bool, for caller: Caller<AdminOutcome>) {
-        inputs.append(.administer(request, forwards: forwards, caller))
+    func administer(
+        _ request: AdminRequest, forwards: Bool, stamp: AuthorizationStamp, for caller: Caller<AdminOutcome>
+    ) {
+        inputs.append(.administer(request, forwards: forwards, stamp: stamp, caller))
     }
 
     func report(_ subject: PeerRequest.Subject, of nodeName: String, for caller: Caller<ReportOutcome>) {

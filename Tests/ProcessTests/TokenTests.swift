@@ -1,0 +1,91 @@
+import Glibc
+import Testing
+import VikClient
+import VikTestSupport
+
+extension ProcessTests {
+    /// Tokens with real nodes, `VikClient` and the command line.
+    @Suite(.ownThreads) struct TokenTests {
+        private static func client(_ endpoints: some Sequence<String>, token: String?) -> VikClient {
+            VikClient(Array(endpoints), configuration: .init(token: token))
+        }
+
+        /// Each client has one node, so that followers forward. Any error fails the test.
+        @Test func noRequestFailsWhileTokensAreEnforcedAndRotated() async throws {
+            let secured = try SecuredCluster()
+            defer { extendLifetime(secured) }
+            let anonymous = Self.client(secured.endpoints, token: nil)
+            let admin = Self.client(
+                secured.endpoints, token: try await anonymous.createToken("ops", allowing: ["admin"]))
+            let token = try await admin.createToken("app", allowing: ["read:app/", "write:app/"])
+            let clients = secured.endpoints.map { Self.client([$0], token: token) }
+            let total = try await withThrowingTaskGroup(of: Int64.self) { group in
+                let end = ContinuousClock.now + .seconds(4)
+                for db in clients + clients {
+                    group.addTask {
+                        var count: Int64 = 0
+                        while .now < end {
+                            try await db.withLock("app/lock") { _ in _ = try await db.increment("app/n") }
+                            _ = try await db.get("app/n")
+                            count += 1
+                        }
+                        return count
+                    }
+                }
+                for mode in [VikClient.TokenMode.observe, .enforce] {
+                    try await Task.sleep(for: .milliseconds(500))
+                    try await admin.setTokenMode(mode)
+                }
+                for _ in 0..<3 {
+                    let next = try await admin.beginRotation(ofToken: "app")
+                    for db in clients { try db.replaceToken(with: next) }
+                    // Requests that were sent with the old secret end.
+                    try await Task.sleep(for: .milliseconds(700))
+                    try await admin.finishRotation(ofToken: "app")
+                }
+                return try await group.reduce(0, +)
+            }
+            #expect(try await admin.get("app/n")?.value.description == "\(total)")
+            for db in [anonymous, Self.client(secured.endpoints, token: token)] {
+                let error = await #expect(throws: VikError.self) { try await db.get("app/n") }
+                #expect(error?.code == .unauthorized)
+            }
+        }
+
+        @Test func commandsSendTheTokenAndEnforcementSurvivesARestartAndARestore() throws {
+            let secured = try SecuredCluster()
+            let files = TemporaryDirectory()
+            defer { extendLifetime((secured, files)) }
+            let nodes = secured.cluster.nodes
+            func run(_ arguments: String..., as tokenFile: String? = secured.rootTokenFile) throws -> Finished {
+                let flags =
+                    ["-endpoints", secured.endpoints.joined(separator: ",")]
+                    + (tokenFile.map { ["-token-file", $0] } ?? [])
+                return try Finished(Program.vikdb, arguments + flags)
+            }
+            let (app, backup) = (files.path + "/app", files.path + "/backup")
+            TextFile.write(try run("token", "create", "app", "-allow", "read:, write:").output, to: app)
+            #expect(try run("token", "mode", "enforce").exit == .code(0))
+            let bench = ["--target", secured.endpoints.joined(separator: ","), "--ops", "50", "--token-file", app]
+            #expect(try Finished(Program.vikbench, bench).exit == .code(0))
+            #expect(try run("transfer", as: app).exit == .code(5))
+            #expect(try run("token", "delete", "missing").exit == .code(1))
+            #expect(try run("backup", backup).exit == .code(0))
+            for node in nodes { node.kill() }
+            for node in nodes { try node.start() }
+            for node in nodes { try node.waitUntilReady() }
+            #expect(try run("put", "k", "v", as: nil).exit == .code(5))
+            #expect(try run("put", "k", "v", as: app).exit == .code(0))
+
+            let restored = files.path + "/restored"
+            let restore = try Finished(
+                Program.vikdb,
+                ["restore", backup, "-wal-path", restored + "/wal", "-sstable-dir", restored + "/sstables"])
+            #expect(restore.output.contains("revoke again"), "\(restore.errors)")
+            let node = NodeProcess(nodeName: "restored", apiPort: Ports.take(), directory: restored, flags: [])
+            try node.start()
+            try node.waitUntilReady()
+            #expect(try node.client().request("GET", "/raw/k").status == 401)
+        }
+    }
+}

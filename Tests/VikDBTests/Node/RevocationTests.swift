@@ -1,0 +1,90 @@
+import Testing
+import VikDB
+import VikTestSupport
+import VikWire
+
+/// What a leader does with requests that were allowed before a token changed (invariant 44).
+@Suite struct RevocationTests {
+    private static let secret = TokenSecret(text: "secret".utf8).hashes
+
+    private static func create(_ name: String, at node: ShellHarness) -> AuthorizationStamp {
+        _ = node.propose(Proposal(.create(name: name, secret, Rights([.write([])]))))
+        node.run(.log, .apply)
+        return AuthorizationStamp(token: node.engine.tokens.version, version: node.engine.tokens.version)
+    }
+
+    private static func put(_ stamp: AuthorizationStamp) -> Proposal {
+        var proposal = Proposal(.command, Command.put(key: [1], value: []))
+        proposal.stamp = stamp
+        return proposal
+    }
+
+    @Test func aRevocationRejectsOnlyItsTokensLaterWritesInTheSameBatch() throws {
+        let node = try ShellHarness()
+        let (revoked, other) = (Self.create("revoked", at: node), Self.create("other", at: node))
+        let before = node.propose(Self.put(revoked))
+        _ = node.propose(Proposal(.delete(name: "revoked")))
+        let (after, unrelated) = (node.propose(Self.put(revoked)), node.propose(Self.put(other)))
+        node.run(.log, .apply)
+        #expect(node.isWritten(before))
+        #expect(node.refusal(of: after) == .tokensChanged)
+        #expect(node.isWritten(unrelated))
+    }
+
+    @Test func enforcementRejectsWritesThatWereNeverChecked() throws {
+        let node = try ShellHarness()
+        _ = node.propose(Proposal(.setMode(.enforce)))
+        let unchecked = node.propose(Self.put(.none))
+        node.run(.log, .apply)
+        #expect(node.refusal(of: unchecked) == .tokensChanged)
+    }
+
+    @Test func creatingATokenHoldsUpNoWrite() throws {
+        let node = try ShellHarness()
+        _ = node.propose(Proposal(.create(name: "new", Self.secret, Rights([]))))
+        node.run()
+        let last = node.core.lastIndex
+        _ = node.propose(Self.put(.none))
+        node.run()
+        #expect(node.core.lastIndex == last + 1)
+    }
+
+    @Test func writesTimeOutWhileARevocationIsNotApplied() throws {
+        let node = try ShellHarness()
+        _ = node.propose(Proposal(.delete(name: "any")))
+        let write = node.propose(Self.put(.none))
+        node.tick(1_000, running: [.log])
+        #expect(node.refusal(of: write) == .notReady("earlier entries are not applied yet"))
+    }
+
+    @Test func aRevocationIsAdmittedWhileOtherWritesAreRejected() throws {
+        let node = try ShellHarness()
+        _ = node.propose(Self.put(.none))
+        node.tick(40, running: [.log])
+        let (write, revocation) = (node.propose(Self.put(.none)), node.propose(Proposal(.delete(name: "any"))))
+        node.run(.log, .apply)
+        #expect(node.refusal(of: write) == .overloaded)
+        #expect(node.isWritten(revocation))
+    }
+
+    @Test func tokensReachTheTablesWithinFiveSeconds() throws {
+        let node = try ShellHarness()
+        let stamp = Self.create("app", at: node)
+        node.tick(501, running: [.log, .apply, .background])
+        #expect(node.engine.flushed.index >= stamp.version)
+    }
+
+    @Test func aClusterChangeIsRejectedAfterItsTokenIsDeleted() throws {
+        let node = try ShellHarness(members: 3)
+        node.elect()
+        node.run(.log, .apply)
+        _ = node.engine.tokens.apply(.create(name: "ops", Self.secret, Rights([.admin])), at: 2)
+        _ = node.engine.tokens.apply(.delete(name: "ops"), at: 3)
+        let change = node.administer(.remove(nodeName: "node3"), stamp: AuthorizationStamp(token: 2, version: 2))
+        node.run()
+        guard case .notChanged(.busy(let why))? = node.outcome(of: change), why.contains("tokens") else {
+            Issue.record("\(String(describing: node.outcome(of: change)))")
+            return
+        }
+    }
+}

@@ -27,8 +27,9 @@ end
 """
 
 
-def script(request, keys=KEYS, pick="at random"):
+def script(request, keys=KEYS, pick="at random", token=None):
     method, code = request
+    authorization = f', Authorization = "Bearer {token}"' if token else ""
     names = ",".join(f'"{base64.urlsafe_b64encode(b"key%06d" % n).decode()}"' for n in range(keys))
     return f"""
 keys, all, hot, turn, value = {{{names}}}, {keys}, {HOT_KEYS}, 0, "{VALUE}"
@@ -37,7 +38,7 @@ function init() math.randomseed(os.time()) end
 function request()
     local path, body
     {code}
-    return wrk.format("{method}", path, {{["Content-Type"] = "application/json"}}, body)
+    return wrk.format("{method}", path, {{["Content-Type"] = "application/json"{authorization}}}, body)
 end
 {REPORT}"""
 

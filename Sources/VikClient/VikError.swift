@@ -69,6 +69,9 @@ public struct VikError: Error, Hashable, CustomStringConvertible {
     private(set) var currentLease: UInt64?
     package private(set) var origin = Origin.client
 
+    /// Whether the token is missing, invalid or insufficient.
+    package var isDenial: Bool { code == .unauthorized || code == .forbidden }
+
     /// Who reported an error.
     package enum Origin: Sendable {
         case client

@@ -1,3 +1,4 @@
+import FoundationEssentials
 import Glibc
 import Testing
 import VikClient
@@ -52,6 +53,39 @@ extension ProcessTests {
             }
         }
 
+        @Test func aLockLostToARevocationNamesTheCause() async throws {
+            let secured = try SecuredCluster()
+            defer { extendLifetime(secured) }
+            let anonymous = Self.client(secured.endpoints, token: nil)
+            let admin = Self.client(
+                secured.endpoints, token: try await anonymous.createToken("ops", allowing: ["admin"]))
+            try await admin.setTokenMode(.enforce)
+            let db = Self.client(
+                secured.endpoints, token: try await admin.createToken("app", allowing: ["read:", "write:"]))
+            let error = await #expect(throws: VikError.self) {
+                try await db.withLock("lock", ttl: .seconds(3)) { _ in
+                    try await admin.deleteToken("app")
+                    try await Task.sleep(for: .seconds(20))
+                }
+            }
+            #expect(error?.code == .lockLost && error?.message.contains("the token is not valid") == true)
+        }
+
+        @Test func removingTheRootTokenFileWithdrawsTheToken() throws {
+            let secured = try SecuredCluster()
+            defer { extendLifetime(secured) }
+            let node = secured.cluster.nodes[0]
+            try node.waitUntilReady()
+            let token = try String(contentsOfFile: secured.rootTokenFile, encoding: .utf8).filter { !$0.isNewline }
+            func status() throws -> Int {
+                try node.client().request("GET", "/auth/self", headers: ["Authorization: Bearer " + token]).status
+            }
+            #expect(try status() == 200)
+            unlink(secured.rootTokenFile)
+            node.signal(SIGHUP)
+            _ = try poll(within: 20, for: "the reload") { try status() == 401 ? true : nil }
+        }
+
         @Test func commandsSendTheTokenAndEnforcementSurvivesARestartAndARestore() throws {
             let secured = try SecuredCluster()
             let files = TemporaryDirectory()
@@ -69,6 +103,9 @@ extension ProcessTests {
             let bench = ["--target", secured.endpoints.joined(separator: ","), "--ops", "50", "--token-file", app]
             #expect(try Finished(Program.vikbench, bench).exit == .code(0))
             #expect(try run("transfer", as: app).exit == .code(5))
+            let misuse = try Finished(Program.vikdb, ["get", "k", "-endpoints", "http://app:hunter2@127.0.0.1:1"])
+            #expect(misuse.errors.contains("VIKDB_TOKEN") && !misuse.errors.contains("hunter2"))
+            #expect(try run("top", as: app).errors.contains("may not read metrics"))
             #expect(try run("token", "delete", "missing").exit == .code(1))
             #expect(try run("backup", backup).exit == .code(0))
             for node in nodes { node.kill() }

@@ -71,13 +71,20 @@ final class LeaseKeeper: Sendable {
         router.maxAttempt = min(router.maxAttempt, ttl / 10)
         let request = APIRequest.renew([lease])
         var backoff = Backoff(router.dialer)
+        // Denials are retried too, since the application may be about to replace its token.
+        var denial: VikError?
         while true {
             await router.dialer.sleep(until: time(at: 1 / 3))
             // A body that is still running needs time to stop.
             let (sent, deadline) = (Instant.now, Task.isCancelled ? expiry : expiry - ttl / 5)
-            guard sent < deadline else { return "its lease could not be renewed in time" }
+            guard sent < deadline else {
+                return "its lease could not be renewed" + (denial.map { ": " + $0.message } ?? " in time")
+            }
             if Task.isCancelled { return nil }
             let response = try? await router.send(request, until: deadline)
+            if let response {
+                denial = [401, 403].contains(response.status) ? VikError(response, toWrite: false) : nil
+            }
             guard let renewal = try? response?.decoded(RenewalResponse.self, answering: request) else {
                 router.moveOn()
                 await backoff.pause(notBeyond: deadline)

@@ -38,13 +38,14 @@ package enum TokenFile {
         }
         let text = path == nil ? variable("VIKDB_TOKEN") : nil
         // The flag's value is not quoted, since it may be a token that was given by mistake.
-        let origin = path != nil ? "the token file" : text != nil ? "VIKDB_TOKEN" : "VIKDB_TOKEN_FILE"
+        let origin = path != nil ? "-token-file" : text != nil ? "VIKDB_TOKEN" : "VIKDB_TOKEN_FILE"
         do throws(PrivateFile.Failure) {
             var bytes = Array((text ?? "").utf8)
-            if text == nil, let path = path ?? variable("VIKDB_TOKEN_FILE") {
-                bytes = try PrivateFile.readUnchecked(path, maxBytes: maxBytes)
-            }
-            return try word(in: bytes).map { String(decoding: $0, as: UTF8.self) }
+            let file = text == nil ? path ?? variable("VIKDB_TOKEN_FILE") : nil
+            if let file { bytes = try PrivateFile.readUnchecked(file, maxBytes: maxBytes) }
+            let token = try word(in: bytes)
+            guard token != nil || file == nil else { throw PrivateFile.Failure(description: "the file is empty") }
+            return token.map { String(decoding: $0, as: UTF8.self) }
         } catch {
             throw PrivateFile.Failure(description: "\(origin): \(error)")
         }

@@ -58,6 +58,7 @@ struct TokenCommands: RemoteCommand {
             throw ValidationError("only rotate takes -finish or -cancel, and not both")
         }
         guard !json || action == .list || action == .own else { throw ValidationError("only list and self take -json") }
+        guard allow.allSatisfy({ !$0.trimmed.isEmpty }) else { throw ValidationError("-allow is empty") }
         switch action {
         case .create, .update, .delete, .rotate:
             guard Token.isValid(name: (value ?? "").utf8) else {
@@ -77,12 +78,14 @@ struct TokenCommands: RemoteCommand {
         // Spaces after commas are common, and a prefix can have its own as %20.
         let rights = allow.flatMap { $0.split(separator: ",") }.map { String($0.trimmed) }
         switch action {
-        case .create: try StandardOutput.write(line: await db.createToken(name, allowing: rights))
+        case .create:
+            try await printSecret(undoneBy: "delete \(name)") { try await db.createToken(name, allowing: rights) }
         case .update: try await db.updateToken(name, allowing: rights)
         case .delete: try await db.deleteToken(name)
         case .rotate where finishes: try await db.finishRotation(ofToken: name)
         case .rotate where cancels: try await db.cancelRotation(ofToken: name)
-        case .rotate: try StandardOutput.write(line: await db.beginRotation(ofToken: name))
+        case .rotate:
+            try await printSecret(undoneBy: "rotate \(name) -cancel") { try await db.beginRotation(ofToken: name) }
         case .list: for token in try await db.tokens() { try show(token) }
         case .own:
             guard let token = try await db.ownToken() else {
@@ -95,6 +98,19 @@ struct TokenCommands: RemoteCommand {
                 return try StandardOutput.write(line: await db.tokenMode().rawValue)
             }
             try await db.setTokenMode(mode)
+        }
+    }
+
+    /// A secret is shown only once, so if it is lost on the way, the change has to be undone.
+    private func printSecret(undoneBy undo: String, _ make: () async throws -> String) async throws {
+        do {
+            try StandardOutput.write(line: await make())
+        } catch {
+            let failure = CommandFailure(error)
+            guard failure.status == ClusterStatus.unknown || !(error is VikError) else { throw failure }
+            throw CommandFailure(
+                "\(failure.sentence). The secret is lost: run \"vikdb token \(undo)\" and start over",
+                status: failure.status)
         }
     }
 

@@ -45,7 +45,7 @@ struct TopCommand: RemoteCommand {
             var table = TextTable(Self.columns)
             for member in members.sorted() {
                 let earlier = samples[member.nodeId]
-                samples[member.nodeId] = await Self.sample(of: member, db)
+                samples[member.nodeId] = try await Self.sample(of: member, db)
                 table.append(Self.row(of: member, in: status, samples[member.nodeId], since: earlier))
                 if member.leads, let now = samples[member.nodeId], let earlier {
                     curve.append(now.rate(of: "vikdb_commit_latency_seconds_count", since: earlier) ?? 0)
@@ -67,7 +67,7 @@ struct TopCommand: RemoteCommand {
         do {
             return try await db.clusterStatus()
         } catch {
-            guard Terminal.isInteractive else { throw error }
+            guard Terminal.isInteractive, (error as any Error as? VikError)?.isDenial != true else { throw error }
             let reason = LogText.escaped(CommandFailure(error).sentence)
             try StandardOutput.write(line: Self.cleared("no node responds: \(reason)"))
             try await Task.sleep(for: .milliseconds(interval))
@@ -95,9 +95,13 @@ struct TopCommand: RemoteCommand {
     }
 
     /// Nil if the member is unreachable.
-    private static func sample(of member: ClusterAnswer.Member, _ db: VikClient) async -> MetricsSample? {
-        guard let text = try? await db.send(.about(member, "/metrics")) else { return nil }
-        return MetricsSample(String(buffer: text))
+    private static func sample(of member: ClusterAnswer.Member, _ db: VikClient) async throws -> MetricsSample? {
+        do {
+            return MetricsSample(String(buffer: try await db.send(.about(member, "/metrics"))))
+        } catch {
+            guard (error as any Error as? VikError)?.isDenial == true else { return nil }
+            throw error
+        }
     }
 
     private static func row(

@@ -107,7 +107,9 @@ struct AllCommands: ParsableCommand {
             // The parser may report a missing argument when the real cause is a misspelled flag.
             let message = misspelledFlag(in: arguments, of: name) ?? message(for: error)
             let origin = settings?.origin(of: message).map { "\($0): " } ?? ""
-            throw Misuse(sentence: "\(origin)\(message) (vikdb \(name) -help lists the flags)")
+            // The parser quotes an invalid value, which may be a URL with a password.
+            let text = message.replacing(/:\/\/[^\s\/]*@/, with: "://…@")
+            throw Misuse(sentence: "\(origin)\(text) (vikdb \(name) -help lists the flags)")
         }
     }
 

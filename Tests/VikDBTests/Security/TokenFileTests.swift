@@ -28,7 +28,10 @@ import VikTestSupport
         }
     }
 
-    @Test func anEmptyFileHoldsNoToken() throws {
+    @Test func onlyTheRootTokenFileMayBeEmpty() throws {
+        try Self.withFile("\n".utf8) { path in
+            #expect(throws: PrivateFile.Failure.self) { try TokenFile.clientToken(at: path) }
+        }
         try Self.withFile("\n".utf8) { path throws in #expect(try TokenFile.rootToken(at: path) == nil) }
     }
 

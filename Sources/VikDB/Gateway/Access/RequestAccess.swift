@@ -73,7 +73,9 @@ final class RequestAccess {
         if let refusal = goesByToken ? operatorRefusals.byToken : operatorRefusals.byAddress { throw refusal }
         if isAboutTokens {
             if mayBeBehind, identity.kind == .invalid { return .needsCatchUp }
-            if let denial = denialOfEnforcing(step) {
+            if case .write(let proposal, _) = step, let command = try? TokenCommand(from: proposal.payload),
+                let denial = denialOfLockout(by: command)
+            {
                 guard mayBeBehind else { throw denial }
                 return .needsCatchUp
             }
@@ -82,12 +84,20 @@ final class RequestAccess {
         return .allowed
     }
 
-    /// In every mode, only an admin may begin enforcement, so that it cannot lock all operators out.
-    private func denialOfEnforcing(_ step: RequestStep?) -> HTTPFailure? {
-        guard case .write(let proposal, _) = step, (try? TokenCommand(from: proposal.payload)) == .setMode(.enforce)
-        else {
-            return nil
+    /// Keeps an admin token in existence: only an admin may begin enforcement, and then it cannot remove itself.
+    private func denialOfLockout(by command: TokenCommand) -> HTTPFailure? {
+        switch command {
+        case .setMode(.enforce): return denialOfEnforcing()
+        case .update(_, let rights) where rights.isAdmin: return nil
+        case .update(let name, _), .delete(let name):
+            guard policy.mode == .enforce, !identity.isRoot, identity.token?.name == name else { return nil }
+            return HTTPFailure(
+                .conflict, "token \"\(name)\" cannot delete itself or give up admin; use another admin token")
+        default: return nil
         }
+    }
+
+    private func denialOfEnforcing() -> HTTPFailure? {
         guard let token = identity.token else {
             var failure = HTTPFailure.unauthorized(identity)
             failure.hint = "enforcing needs an admin token, as proof that somebody can still manage the cluster"

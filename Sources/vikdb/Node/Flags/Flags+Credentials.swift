@@ -32,10 +32,12 @@ extension Flags {
             credentials.files.append(live)
         }
         if let path = api.rootTokenFile {
+            // A missing file is a mistake at startup. Later it withdraws the token.
+            _ = try CredentialFiles.rootToken(path)
             let (token, live) = try LiveFiles.reading(
                 [path], certificate: nil, authorities: nil, ends: { (_: Token?) in [] }
             ) {
-                () throws(StartError) in try CredentialFiles.rootToken(path)
+                () throws(StartError) in FileVersion(path) == nil ? nil : try CredentialFiles.rootToken(path)
             }
             credentials.rootToken = token
             credentials.files.append(live)

@@ -108,6 +108,15 @@ import VikWire
         }
     }
 
+    @Test func anAdminCannotLockItselfOut() throws {
+        try TokenNode.run { node throws in
+            #expect(try node.status("DELETE", "/auth/tokens/admin", as: node.admin) == 409)
+            #expect(try node.status("PUT", "/auth/tokens/admin", #"{"allow":["read:"]}"#, as: node.admin) == 409)
+            #expect(try node.status("PUT", "/auth/tokens/admin", #"{"allow":["admin"]}"#, as: node.admin) == 200)
+            #expect(try node.status("DELETE", "/auth/tokens/admin", as: node.create("other", "admin")) == 200)
+        }
+    }
+
     @Test func bearerAndBasicCredentialsAreAcceptedAndNothingElse() throws {
         try TokenNode.run { node throws in
             let (token, basic) = (node.admin, base64("admin:" + Self.secret(of: node.admin)))

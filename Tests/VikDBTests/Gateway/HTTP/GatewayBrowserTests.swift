@@ -139,7 +139,8 @@ import VikTestSupport
             #expect(asked.headers["access-control-allow-methods"]?.contains("PUT") == true)
             #expect(
                 asked.headers["access-control-allow-headers"]
-                    == "Content-Type, If-Match, If-None-Match, Idempotency-Key, Idempotency-Since, Last-Event-ID")
+                    == "Content-Type, If-Match, If-None-Match, Idempotency-Key, Idempotency-Since, Last-Event-ID, "
+                    + "Authorization")
             // The page can read errors too.
             for (method, target, body, status) in [
                 ("PUT", "/kv/a2V5", #"{"value":"YWJj"}"#, 200), ("GET", "/kv/a2V5", nil, 200),

@@ -30,9 +30,14 @@ final class TokenWorkload {
 
     init?(_ workload: HTTPWorkload) {
         self.workload = workload
-        var create = HTTPCall("POST", "/auth/tokens", #"{"name":"admin","allow":["admin"]}"#)
-        create.mayBreak = false
-        guard let admin = workload.callNow(create, at: workload.anyNode())?.string("token") else { return nil }
+        var admin: String?
+        // The network may lose a forwarded request or its reply, and then the name may be taken.
+        for attempt in 0..<5 where admin == nil {
+            var create = HTTPCall("POST", "/auth/tokens", #"{"name":"admin\#(attempt)","allow":["admin"]}"#)
+            create.mayBreak = false
+            admin = workload.callNow(create, at: workload.anyNode())?.string("token")
+        }
+        guard let admin else { return nil }
         self.admin = admin
         // Two operators, so that revocations also share a batch.
         for _ in 0..<2 { operate() }

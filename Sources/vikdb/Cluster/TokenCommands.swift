@@ -58,7 +58,9 @@ struct TokenCommands: RemoteCommand {
             throw ValidationError("only rotate takes -finish or -cancel, and not both")
         }
         guard !json || action == .list || action == .own else { throw ValidationError("only list and self take -json") }
-        guard allow.allSatisfy({ !$0.trimmed.isEmpty }) else { throw ValidationError("-allow is empty") }
+        guard !allow.contains(where: { $0.allSatisfy(\.isWhitespace) }) else {
+            throw ValidationError("-allow is empty")
+        }
         switch action {
         case .create, .update, .delete, .rotate:
             guard Token.isValid(name: (value ?? "").utf8) else {

@@ -20,8 +20,8 @@ struct RaftFuzzWorld {
         var seenCommit: LogIndex = 0
         var applied: LogIndex = 0
         var nextContext: UInt64 = 1
-        /// The pending read, and the highest commit index of any member when it began.
-        var read: (context: UInt64, floor: LogIndex)?
+        /// The pending reads, each with the highest commit index of any member when it began.
+        var reads: [(context: UInt64, floor: LogIndex)] = []
     }
 
     private struct Flight {
@@ -110,7 +110,7 @@ struct RaftFuzzWorld {
         let last = members[0].node.core.lastIndex
         return members.allSatisfy { member in
             member.applied >= target && member.applied == last && member.node.core.lastIndex == last
-                && member.node.core.mayVote && member.read == nil
+                && member.node.core.mayVote && member.reads.isEmpty
         }
     }
 
@@ -154,10 +154,10 @@ struct RaftFuzzWorld {
     }
 
     private mutating func read(at index: Int) throws(RaftInvariants.Violation) {
-        guard members[index].read == nil, members[index].node.core.mayServeReads else { return }
+        guard members[index].node.core.mayServeReads else { return }
         let context = members[index].nextContext
         members[index].nextContext += 1
-        members[index].read = (context, LogIndex(invariants.committed.count))
+        members[index].reads.append((context, LogIndex(invariants.committed.count)))
         try input(index) { $0.requestReadIndex(context) }
     }
 
@@ -348,13 +348,13 @@ struct RaftFuzzWorld {
     }
 
     private mutating func check(_ confirmed: ConfirmedRead, at index: Int) throws(RaftInvariants.Violation) {
-        guard let read = members[index].read, read.context == confirmed.context else {
+        guard let read = members[index].reads.first(where: { $0.context == confirmed.context }) else {
             try fail("member \(index + 1) confirms a read that nobody waits for")
         }
         if confirmed.index < read.floor {
             try fail("member \(index + 1) reads at \(confirmed.index), but \(read.floor) was committed before")
         }
-        members[index].read = nil
+        members[index].reads.removeAll { $0.context <= confirmed.context }
         count(.readConfirmed)
         if !members[index].node.core.isLeader { count(.readConfirmedByFollower) }
     }

@@ -50,13 +50,82 @@ extension RaftPaperTests {
     func readDuringRound() {
         var subject = RaftSubject.newLeader()
         _ = subject.read()
-        subject.step(.readIndexRequest(ReadIndexRequest(term: 2, context: 77)), from: 3)
+        let second = subject.read()
+        #expect(second.sent.isEmpty)
         subject.propose()
         subject.match(3, from: 2)
         #expect(subject.answerHeartbeat(round: 1, from: 3).heartbeats.map(\.round) == [2, 2])
         #expect(subject.node.confirmedReads.map(\.index) == [2])
-        let answers = subject.answerHeartbeat(round: 2, from: 2).to(3)
-        #expect(answers == [.readIndexReply(ReadIndexReply(term: 2, context: 77, index: 3))])
+        subject.answerHeartbeat(round: 2, from: 2)
+        #expect(subject.node.confirmedReads.map(\.index) == [2, 3])
+    }
+
+    @Test("A round that outlasts a tick does not delay the next, and a reply confirms no later round")
+    func overlappingRounds() {
+        var subject = RaftSubject.newLeader()
+        let reads = (1...3).map { round in
+            subject.tick()
+            let read = subject.read()
+            #expect(read.sent.heartbeats.map(\.round) == [UInt64(round), UInt64(round)])
+            return read.context
+        }
+        subject.answerHeartbeat(round: 2, from: 2)
+        #expect(subject.confirmedReads() == [reads[1]])
+        subject.answerHeartbeat(round: 1, from: 3)
+        #expect(subject.confirmedReads().isEmpty)
+        subject.answerHeartbeat(round: 3, from: 3)
+        #expect(subject.confirmedReads() == [reads[2]])
+    }
+
+    @Test("The rounds in flight are bounded")
+    func boundedRounds() {
+        var subject = RaftSubject.newLeader()
+        let rounds = (0..<200).flatMap { _ in
+            subject.tick()
+            subject.answerHeartbeat(round: 0, from: 2)
+            return subject.read().sent.heartbeats.map(\.round)
+        }
+        #expect(rounds.max() == 128)
+    }
+
+    private func isAnsweredAtOnce(_ subject: inout RaftSubject, from: Int, generation: Int = 1) -> Bool {
+        let request = ReadIndexRequest(term: subject.core.term, context: 77)
+        let reply = ReadIndexReply(term: subject.core.term, context: 77, index: subject.core.commit)
+        return subject.step(.readIndexRequest(request), from: from, generation: generation).to(from)
+            .contains(.readIndexReply(reply))
+    }
+
+    @Test("Of three voters, the leader and the one that asks are a majority for that read alone")
+    func requestFromOneOfThreeVoters() {
+        var subject = RaftSubject.newLeader()
+        _ = subject.read()
+        #expect(isAnsweredAtOnce(&subject, from: 3))
+        #expect(subject.confirmedReads().isEmpty)
+    }
+
+    @Test("A request needs a round if its sender and the leader are no majority, or the term has no commit yet")
+    func requestsThatNeedARound() throws {
+        var ofFive = RaftSubject.leader(of: 5)
+        #expect(!isAnsweredAtOnce(&ofFive, from: 3))
+        var withLearner = try RaftSubject.leaderWithLearner()
+        #expect(!isAnsweredAtOnce(&withLearner, from: 6))
+        var withNewStore = RaftSubject.newLeader()
+        withNewStore.identify(2, generation: 2)
+        #expect(!isAnsweredAtOnce(&withNewStore, from: 2, generation: 2))
+        var uncommitted = RaftSubject(terms: [1, 1, 1], commit: 1)
+        uncommitted.elect()
+        #expect(!isAnsweredAtOnce(&uncommitted, from: 3))
+    }
+
+    @Test("A reply confirms a follower's earlier requests too, and an overtaken reply is ignored")
+    func overlappingRequests() {
+        var subject = RaftSubject()
+        subject.step(.heartbeat(1), from: 2)
+        let contexts = (0..<3).map { _ in subject.read().context }
+        for (position, expected) in [(1, [contexts[1]]), (0, []), (1, []), (2, [contexts[2]])] {
+            subject.step(.readIndexReply(ReadIndexReply(term: 1, context: contexts[position], index: 1)), from: 2)
+            #expect(subject.confirmedReads() == expected)
+        }
     }
 
     @Test("diss. §6.4 a repeated request of a follower takes one place, its newest context")

@@ -227,7 +227,7 @@ package final class NodeShell {
             let awaitsCommit =
                 core.commit < core.lastIndex && isIdle && !core.isLeader && core.leader != nil
                 && reads.queue.awaitsChanges
-            reads.queue.askForIndex(of: &core, isDue: catchingUp.needsReadIndex, forCommit: awaitsCommit)
+            reads.queue.askForIndex(of: &core, isDue: catchingUp.needsReadIndex, forCommit: awaitsCommit, now: now)
             catchingUp.needsReadIndex = false
             carryOut(core.takeReady())
             outgoing.pump(&core, now: now)

@@ -150,7 +150,7 @@ extension RaftCore {
             log.append([Entry(index: next, term: term, kind: .noOp)])
         }
         judgeStores()
-        if ownRead != nil { enqueueOwnRead() }
+        enqueueOwnRead()
     }
 
     mutating func tickLeader() {

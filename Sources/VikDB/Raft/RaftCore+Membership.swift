@@ -121,7 +121,7 @@ extension RaftCore {
     mutating func recount() {
         guard isLeader else { return }
         advanceCommit()
-        finishReadRound()
+        finishReadRounds()
         if let target = leadership?.transfer?.target, !counts(target) { leadership?.transfer = nil }
     }
 

@@ -1,13 +1,17 @@
 import VikWire
 
-/// The read index that this node's shell waits for. There is one at a time; the shell gathers further reads until it is
-/// answered.
-struct OwnRead {
-    let context: UInt64
+/// The requests for a read index that this node's shell waits for. A reply confirms its own request and all earlier
+/// ones, since their reads had begun before that request was sent. So only the newest is ever sent again.
+struct OwnReads {
+    /// The contexts of the first and last unanswered request. Contexts are consecutive, and wrap around.
+    var oldest: UInt64
+    var newest: UInt64
     /// The leader that was asked last.
     var askedLeader: MemberID?
     /// Ticks since then.
     var elapsed = 0
+
+    func contains(_ context: UInt64) -> Bool { context &- oldest <= newest &- oldest }
 }
 
 /// Linearizable reads from every node: ReadIndex, dissertation §6.4.
@@ -18,68 +22,76 @@ extension RaftCore {
     /// Requests a read index. Once it is applied, every read that began before this call may be answered. It arrives as
     /// ``Ready/confirmedRead``, after the next election if there is no leader now.
     ///
-    /// - Parameter context: never used before by this process. Replaces an earlier request that is still unanswered.
+    /// - Parameter context: one more than the previous request's, and never used by an earlier process.
     package mutating func requestReadIndex(_ context: UInt64) {
-        ownRead = OwnRead(context: context)
+        ownReads = OwnReads(oldest: ownReads?.oldest ?? context, newest: context)
         if isLeader { enqueueOwnRead() } else { askLeader() }
     }
 
     mutating func enqueueOwnRead() {
-        guard let ownRead else { return }
-        leadership?.reads.add(ReadRounds.Read(member: id, context: ownRead.context))
+        guard let ownReads else { return }
+        leadership?.reads.add(ReadRounds.Read(member: id, context: ownReads.newest))
     }
 
     private mutating func askLeader() {
-        guard let leader, let context = ownRead?.context else { return }
-        ownRead = OwnRead(context: context, askedLeader: leader)
+        guard let leader, let context = ownReads?.newest else { return }
+        ownReads?.askedLeader = leader
+        ownReads?.elapsed = 0
         send(.readIndexRequest(ReadIndexRequest(term: term, context: context)), to: leader)
     }
 
     /// Retries the request, because the request or its reply may be lost and the leader may change.
     mutating func tickOwnRead() {
-        guard ownRead != nil, !isLeader else { return }
-        ownRead?.elapsed += 1
-        guard let ownRead else { return }
-        if ownRead.askedLeader != leader || ownRead.elapsed >= options.electionTicks.lowerBound / 2 { askLeader() }
+        guard ownReads != nil, !isLeader else { return }
+        ownReads?.elapsed += 1
+        guard let ownReads else { return }
+        if ownReads.askedLeader != leader || ownReads.elapsed >= options.electionTicks.lowerBound / 2 { askLeader() }
     }
 
     /// Called when a heartbeat arrives, which proves that the leader can reach this node. If a request has been pending
     /// for a whole heartbeat interval, the reply may have been lost while this node was unreachable, for example during
     /// a restart.
     mutating func askAgainIfUnanswered() {
-        guard let ownRead, ownRead.askedLeader == leader, ownRead.elapsed >= options.heartbeatTicks else { return }
+        guard let ownReads, ownReads.askedLeader == leader, ownReads.elapsed >= options.heartbeatTicks else { return }
         askLeader()
     }
 
+    /// Until an entry of this term is committed, the commit index may lag behind what an earlier leader acknowledged.
+    private var hasCommittedInTerm: Bool { log.term(at: commit) == term }
+
     mutating func stepReadIndexRequest(_ request: ReadIndexRequest, from: MemberID) {
         guard leadership?.position(of: from) != nil else { return }
-        leadership?.reads.add(ReadRounds.Read(member: from, context: request.context))
-    }
-
-    /// One round at a time; reads that arrive in the meantime share the next. No read is answered before an entry of
-    /// this term is committed: until then the commit index may lag behind what an earlier leader acknowledged.
-    mutating func startReadRound() {
-        guard leadership?.reads.canBegin == true, log.term(at: commit) == term else { return }
-        leadership?.reads.begin(at: commit)
-        for read in leadership?.reads.current?.reads ?? [] { leadership?.awaitLog(through: commit, at: read.member) }
-        if quorum > 1 { broadcastHeartbeat() }
-        finishReadRound()
-    }
-
-    mutating func finishReadRound() {
-        // A confirmation names its round, so it was sent after the round began (invariant 5).
-        guard let round = leadership?.reads.current, isQuorum(where: { $0.confirmedRound >= round.number }) else {
+        let read = ReadRounds.Read(member: from, context: request.context)
+        // Like a heartbeat reply, the request shows that its sender was still in this term after the read had begun.
+        // It shows nothing about other members' reads (invariant 5).
+        guard hasCommittedInTerm, isQuorum(where: { $0.member == from }) else {
+            leadership?.reads.add(read)
             return
         }
-        leadership?.reads.finish()
-        for read in round.reads {
-            if read.member == id {
-                confirm(context: read.context, index: round.index)
-            } else {
-                let reply = ReadIndexReply(term: term, context: read.context, index: round.index)
-                send(.readIndexReply(reply), to: read.member)
-            }
+        leadership?.awaitLog(through: commit, at: from)
+        answer(read, index: commit)
+    }
+
+    mutating func startReadRound() {
+        guard leadership?.reads.canBegin(at: now) == true, hasCommittedInTerm else { return }
+        for read in leadership?.reads.begin(index: commit, at: now) ?? [] {
+            leadership?.awaitLog(through: commit, at: read.member)
         }
+        if quorum > 1 { broadcastHeartbeat() }
+        finishReadRounds()
+    }
+
+    mutating func finishReadRounds() {
+        // A confirmation names its round, so it was sent after that round and all earlier ones began (invariant 5).
+        while let round = leadership?.reads.oldest, isQuorum(where: { $0.confirmedRound >= round.number }) {
+            leadership?.reads.finishOldest()
+            for read in round.reads { answer(read, index: round.index) }
+        }
+    }
+
+    private mutating func answer(_ read: ReadRounds.Read, index: LogIndex) {
+        guard read.member != id else { return confirm(context: read.context, index: index) }
+        send(.readIndexReply(ReadIndexReply(term: term, context: read.context, index: index)), to: read.member)
     }
 
     mutating func stepReadIndexReply(_ reply: ReadIndexReply, from: MemberID) {
@@ -90,8 +102,8 @@ extension RaftCore {
     }
 
     private mutating func confirm(context: UInt64, index: LogIndex) {
-        guard ownRead?.context == context else { return }
-        ownRead = nil
+        guard ownReads?.contains(context) == true else { return }
+        if ownReads?.newest == context { ownReads = nil } else { ownReads?.oldest = context &+ 1 }
         output.confirmedRead = ConfirmedRead(context: context, index: index)
     }
 }

@@ -124,7 +124,7 @@ extension RaftCore {
     mutating func stepHeartbeatReply(_ reply: HeartbeatReply, from: MemberID) {
         guard let position = leadership?.position(of: from) else { return }
         leadership?.peers[position].heard(at: now)
-        if counts(from), leadership?.peers[position].confirm(round: reply.round) == true { finishReadRound() }
+        if counts(from), leadership?.peers[position].confirm(round: reply.round) == true { finishReadRounds() }
         let mustProbe = leadership?.peers[position].answered(reply, lastIndex: log.lastIndex, commit: commit)
         if mustProbe == true, let probe = leadership?.peers[position].probe(log: log, term: term, commit: commit) {
             transmit(probe, toPeerAt: position)

@@ -70,8 +70,8 @@ package struct RaftCore {
 
     // MARK: Output
 
-    /// The read index that this node's shell waits for.
-    var ownRead: OwnRead?
+    /// The read indexes that this node's shell waits for.
+    var ownReads: OwnReads?
     /// What the next ``Ready`` will carry, except groups and messages, which ``Durability`` keeps.
     var output = Ready()
 

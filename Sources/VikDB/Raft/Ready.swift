@@ -9,7 +9,7 @@ package struct Ready: Sendable {
     package var messages: [Outgoing] = []
     /// Entries that a slow follower needs and the cache no longer has; answered with ``RaftCore/fetched(_:for:)``.
     package var fetches: [FetchRequest] = []
-    /// Read indexes confirmed for ``RaftCore/requestReadIndex(_:)``.
+    /// The newest confirmed ``RaftCore/requestReadIndex(_:)``.
     package var confirmedRead: ConfirmedRead?
     /// Members that need entries which this log no longer has; answered with
     /// ``RaftCore/snapshotEnded(for:installed:)``.
@@ -43,6 +43,7 @@ package struct FetchRequest: Sendable {
 
 package struct ConfirmedRead: Sendable {
     package let context: UInt64
-    /// Once this index is applied, the reads of this context see every write acknowledged before they began.
+    /// Once this index is applied, the reads of this and all earlier contexts see every write acknowledged before they
+    /// began.
     package let index: LogIndex
 }

@@ -1,0 +1,59 @@
+import DequeModule
+import VikWire
+
+/// The read indexes that a leader confirms with rounds of heartbeats (dissertation §6.4). A round is shared by all reads
+/// that arrived before it.
+///
+/// Rounds overlap, so that a read between distant nodes does not wait a round trip for the previous one. They do so at
+/// most once per tick: between close nodes the previous round ends sooner, and waiting for it saves messages.
+struct ReadRounds {
+    /// The most rounds in flight, and the most requests that a node's reads wait for. At one per tick, this covers any
+    /// round trip on earth.
+    static let maxInFlight = 128
+
+    /// Proves, once a majority has answered, that this node still led when the round began.
+    struct Round {
+        let number: UInt64
+        /// The commit index when the round began.
+        let index: LogIndex
+        let reads: [Read]
+    }
+
+    /// A member that waits for a read index, this node included.
+    struct Read {
+        let member: MemberID
+        let context: UInt64
+    }
+
+    private var inFlight: Deque<Round> = []
+    /// The number of the newest round; 0 if none has begun.
+    private(set) var newest: UInt64 = 0
+    /// The tick at which it began.
+    private var newestSince: UInt64 = 0
+    /// The reads that the next round will confirm.
+    private var waiting: [Read] = []
+
+    var oldest: Round? { inFlight.first }
+
+    func canBegin(at now: UInt64) -> Bool {
+        !waiting.isEmpty && (inFlight.isEmpty || now > newestSince && inFlight.count < Self.maxInFlight)
+    }
+
+    /// A reply also confirms earlier requests, so each request replaces that member's previous one.
+    mutating func add(_ read: Read) {
+        waiting.removeAll { $0.member == read.member }
+        waiting.append(read)
+    }
+
+    /// - Returns: the reads of the new round.
+    mutating func begin(index: LogIndex, at now: UInt64) -> [Read] {
+        let reads = exchange(&waiting, with: [])
+        (newest, newestSince) = (newest + 1, now)
+        inFlight.append(Round(number: newest, index: index, reads: reads))
+        return reads
+    }
+
+    mutating func finishOldest() {
+        inFlight.removeFirst()
+    }
+}

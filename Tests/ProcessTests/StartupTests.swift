@@ -82,6 +82,29 @@ extension ProcessTests {
             expectRefused(run, with: 1, naming: address)
         }
 
+        /// The only member dials nobody, so the foreign address is never contacted.
+        @Test func aNodeBehindNATListensOnItsReplicationPort() throws {
+            let directory = TemporaryDirectory()
+            defer { extendLifetime(directory) }
+            let (port, address) = (Ports.take(), "192.0.2.1:9001")
+            let node = NodeProcess(
+                nodeName: "a", apiPort: Ports.take(), directory: directory.path,
+                flags: [
+                    "-node-id", "a", "-cluster", address, "-advertise-replication", address,
+                    "-replication-port", "\(port)",
+                ])
+            defer { node.kill() }
+            try node.start()
+            try node.waitUntilReady()
+            let second = try Finished(
+                Program.vikdb,
+                [
+                    "-addr", "127.0.0.1:\(port)", "-wal-path", directory.path + "/wal2",
+                    "-sstable-dir", directory.path + "/tables2",
+                ], within: 10)
+            expectRefused(second, with: 1, naming: "already in use")
+        }
+
         @Test func replicationPortInUsePreventsStartup() throws {
             let node = try SingleNode()
             defer { extendLifetime(node) }

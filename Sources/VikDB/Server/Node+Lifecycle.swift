@@ -174,6 +174,7 @@ private struct LoopParts: Sendable {
         options.startupGrace = .seconds(5)
         options.credentials = settings.replication?.credentials
         options.plainPeers = settings.replication?.plainPeers
+        options.forwardedPort = settings.replicationPort(advertisedAs: own.address)
         let identityCheck = IdentityCheck(
             of: identity, settings, eventLoop: eventLoop, options: options, logger: logger, whenReplaced: whenReplaced)
         let loop = NodeLoop(

@@ -96,6 +96,15 @@ package struct NodeSettings: Sendable {
         }
     }
 
+    /// `-replication-port`, if `-advertise-replication` names this address.
+    func replicationPort(advertisedAs address: HostPort?) -> Int? {
+        switch replication?.start {
+        case .bootstrap(let founders) where founders.advertised == address: founders.port
+        case .joining(let join) where join.advertised == address: join.port
+        default: nil
+        }
+    }
+
     /// Makes the node ask these members for its identity before it relies on anything else. Used when an earlier run
     /// learned that the node is, or was, a member of a cluster.
     package mutating func askWhoThisIs(_ members: [HostPort]) {

@@ -1,3 +1,4 @@
+import Glibc
 import Logging
 import NIOCore
 import VikWire
@@ -99,7 +100,15 @@ package final class PeerTransport {
     /// - Returns: the bound port.
     package func start() -> EventLoopFuture<Int> {
         findOwnAddress().assumeIsolated().flatMap { [self] address in
-            listener.bind(to: address.map { [$0] } ?? allInterfaces())
+            listener.bind(to: address.map { [$0] } ?? allInterfacesForLoopbackName())
+        }.flatMapError { [self] error in
+            guard (error as? IOError)?.errnoCode == EADDRNOTAVAIL, let port = options.forwardedPort else {
+                return eventLoop.makeFailedFuture(error)
+            }
+            logger.notice(
+                "the advertised address is not this machine's, so the node listens for peers on all interfaces",
+                metadata: ["address": "\(ownAddress.address)", "port": "\(port)"])
+            return listener.bind(to: Self.allInterfaces(port: port))
         }.flatMapThrowing { [self] (socket: any Channel) in
             guard !isClosed, let port = socket.localAddress?.port else {
                 socket.close(promise: nil)
@@ -127,15 +136,19 @@ package final class PeerTransport {
         return found.futureResult
     }
 
-    /// The second address is for machines without IPv6. The first one takes IPv4 as well.
-    private func allInterfaces() -> [SocketAddress] {
+    private func allInterfacesForLoopbackName() -> [SocketAddress] {
         let address = ownAddress.address
         logger.notice(
             """
             the name of this node stands for a loopback address here: it listens for peers at all interfaces; for one \
             alone, give its address in -cluster instead of the name
             """, metadata: ["address": "\(address)"])
-        return ["::", "0.0.0.0"].map { try! SocketAddress(ipAddress: $0, port: address.port) }
+        return Self.allInterfaces(port: address.port)
+    }
+
+    /// The second address is for machines without IPv6. The first one takes IPv4 as well.
+    private static func allInterfaces(port: Int) -> [SocketAddress] {
+        ["::", "0.0.0.0"].map { try! SocketAddress(ipAddress: $0, port: port) }
     }
 
     /// Replaces the list of peers: dials new ones, ends the connections of former ones, and dials those that have moved

@@ -24,6 +24,8 @@ package struct TransportOptions: Sendable {
     package var lookUpTimeout: TimeAmount = .seconds(2)
     /// The timeout for this node's own name is longer, because the node cannot start without an address.
     package var ownLookUpTimeout: TimeAmount = .seconds(10)
+    /// The port to listen on if the node's own address belongs to a router that forwards it (NAT); nil if it cannot.
+    package var forwardedPort: Int?
     package var lookUp: HostLookUp = SystemHosts.lookUp
     /// How long a new peer may be unreachable before that is worth a warning. Nodes never start at quite the same time.
     package var startupGrace = TimeAmount.zero

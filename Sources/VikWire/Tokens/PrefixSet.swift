@@ -20,7 +20,10 @@ package struct PrefixSet: Equatable, Sendable {
         }
     }
 
-    package func contains(_ key: some RandomAccessCollection<UInt8>) -> Bool {
+    package func contains(_ key: [UInt8]) -> Bool { key.withUnsafeBytes { contains($0) } }
+
+    /// Not generic, because other modules could not specialize it, and every request calls it.
+    package func contains(_ key: UnsafeRawBufferPointer) -> Bool {
         range(around: key) != nil || Self.queue(of: Array(key)).flatMap { range(around: $0.lock) } != nil
     }
 

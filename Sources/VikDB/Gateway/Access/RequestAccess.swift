@@ -27,6 +27,8 @@ final class RequestAccess {
     private let address: SocketAddress?
     private var policy = TokenPolicy()
     private var generation: Authenticator.Generation?
+    /// The tokens that last allowed the route. It is checked with the head and again with the body.
+    private var routeAllowedIn: Authenticator.Generation?
     private var isUseNoted = false
     private var isObserved = false
 
@@ -52,7 +54,10 @@ final class RequestAccess {
     /// - Parameter handler: the request's handler, if it has read the body.
     /// - Throws: the denial.
     func check(_ step: RequestStep? = nil, of handler: (any RequestHandler)? = nil) throws(HTTPFailure) -> Verdict {
-        try check(step, handler, mayWait: catchUps == 0)
+        if case nil = step, routeAllowedIn == authenticator.refresh() { return .allowed }
+        let verdict = try check(step, handler, mayWait: catchUps == 0)
+        if verdict == .allowed { routeAllowedIn = generation }
+        return verdict
     }
 
     private func check(_ step: RequestStep?, _ handler: (any RequestHandler)?, mayWait: Bool) throws(HTTPFailure)

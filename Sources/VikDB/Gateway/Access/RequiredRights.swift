@@ -73,7 +73,9 @@ extension Rights {
         readable.covers(range) ? nil : "read " + Self.text(of: range)
     }
 
-    private func missing(toWrite key: some RandomAccessCollection<UInt8>) -> String? {
+    private func missing(toWrite key: [UInt8]) -> String? { key.withUnsafeBytes { missing(toWrite: $0) } }
+
+    private func missing(toWrite key: UnsafeRawBufferPointer) -> String? {
         writable.contains(key) ? nil : "write " + Self.quoted(key)
     }
 

@@ -76,18 +76,8 @@ enum Base64 {
     private static func decode(
         _ text: Span<UInt8>, _ digits: Int, _ values: Span<UInt8>, into output: inout OutputSpan<UInt8>
     ) throws(Failure) {
-        var offset = 0
-        while offset + 4 <= digits {
-            let a = values[Int(text[offset])]
-            let b = values[Int(text[offset + 1])]
-            let c = values[Int(text[offset + 2])]
-            let d = values[Int(text[offset + 3])]
-            guard (a | b | c | d) & notADigit == 0 else { throw firstInvalidCharacter(text, from: offset, values) }
-            output.append(a << 2 | b >> 4)
-            output.append(b << 4 | c >> 2)
-            output.append(c << 6 | d)
-            offset += 4
-        }
+        let offset = decodeGroups(text.extracting(first: digits), values, into: &output)
+        guard offset + 4 > digits else { throw firstInvalidCharacter(text, from: offset, values) }
         guard offset < digits else { return }
         let a = values[Int(text[offset])]
         let b = values[Int(text[offset + 1])]
@@ -99,6 +89,31 @@ enum Base64 {
             output.append(b << 4 | c >> 2)
         } else {
             guard b & 0b1111 == 0 else { throw .trailingBits }
+        }
+    }
+
+    /// Decodes groups of four digits up to the first invalid one. The bounds are checked once, because checking each
+    /// access takes longer than the decoding.
+    ///
+    /// - Returns: the number of digits decoded.
+    private static func decodeGroups(
+        _ text: Span<UInt8>, _ values: Span<UInt8>, into output: inout OutputSpan<UInt8>
+    ) -> Int {
+        let groups = text.count / 4
+        precondition(values.count == 256 && output.freeCapacity >= groups * 3)
+        return output.withUnsafeMutableBufferPointer { target, count in
+            var (from, to) = (0, count)
+            for _ in 0..<groups {
+                let a = values[unchecked: Int(text[unchecked: from])]
+                let b = values[unchecked: Int(text[unchecked: from &+ 1])]
+                let c = values[unchecked: Int(text[unchecked: from &+ 2])]
+                let d = values[unchecked: Int(text[unchecked: from &+ 3])]
+                guard (a | b | c | d) & notADigit == 0 else { break }
+                (target[to], target[to &+ 1], target[to &+ 2]) = (a << 2 | b >> 4, b << 4 | c >> 2, c << 6 | d)
+                (from, to) = (from &+ 4, to &+ 3)
+            }
+            count = to
+            return from
         }
     }
 
@@ -134,17 +149,19 @@ enum Base64 {
     private static func encode(
         _ bytes: Span<UInt8>, _ digits: Span<UInt8>, isPadded: Bool, into buffer: inout ByteBuffer
     ) {
+        precondition(digits.count == 64)
         buffer.writeWithOutputRawSpan(minimumWritableBytes: encodedCount(bytes.count)) { output in
+            let (bytes, digits, left) = (bytes, digits, bytes.count % 3)
             var offset = 0
-            while offset + 3 <= bytes.count {
-                let group = UInt32(bytes[offset]) << 16 | UInt32(bytes[offset + 1]) << 8 | UInt32(bytes[offset + 2])
-                output.append(digits[Int(group >> 18)])
-                output.append(digits[Int(group >> 12 & 63)])
-                output.append(digits[Int(group >> 6 & 63)])
-                output.append(digits[Int(group & 63)])
-                offset += 3
+            for _ in 0..<bytes.count / 3 {
+                let group =
+                    Int(bytes[unchecked: offset]) << 16 | Int(bytes[unchecked: offset &+ 1]) << 8
+                    | Int(bytes[unchecked: offset &+ 2])
+                let first = UInt32(digits[unchecked: group >> 18]) | UInt32(digits[unchecked: group >> 12 & 63]) << 8
+                let second = UInt32(digits[unchecked: group >> 6 & 63]) | UInt32(digits[unchecked: group & 63]) << 8
+                output.append((first | second << 16).littleEndian, as: UInt32.self)
+                offset &+= 3
             }
-            let left = bytes.count - offset
             guard left > 0 else { return }
             let group = UInt32(bytes[offset]) << 16 | (left == 2 ? UInt32(bytes[offset + 1]) << 8 : 0)
             output.append(digits[Int(group >> 18)])

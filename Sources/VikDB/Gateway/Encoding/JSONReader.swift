@@ -68,6 +68,7 @@ struct JSONReader {
         offset += 1
         let start = offset
         var hasEscapes = false
+        offset = Self.skipPlainText(bytes, from: offset)
         while offset < bytes.count {
             switch bytes[offset] {
             case UInt8(ascii: "\""):
@@ -82,6 +83,21 @@ struct JSONReader {
         }
         offset = bytes.count
         throw unexpected("the end of a string", in: bytes)
+    }
+
+    /// Skips eight bytes at a time, for as long as none of them is a quote or a backslash.
+    private static func skipPlainText(_ bytes: Span<UInt8>, from start: Int) -> Int {
+        let ones: UInt64 = 0x0101_0101_0101_0101
+        var offset = start
+        while offset <= bytes.count - 8 {
+            let word = bytes.bytes.unsafeLoadUnaligned(fromByteOffset: offset, as: UInt64.self)
+            let (quotes, backslashes) = (word ^ (ones &* 0x22), word ^ (ones &* 0x5C))
+            // Subtracting one sets a byte's clear top bit only if that byte, or a lower one, is zero.
+            let zeros = (quotes &- ones) & ~quotes | (backslashes &- ones) & ~backslashes
+            guard zeros & (ones << 7) == 0 else { break }
+            offset += 8
+        }
+        return offset
     }
 
     /// Reads a whole number of any length, clamped to `largestNumber`.

@@ -193,8 +193,16 @@ struct ClientRequest {
     ///
     /// - Parameter isRepeat: whether the step is a write that the leader has rejected, perhaps after other attempts.
     private mutating func begin(_ step: RequestStep, isRepeat: Bool = false) throws(HTTPFailure) -> RequestStep {
-        if case .respond = step { return start(step) }
         guard let access = currentAccess() else { return start(step) }
+        return try begin(step, isRepeat: isRepeat, ifAllowedBy: access)
+    }
+
+    /// Not inlined, so that requests without tokens do not pay for its copies of the step.
+    @inline(never)
+    private mutating func begin(
+        _ step: RequestStep, isRepeat: Bool, ifAllowedBy access: RequestAccess
+    ) throws(HTTPFailure) -> RequestStep {
+        if case .respond = step { return start(step) }
         guard try access.check(step, of: handler) == .allowed else { return catchUp(body: nil, step) }
         switch step {
         case .write(let proposal, let then):

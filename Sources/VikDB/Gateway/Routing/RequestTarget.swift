@@ -9,7 +9,8 @@ package enum RequestTarget {
     package static func originForm(
         _ target: String
     ) throws(HTTPFailure) -> (target: String, authority: String?) {
-        guard target.utf8.allSatisfy({ (0x21...0x7E).contains($0) && $0 != UInt8(ascii: "#") }) else {
+        let bytes = target.utf8.span
+        for offset in bytes.indices where !(0x21...0x7E).contains(bytes[offset]) || bytes[offset] == UInt8(ascii: "#") {
             throw .malformed("the target has characters that must be percent-encoded")
         }
         if target.utf8.first == UInt8(ascii: "/") { return (target, nil) }

@@ -44,6 +44,9 @@ def end_at_signals():
 
 
 class Node:
+    # The host that peers dial, and the one that the node listens on for them.
+    dialled = listening = "127.0.0.1"
+
     def __init__(self, number, directory, program):
         self.program = program
         self.label = f"node{number}"
@@ -53,8 +56,10 @@ class Node:
         self.process = None
 
     def command(self, nodes):
-        members = ",".join(f"127.0.0.1:{node.replication}" for node in nodes)
+        members = ",".join(f"{node.dialled}:{node.replication}" for node in nodes)
         replicated = ["-replication-port", str(self.replication), "-node-id", self.label, "-cluster", members]
+        if self.dialled != self.listening:
+            replicated += ["-advertise-replication", f"{self.dialled}:{self.replication}"]
         return [self.program, "-addr", f"127.0.0.1:{self.api}", "-wal-path", f"{self.directory}/wal",
                 "-sstable-dir", f"{self.directory}/sst", *(replicated if len(nodes) > 1 else [])]
 

@@ -6,11 +6,12 @@ from cluster import Cluster, Node
 
 class EtcdNode(Node):
     def command(self, nodes):
-        client, peer = (f"http://127.0.0.1:{port}" for port in (self.api, self.replication))
-        members = ",".join(f"{node.label}=http://127.0.0.1:{node.replication}" for node in nodes)
+        client = f"http://127.0.0.1:{self.api}"
+        peer, dialled = (f"http://{host}:{self.replication}" for host in (self.listening, self.dialled))
+        members = ",".join(f"{node.label}=http://{node.dialled}:{node.replication}" for node in nodes)
         return [self.program, "--name", self.label, "--data-dir", self.directory, "--initial-cluster", members,
                 "--listen-client-urls", client, "--advertise-client-urls", client, "--listen-peer-urls", peer,
-                "--initial-advertise-peer-urls", peer, "--quota-backend-bytes", str(8 << 30), "--log-level", "error"]
+                "--initial-advertise-peer-urls", dialled, "--quota-backend-bytes", str(8 << 30), "--log-level", "error"]
 
     @property
     def is_leader(self):

@@ -211,8 +211,8 @@ package final class Engine: Sendable {
         }
     }
 
-    /// Seals the active memtable if it has a token entry, unless another is waiting to be flushed. A restarted node goes
-    /// by the tokens in its tables until it has replayed its log.
+    /// Seals the active memtable if it has a token entry, unless another is waiting to be flushed. A restarted node
+    /// goes by the tokens in its tables until it has replayed its log.
     func requestFlushOfTokens() {
         writer.withLock { writer in
             guard tokens.version > writer.sealedIndex, writer.failure == nil,

@@ -1,8 +1,8 @@
 import DequeModule
 import VikWire
 
-/// The read indexes that a leader confirms with rounds of heartbeats (dissertation §6.4). A round is shared by all reads
-/// that arrived before it.
+/// The read indexes that a leader confirms with rounds of heartbeats (dissertation §6.4). A round is shared by all
+/// reads that arrived before it.
 ///
 /// Rounds overlap, so that a read between distant nodes does not wait a round trip for the previous one. They do so at
 /// most once per tick: between close nodes the previous round ends sooner, and waiting for it saves messages.

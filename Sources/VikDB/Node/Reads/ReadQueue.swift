@@ -7,7 +7,7 @@ struct ReadQueue {
     private(set) var joins = PendingJoins()
     /// Reads that could be served, but whose clients want a later index than is applied. The lowest index comes last.
     private var early: [PendingReads.Pending] = []
-    /// A request's context is this plus its number. Random, so that no reply to an earlier process of this node matches.
+    /// Added to a request's number to give its context. Random, so that no reply to an earlier process matches.
     private let firstContext: UInt64
     /// The number of the newest request, and the tick at which it was sent.
     private var newest: UInt64 = 0

@@ -70,8 +70,8 @@ extension TransactionEvaluation {
 
     /// The keys that make room for a new one; nil if there is no room.
     ///
-    /// A token always has room for an equal share of the limit, so the cluster may hold about twice as many keys. Beyond
-    /// its share a token evicts its own keys first, and never other tokens' once it has half of the limit.
+    /// A token always has room for an equal share of the limit, so the cluster may hold about twice as many keys.
+    /// Beyond its share a token evicts its own keys first, and never other tokens' once it has half of the limit.
     private mutating func evictions(
         for key: IdempotencyKey, of owner: TokenID?, _ memory: IdempotencyMemory, _ share: IdempotencyShare
     ) throws(StorageError) -> OldestKeys? {

@@ -83,16 +83,21 @@ extension ProcessTests {
         }
 
         /// The only member dials nobody, so the foreign address is never contacted.
-        @Test func aNodeBehindNATListensOnItsReplicationPort() throws {
+        @Test func aNodeBehindNATListensOnItsReplicationPortIfPeersAreAuthenticated() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
-            let (port, address) = (Ports.take(), "192.0.2.1:9001")
+            let (port, address, secret) = (Ports.take(), "192.0.2.1:9001", directory.path + "/secret")
+            let flags = [
+                "-node-id", "a", "-cluster", address, "-advertise-replication", address, "-replication-port", "\(port)",
+            ]
+            let open = ["-addr", "127.0.0.1:\(Ports.take())", "-data-dir", directory.path + "/open"]
+            expectRefused(
+                try Finished(Program.vikdb, flags + open, within: 10), with: 1, naming: "-cluster-secret-file")
+            TextFile.write(try Finished(Program.vikdb, ["secret"]).output, to: secret)
+            chmod(secret, 0o600)
             let node = NodeProcess(
                 nodeName: "a", apiPort: Ports.take(), directory: directory.path,
-                flags: [
-                    "-node-id", "a", "-cluster", address, "-advertise-replication", address,
-                    "-replication-port", "\(port)",
-                ])
+                flags: flags + ["-cluster-secret-file", secret])
             defer { node.kill() }
             try node.start()
             try node.waitUntilReady()

@@ -83,8 +83,13 @@ def main() -> None:
         os.execvpe(command[0], command, {**os.environ, IN_NAMESPACE: "1"})
     start_reflector(options.round_trip / 2000)
     node, program = (EtcdNode, "etcd") if options.etcd else (Node, options.program)
-    cluster = Cluster(tempfile.gettempdir(), node=node, program=program)
-    figures = measure(cluster, options.etcd, options.round_trip, options.runs)
+    with tempfile.NamedTemporaryFile() as secret:
+        # To a node, FAR looks like an address behind NAT, for which it needs a secret.
+        if not options.etcd:
+            subprocess.run([program, "secret"], stdout=secret, check=True)
+        cluster = Cluster(tempfile.gettempdir(), [] if options.etcd else ["-cluster-secret-file", secret.name],
+                          node=node, program=program)
+        figures = measure(cluster, options.etcd, options.round_trip, options.runs)
     print("| | connections | round trips |\n|---|---|---|")
     for name, figure in figures.items():
         print(f"| {name} | {figure:.2f} |")

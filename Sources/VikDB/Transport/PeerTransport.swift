@@ -105,6 +105,14 @@ package final class PeerTransport {
             guard (error as? IOError)?.errnoCode == EADDRNOTAVAIL, let port = options.forwardedPort else {
                 return eventLoop.makeFailedFuture(error)
             }
+            // The address may also be missing because a private network is not up yet.
+            guard options.credentials != nil, options.plainPeers != .any else {
+                let reason = """
+                    it is not an address of this machine; behind NAT a node listens on all interfaces, which needs \
+                    -cluster-secret-file or -peer-cert-file
+                    """
+                return eventLoop.makeFailedFuture(ListenError(description: reason))
+            }
             logger.notice(
                 "the advertised address is not this machine's, so the node listens for peers on all interfaces",
                 metadata: ["address": "\(ownAddress.address)", "port": "\(port)"])

@@ -108,7 +108,7 @@ struct AllCommands: ParsableCommand {
             let message = misspelledFlag(in: arguments, of: name) ?? message(for: error)
             let origin = settings?.origin(of: message).map { "\($0): " } ?? ""
             // The parser quotes an invalid value, which may be a URL with a password.
-            let text = message.replacing(/:\/\/[^\s\/]*@/, with: "://…@")
+            let text = message.replacing(/:[^\s']*@/, with: ":…@")
             throw Misuse(sentence: "\(origin)\(text) (vikdb \(name) -help lists the flags)")
         }
     }

@@ -29,6 +29,8 @@ struct RaftFuzzWorld {
         let to: Int
         let store: StoreID
         let message: Message
+        /// On the clock of ``ReadEvidence``.
+        let sentAt: Int
         let due: Int
     }
 
@@ -54,12 +56,14 @@ struct RaftFuzzWorld {
     private var cutsUntil = 0
     private(set) var counts = RaftFuzzCounts()
     private(set) var invariants: RaftInvariants
+    private var evidence: ReadEvidence
 
     init(seed: UInt64) {
         random = SplitMix64(seed: seed)
         plan = RaftFuzzPlan(using: &random)
         bootstrap = Names.configuration(plan.members, clusterID: random.next())
         invariants = RaftInvariants(bootstrap: bootstrap)
+        evidence = ReadEvidence(members: plan.members)
         for number in 1...plan.members {
             let node = SimulatedNode(
                 id: Names.member(number), disk: SimulatedDisk(store: Names.store(number)), options: Self.options,
@@ -158,6 +162,7 @@ struct RaftFuzzWorld {
         let context = members[index].nextContext
         members[index].nextContext += 1
         members[index].reads.append((context, LogIndex(invariants.committed.count)))
+        evidence.beginRead(at: index, context: context)
         try input(index) { $0.requestReadIndex(context) }
     }
 
@@ -189,6 +194,9 @@ struct RaftFuzzWorld {
         let store = members[index].node.disk.store
         try invariants.checkVote(outgoing, of: store)
         if case .appendReply(let reply) = outgoing.message, case .rejected = reply.outcome { count(.appendRejected) }
+        if case .readIndexReply(let reply) = outgoing.message {
+            try evidence.checkConfirmation(of: reply.context, at: to, in: reply.term)
+        }
         let copies = chance(plan.duplication) ? 2 : 1
         if copies == 2 { count(.messageDuplicated) }
         for _ in 0..<copies {
@@ -197,7 +205,8 @@ struct RaftFuzzWorld {
             } else {
                 let due = now + Int.random(in: 1...plan.maxDelay, using: &random)
                 flights.append(
-                    Flight(from: index, to: to, store: store, message: outgoing.message, due: due))
+                    Flight(from: index, to: to, store: store, message: outgoing.message, sentAt: evidence.now, due: due)
+                )
             }
         }
     }
@@ -212,6 +221,9 @@ struct RaftFuzzWorld {
         for flight in due.shuffled(using: &random) where isRunning(flight.to) {
             if flight.message.term < members[flight.to].node.core.term { count(.staleTermDelivered) }
             if chance(plan.forgeries) { try forge(flight) }
+            evidence.note(
+                flight.message, from: flight.from, store: flight.store, sentAt: flight.sentAt,
+                to: members[flight.to].node.core)
             let takingReady = chance(0.7)
             try run(flight.to) { node in
                 node.step(
@@ -356,7 +368,9 @@ struct RaftFuzzWorld {
         }
         members[index].reads.removeAll { $0.context <= confirmed.context }
         count(.readConfirmed)
-        if !members[index].node.core.isLeader { count(.readConfirmedByFollower) }
+        let core = members[index].node.core
+        guard core.isLeader else { return count(.readConfirmedByFollower) }
+        try evidence.checkConfirmation(of: confirmed.context, at: index, in: core.term)
     }
 
     private func fail(_ text: String) throws(RaftInvariants.Violation) -> Never {

@@ -28,8 +28,11 @@ end)) end
 """
 
 
-def batch(numbers: range, values: list[bytes], is_etcd: bool) -> bytes:
-    text = base64.b64encode("".join([KEY_FORMAT % (number * STEP % PRIME) for number in numbers]).encode())
+def encoded_keys(numbers: range) -> bytes:
+    return base64.b64encode("".join([KEY_FORMAT % (number * STEP % PRIME) for number in numbers]).encode())
+
+
+def batch(text: bytes, values: list[bytes], is_etcd: bool) -> bytes:
     keys = [text[start:start + ENCODED_KEY_BYTES] for start in range(0, len(text), ENCODED_KEY_BYTES)]
     first = random.randrange(len(values) - len(keys))
     chosen = values[first:first + len(keys)]
@@ -43,12 +46,13 @@ def fill(node: Node, keys: int, is_etcd: bool = False) -> float:
     """Writes `keys` keys whose values are 256 hexadecimal digits, which compress to about half. Returns keys per
     second."""
     values = [base64.b64encode(os.urandom(128).hex().encode()) for _ in range(100_000)]
-    starts = iter(range(0, keys, BATCH))
+    # Prepared beforehand, because this script shares its cores with the nodes.
+    batches = iter([encoded_keys(range(start, min(start + BATCH, keys))) for start in range(0, keys, BATCH)])
 
     def send() -> None:
         connection = http.client.HTTPConnection("127.0.0.1", node.api, timeout=60)
-        for start in starts:
-            body = batch(range(start, min(start + BATCH, keys)), values, is_etcd)
+        for encoded in batches:
+            body = batch(encoded, values, is_etcd)
             while True:
                 connection.request(
                     "POST", "/v3/kv/txn" if is_etcd else "/kv/batch", body, {"Content-Type": "application/json"})

@@ -26,9 +26,10 @@ extension Engine {
             let operations = min(Int(announced), WireLimits.maxOperationsPerCommand)
             makeRoom(payloadBytes: payload.readableBytes, operations: operations, &writer)
             let memtable = writer.memtable
+            defer { memtable.linkStaged() }
             do throws(WireError) {
                 let count = try Command.forEachOperation(in: payload) { ordinal, key, value in
-                    memtable.insert(.user, key, value, index: entry.index, ordinal: ordinal)
+                    memtable.stage(.user, key, value, index: entry.index, ordinal: ordinal)
                 }
                 writer.appliedBytes += UInt64(Command.dataBytes(in: payload, operations: count))
                 writer.clientWrites += UInt64(count)

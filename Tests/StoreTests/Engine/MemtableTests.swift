@@ -53,6 +53,40 @@ struct MemtableTests {
         }
     }
 
+    /// Few distinct keys, so that staged versions often belong between the same two neighbours.
+    @Test func stagingGivesTheSameListAsInsertingOneByOne() throws {
+        for seed in Seeds.list(5) {
+            var random = SplitMix64(seed: seed)
+            let (staged, inserted) = (Memtable(capacity: 1 << 20), Memtable(capacity: 1 << 20))
+            for index in 1...100 as ClosedRange<LogIndex> {
+                let isAscending = Bool.random(using: &random)
+                for ordinal in 0..<UInt32.random(in: 1...60, using: &random) {
+                    let key =
+                        isAscending
+                        ? [UInt8(index), UInt8(ordinal)] : [UInt8.random(in: 0...UInt8(index), using: &random)]
+                    let isDelete = Int.random(in: 0..<4, using: &random) == 0
+                    key.withUnsafeBytes { staged.stage(.user, $0, isDelete ? nil : $0, index: index, ordinal: ordinal) }
+                    insert(inserted, key, isDelete ? nil : key, index: index, ordinal: ordinal)
+                }
+                staged.linkStaged()
+                try #require(staged.tombstones == inserted.tombstones, "seed \(seed)")
+            }
+            let (walked, sought, expected) = (MemtableCursor(staged), MemtableCursor(staged), MemtableCursor(inserted))
+            let first = SearchKey.first()
+            for cursor in [walked, expected] { try cursor.seek(first.bytes) }
+            while expected.isValid {
+                // A search also uses the upper levels.
+                try sought.seek(expected.key)
+                for cursor in [walked, sought] {
+                    try #require(cursor.isValid && cursor.key.elementsEqual(expected.key), "seed \(seed)")
+                    try #require(cursor.value.elementsEqual(expected.value), "seed \(seed)")
+                }
+                for cursor in [walked, expected] { try cursor.next() }
+            }
+            #expect(!walked.isValid)
+        }
+    }
+
     /// A flush writes one version of a key.
     @Test func tombstonesCountOnceForEachKey() {
         let memtable = Memtable(capacity: 1 << 16)

@@ -14,19 +14,27 @@ import VikWire
 /// A node at offset o, a multiple of four:
 ///
 ///     o - 4 * (level + 1)   offset of the next node on that level, 0 = none
-///     o                     key length (4), value length (4), internal key, value
+///     o                     key length (4), value length (4), value offset (4), internal key
 ///
-/// `@unchecked Sendable`: only the writer uses `used`, `random`, `before`, `after` and `last`; everything else is
-/// immutable or atomic.
+/// Nodes fill the arena from its start and values from its end, so that a search touches fewer pages and cache lines.
+///
+/// `@unchecked Sendable`: only the writer uses `nodesEnd`, `valuesStart`, `random`, `group`, `isAscending` and `last`;
+/// everything else is immutable or atomic.
 package final class Memtable: @unchecked Sendable {
+    /// The neighbours of a new node on one level.
+    struct Place {
+        var before: UInt32
+        var after: UInt32
+    }
+
     /// The maximum number of levels in a node.
-    private static let maxHeight = 12
-    private static let headerBytes = 8
+    static let maxHeight = 12
+    private static let headerBytes = 12
     /// The maximum number of bytes that an operation needs beyond its key and value: header, next offsets, space,
     /// trailer, alignment.
     private static let worstOverhead = headerBytes + 4 * maxHeight + 1 + InternalKey.trailerBytes + 4
     /// Offset of the head, a node without a key.
-    private static let head = 4 * maxHeight + 4
+    static let head = 4 * maxHeight + 4
     /// Where the first node's next offsets begin.
     private static let firstFree = head + headerBytes
     /// The largest size that 32-bit offsets can address.
@@ -35,13 +43,17 @@ package final class Memtable: @unchecked Sendable {
     private let base: UnsafeMutableRawPointer
     /// Size of the arena in bytes.
     package let capacity: Int
-    private var used: Int
+    /// The free space is between these offsets.
+    private var nodesEnd: Int
+    private var valuesStart: Int
+    private static let prefetchedBytes = 512
     private static let hugePageBytes = 2 << 20
     /// The state of ``randomHeight()``; any nonzero seed works.
     private var random: UInt64 = 0x9e37_79b9_7f4a_7c15
-    /// The neighbours of a new node on each level.
-    private let before = UnsafeMutablePointer<UInt32>.allocate(capacity: Memtable.maxHeight)
-    private let after = UnsafeMutablePointer<UInt32>.allocate(capacity: Memtable.maxHeight)
+    /// The nodes that are written but not linked.
+    private var group = GroupSearch()
+    /// Whether the newest node was linked at the end, in which case the next one probably belongs there too.
+    private var isAscending = true
     /// The last node on each level.
     private let last = UnsafeMutablePointer<UInt32>.allocate(capacity: Memtable.maxHeight)
     private let publishedBytes = Atomic<Int>(0)
@@ -55,15 +67,15 @@ package final class Memtable: @unchecked Sendable {
         base = UnsafeMutableRawPointer.allocate(
             byteCount: capacity, alignment: capacity < Self.hugePageBytes ? Int(getpagesize()) : Self.hugePageBytes)
         madvise(base, capacity, MADV_HUGEPAGE)
-        used = Self.firstFree
+        (nodesEnd, valuesStart) = (Self.firstFree, capacity - 1)
         memset(base, 0, Self.firstFree)
+        // ``hasMemory(for:)`` relies on both ends being in use.
+        base.storeBytes(of: 0, toByteOffset: capacity - 1, as: UInt8.self)
         last.initialize(repeating: UInt32(Self.head), count: Self.maxHeight)
     }
 
     deinit {
         base.deallocate()
-        before.deallocate()
-        after.deallocate()
         last.deallocate()
     }
 
@@ -84,12 +96,13 @@ package final class Memtable: @unchecked Sendable {
     }
 
     package func hasRoom(for room: Int) -> Bool {
-        capacity - used > room
+        valuesStart - nodesEnd >= room
     }
 
     /// Whether the next `room` bytes are in a page that is already in use. Faulting in a new page can be slow.
     func hasMemory(for room: Int) -> Bool {
-        hasRoom(for: room) && used / Self.hugePageBytes == (used + room) / Self.hugePageBytes
+        hasRoom(for: room) && nodesEnd / Self.hugePageBytes == (nodesEnd + room) / Self.hugePageBytes
+            && valuesStart / Self.hugePageBytes == (valuesStart - room) / Self.hugePageBytes
     }
 
     // MARK: Writing
@@ -105,29 +118,77 @@ package final class Memtable: @unchecked Sendable {
         _ space: KeySpace, _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer?, index: LogIndex,
         ordinal: UInt32, hasHead: Bool = false
     ) {
+        stage(space, key, value, index: index, ordinal: ordinal, hasHead: hasHead)
+        linkStaged()
+    }
+
+    /// Like ``insert(_:_:_:index:ordinal:hasHead:)``, but readers may not see the version before ``linkStaged()``. That
+    /// is faster for several keys.
+    package func stage(
+        _ space: KeySpace, _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer?, index: LogIndex,
+        ordinal: UInt32, hasHead: Bool = false
+    ) {
         let height = randomHeight()
-        let node = used + 4 * height
+        let node = nodesEnd + 4 * height
         let keyLength = 1 + key.count + InternalKey.trailerBytes
         let valueLength = value?.count ?? 0
-        let end = node + Self.headerBytes + keyLength + valueLength
-        precondition(end <= capacity, "the writer asked for room first")
+        let (end, valueOffset) = ((node + Self.headerBytes + keyLength + 3) & ~3, valuesStart - valueLength)
+        precondition(end <= valueOffset, "the writer asked for room first")
         let target = base + node
         target.storeBytes(of: UInt32(keyLength), as: UInt32.self)
         target.storeBytes(of: UInt32(valueLength), toByteOffset: 4, as: UInt32.self)
+        target.storeBytes(of: UInt32(valueOffset), toByteOffset: 8, as: UInt32.self)
         InternalKey.write(
             to: target + Self.headerBytes, space: space, key: key, index: index, ordinal: ordinal,
             kind: value == nil ? .delete : hasHead ? .putWithHead : .put)
-        if let value, let source = value.baseAddress {
-            memcpy(target + Self.headerBytes + keyLength, source, valueLength)
+        if let source = value?.baseAddress { memcpy(base + valueOffset, source, valueLength) }
+        (nodesEnd, valuesStart) = (end, valueOffset)
+        publishedBytes.store(end + capacity - 1 - valueOffset, ordering: .relaxed)
+        if group.count == 0, isAscending || space == .effects, belongsAtEnd(UInt32(node)) {
+            for level in 0..<height { link(UInt32(node), level, Place(before: last[level], after: 0)) }
+            return countTombstones(adding: UInt32(node))
         }
-        findNeighbours(of: UInt32(node), mayBeLast: space == .effects)
-        link(UInt32(node), height: height)
-        used = (end + 3) & ~3
-        publishedBytes.store(used, ordering: .relaxed)
+        group.add(UInt32(node), height: height)
+        if group.count == GroupSearch.capacity { linkStaged() }
+    }
+
+    /// Makes all staged versions visible.
+    package func linkStaged() {
+        guard group.count > 0 else { return }
+        group.finish(in: self) { node, height, places in
+            for level in 0..<height { link(node, level, narrowing(places[level], to: node, level)) }
+            isAscending = last[0] == node
+            countTombstones(adding: node)
+        }
+    }
+
+    private func belongsAtEnd(_ node: UInt32) -> Bool {
+        last[0] == UInt32(Self.head) || InternalKey.compare(key(of: last[0]), key(of: node)) < 0
+    }
+
+    /// Accounts for the nodes that were linked into `place` since it was found.
+    @inline(__always)
+    private func narrowing(_ place: Place, to node: UInt32, _ level: Int) -> Place {
+        var narrowed = Place(before: place.before, after: next(place.before, level))
+        while narrowed.after != place.after, InternalKey.compare(key(of: narrowed.after), key(of: node)) < 0 {
+            narrowed = Place(before: narrowed.after, after: next(narrowed.after, level))
+        }
+        return narrowed
+    }
+
+    /// A node must be linked from the lowest level up, because readers descend.
+    @inline(__always)
+    private func link(_ node: UInt32, _ level: Int, _ place: Place) {
+        if place.after == 0 { last[level] = node }
+        nextPointer(node, level).initialize(to: UnsafeAtomic<UInt32>.Storage(place.after))
+        UnsafeAtomic<UInt32>(at: nextPointer(place.before, level)).store(node, ordering: .releasing)
+    }
+
+    private func countTombstones(adding node: UInt32) {
         // Load and store need not be one atomic step, since there is one writer.
-        let count = deletes.load(ordering: .relaxed)
-        guard value == nil || count > 0 else { return }
-        let change = (value == nil ? 1 : 0) - (hasDeleteBefore(UInt32(node)) ? 1 : 0)
+        let (count, isDelete) = (deletes.load(ordering: .relaxed), InternalKey.isDelete(key(of: node)))
+        guard isDelete || count > 0 else { return }
+        let change = (isDelete ? 1 : 0) - (hasDeleteBefore(node) ? 1 : 0)
         if change != 0 { deletes.store(count + change, ordering: .relaxed) }
     }
 
@@ -138,41 +199,11 @@ package final class Memtable: @unchecked Sendable {
         return InternalKey.compareStems(InternalKey.stem(key(of: older)), InternalKey.stem(key(of: node))) == 0
     }
 
-    /// Finds where a new node belongs on each level.
-    ///
-    /// - Parameter mayBeLast: whether it is worth looking at the end first.
-    private func findNeighbours(of node: UInt32, mayBeLast: Bool) {
-        let key = self.key(of: node)
-        if mayBeLast, last[0] == UInt32(Self.head) || InternalKey.compare(self.key(of: last[0]), key) < 0 {
-            before.update(from: last, count: Self.maxHeight)
-            after.update(repeating: 0, count: Self.maxHeight)
-            return
-        }
-        var position = UInt32(Self.head)
-        var known: UInt32 = 0
-        var level = Self.maxHeight
-        while level > 0 {
-            level -= 1
-            var following = next(position, level)
-            if level > 0 { vik_prefetch(base + Int(next(position, level - 1))) }
-            // The node that ended the search on the level above need not be compared again.
-            while following != 0, following != known, InternalKey.compare(self.key(of: following), key) < 0 {
-                position = following
-                following = next(position, level)
-                if level > 0 { vik_prefetch(base + Int(next(position, level - 1))) }
-            }
-            known = following
-            before[level] = position
-            after[level] = following
-        }
-    }
-
-    private func link(_ node: UInt32, height: Int) {
-        for level in 0..<height {
-            if after[level] == 0 { last[level] = node }
-            nextPointer(node, level).initialize(to: UnsafeAtomic<UInt32>.Storage(after[level]))
-            UnsafeAtomic<UInt32>(at: nextPointer(before[level], level)).store(node, ordering: .releasing)
-        }
+    /// Prefetches a node's next offset on a level and the start of its key, which may be in two cache lines.
+    @inline(__always)
+    func prefetch(_ node: UInt32, _ level: Int) {
+        vik_prefetch(nextPointer(node, level))
+        vik_prefetch(base + Int(node) + Self.headerBytes + 16)
     }
 
     /// 1 with probability 3/4, 2 with 3/16 and so on. The random numbers come from `xor64` (Marsaglia, "Xorshift RNGs",
@@ -231,6 +262,18 @@ package final class Memtable: @unchecked Sendable {
         return (position, known)
     }
 
+    /// Prefetches for a scan: the start of the next value, and the node after that.
+    @inline(__always)
+    func prefetch(after node: UInt32) {
+        let following = next(node, 0)
+        guard following != 0 else { return }
+        let value = value(of: following)
+        for offset in stride(from: 0, to: min(value.count, Self.prefetchedBytes), by: 64) {
+            vik_prefetch(value.baseAddress! + offset)
+        }
+        if case let later = next(following, 0), later != 0 { prefetch(later, 0) }
+    }
+
     /// Offset of the last node; 0 if there is none.
     func lastNode() -> UInt32 {
         var position = UInt32(Self.head)
@@ -261,47 +304,9 @@ package final class Memtable: @unchecked Sendable {
     @inline(__always)
     func value(of node: UInt32) -> UnsafeRawBufferPointer {
         let start = base + Int(node)
-        let keyLength = Int(start.load(as: UInt32.self))
         return UnsafeRawBufferPointer(
-            start: start + Self.headerBytes + keyLength, count: Int(start.load(fromByteOffset: 4, as: UInt32.self)))
-    }
-}
-
-/// Walks a memtable, even while it is being written: it may or may not see versions that are added in the meantime.
-package final class MemtableCursor: Cursor {
-    private let memtable: Memtable
-    @exclusivity(unchecked) private var node: UInt32 = 0
-
-    package init(_ memtable: Memtable) {
-        self.memtable = memtable
-    }
-
-    package override func seek(_ target: UnsafeRawBufferPointer) throws(StorageError) {
-        move(to: memtable.firstNode(notBefore: target))
-    }
-
-    package override func next() throws(StorageError) {
-        move(to: memtable.next(node, 0))
-    }
-
-    package override func seek(before target: UnsafeRawBufferPointer) throws(StorageError) {
-        move(to: memtable.lastNode(before: target))
-    }
-
-    package override func seekToLast() throws(StorageError) {
-        move(to: memtable.lastNode())
-    }
-
-    package override func previous() throws(StorageError) {
-        move(to: memtable.lastNode(before: key))
-    }
-
-    private func move(to node: UInt32) {
-        self.node = node
-        isValid = node != 0
-        guard isValid else { return }
-        key = memtable.key(of: node)
-        value = memtable.value(of: node)
+            start: base + Int(start.load(fromByteOffset: 8, as: UInt32.self)),
+            count: Int(start.load(fromByteOffset: 4, as: UInt32.self)))
     }
 }
 

@@ -5,8 +5,10 @@ import VikWire
 /// Writes one table from sorted keys, with one version of each. Owns the new file until it is finished. Used by one
 /// job.
 ///
-/// Needs memory for one block, the output buffer, the index and eight bytes per key for the filter, and zlib's state if
+/// Needs memory for one block, the output buffer, the index and eight bytes per key for the filter, and a compressor if
 /// blocks are compressed. Only data blocks are compressed: the index is read once, when the table is opened.
+///
+/// Exclusivity checks are off for the state that each key changes, as for a ``Cursor``: no call re-enters a writer.
 final class TableWriter {
     /// The number of entries between restarts in a data block, as in LevelDB.
     private static let restartInterval = 16
@@ -17,19 +19,19 @@ final class TableWriter {
     private let number: UInt64
     private let blockBytes: Int
     private var compressor: BlockCompressor?
-    private var data = BlockBuilder(restartInterval: TableWriter.restartInterval)
-    private var index = BlockBuilder(restartInterval: 1)
+    @exclusivity(unchecked) private var data = BlockBuilder(restartInterval: TableWriter.restartInterval)
+    @exclusivity(unchecked) private var index = BlockBuilder(restartInterval: 1)
     /// The last data block. Its entry in the index waits for the next key: see
     /// ``InternalKey/separator(after:before:)``.
-    private var unindexed: BlockHandle?
+    @exclusivity(unchecked) private var unindexed: BlockHandle?
     /// Hashes of all stems, for the filter.
-    private var hashes: [UInt64] = []
-    private var properties = TableProperties()
-    private var version = TableFooter.plainVersion
+    @exclusivity(unchecked) private var hashes: [UInt64] = []
+    @exclusivity(unchecked) private var properties = TableProperties()
+    @exclusivity(unchecked) private var version = TableFooter.plainVersion
     private var smallest: [UInt8] = []
-    private var output = ByteBuffer()
+    @exclusivity(unchecked) private var output = ByteBuffer()
     /// Offset in the file at which `output` begins.
-    private var outputOffset: UInt64 = 0
+    @exclusivity(unchecked) private var outputOffset: UInt64 = 0
 
     init(file: any File, number: UInt64, options: EngineOptions) {
         self.file = file

@@ -1,0 +1,39 @@
+/// Walks a memtable, even while it is being written: it may or may not see versions that are added in the meantime.
+package final class MemtableCursor: Cursor {
+    private let memtable: Memtable
+    @exclusivity(unchecked) private var node: UInt32 = 0
+
+    package init(_ memtable: Memtable) {
+        self.memtable = memtable
+    }
+
+    package override func seek(_ target: UnsafeRawBufferPointer) throws(StorageError) {
+        move(to: memtable.firstNode(notBefore: target))
+    }
+
+    package override func next() throws(StorageError) {
+        move(to: memtable.next(node, 0))
+    }
+
+    package override func seek(before target: UnsafeRawBufferPointer) throws(StorageError) {
+        move(to: memtable.lastNode(before: target))
+    }
+
+    package override func seekToLast() throws(StorageError) {
+        move(to: memtable.lastNode())
+    }
+
+    package override func previous() throws(StorageError) {
+        move(to: memtable.lastNode(before: key))
+    }
+
+    private func move(to node: UInt32) {
+        self.node = node
+        isValid = node != 0
+        guard isValid else { return }
+        key = memtable.key(of: node)
+        value = memtable.value(of: node)
+        // Neighbours in the list are far apart in memory.
+        memtable.prefetch(after: node)
+    }
+}

@@ -89,7 +89,8 @@ let package = Package(
             name: "VikSoak", dependencies: ["VikTestSupport", arguments], path: "Tests/VikSoak", swiftSettings: strict),
         .executableTarget(name: "VikLint", path: "Tests/VikLint", swiftSettings: strict),
         .testTarget(
-            name: "VikWireTests", dependencies: ["VikDB", "VikWire", "VikTestSupport", nioCore], swiftSettings: tests),
+            name: "VikWireTests", dependencies: ["CVikZlib", "VikDB", "VikWire", "VikTestSupport", nioCore],
+            swiftSettings: tests),
         .testTarget(
             name: "RaftTests", dependencies: ["VikDB", "VikWire", "VikTestSupport", nioCore], exclude: ["Scripts"],
             swiftSettings: tests),

@@ -1,27 +1,23 @@
-import CVikZlib
+import CVikDeflate
 import NIOCore
 
 /// Compresses chunks of a snapshot or blocks of a table, each on its own, in the zlib format (RFC 1950) at the fastest
-/// level.
+/// level. libdeflate writes and reads that format about twice as fast as zlib.
 ///
-/// Keeps zlib's state, because setting it up costs more than reusing it. Use it from one thread at a time.
+/// Use it from one thread at a time.
 package struct ChunkCompressor: ~Copyable {
     private static let level: Int32 = 1
     /// Compression must save at least one part in this many to be worth the cost of decompression.
     private static let minSaving = 16
-    /// On the heap, because zlib's state points back to it.
-    private let stream: UnsafeMutablePointer<z_stream>
+    private let state: OpaquePointer
 
     package init() {
-        stream = .allocate(capacity: 1)
-        stream.initialize(to: z_stream())
-        let code = deflateInit_(stream, Self.level, ZLIB_VERSION, Int32(MemoryLayout<z_stream>.size))
-        precondition(code == Z_OK, "zlib failed to initialize: version mismatch or out of memory")
+        guard let state = libdeflate_alloc_compressor(Self.level) else { preconditionFailure("out of memory") }
+        self.state = state
     }
 
     deinit {
-        deflateEnd(stream)
-        stream.deallocate()
+        libdeflate_free_compressor(state)
     }
 
     /// Returns the compressed form of `raw`, or nil if that does not save a sixteenth of its size.
@@ -35,34 +31,29 @@ package struct ChunkCompressor: ~Copyable {
     /// Appends the compressed form of `raw` to `output`; returns false, and appends nothing, if it exceeds `limit`
     /// bytes.
     package mutating func compress(_ raw: ByteBuffer, into output: inout ByteBuffer, limit: Int) -> Bool {
-        deflateReset(stream)
-        var isWhole = false
-        output.writeWithUnsafeMutableBytes(minimumWritableBytes: limit) { space in
-            let space = UnsafeMutableRawBufferPointer(rebasing: space[..<limit])
-            isWhole = raw.withUnsafeReadableBytes { run(stream, on: $0, into: space, deflate) } == Z_STREAM_END
-            return isWhole ? limit - Int(stream.pointee.avail_out) : 0
+        let count = output.writeWithUnsafeMutableBytes(minimumWritableBytes: limit) { space in
+            raw.withUnsafeReadableBytes {
+                libdeflate_zlib_compress(state, $0.baseAddress, $0.count, space.baseAddress, limit)
+            }
         }
-        return isWhole
+        return count > 0
     }
 }
 
-/// Decompresses the output of a ``ChunkCompressor``. Keeps zlib's state for reuse. Use it from one thread at a time.
+/// Decompresses the output of a ``ChunkCompressor``. Use it from one thread at a time.
 package struct ChunkDecompressor: ~Copyable {
     /// The maximum compression ratio of a deflate stream: 258 bytes for every 2 bits (RFC 1951).
     private static let maxRatio = 1_032
 
-    private let stream: UnsafeMutablePointer<z_stream>
+    private let state: OpaquePointer
 
     package init() {
-        stream = .allocate(capacity: 1)
-        stream.initialize(to: z_stream())
-        let code = inflateInit_(stream, ZLIB_VERSION, Int32(MemoryLayout<z_stream>.size))
-        precondition(code == Z_OK, "zlib failed to initialize: version mismatch or out of memory")
+        guard let state = libdeflate_alloc_decompressor() else { preconditionFailure("out of memory") }
+        self.state = state
     }
 
     deinit {
-        inflateEnd(stream)
-        stream.deallocate()
+        libdeflate_free_decompressor(state)
     }
 
     /// Decompresses `chunk`, which must be a single stream of exactly `rawBytes` bytes. The caller has checked
@@ -92,23 +83,11 @@ package struct ChunkDecompressor: ~Copyable {
 
     /// Decompresses `chunk` into `raw`; returns false if it is damaged or not a single stream of exactly that size.
     package mutating func decompress(_ chunk: UnsafeRawBufferPointer, into raw: UnsafeMutableRawBufferPointer) -> Bool {
-        inflateReset(stream)
-        return run(stream, on: chunk, into: raw, inflate) == Z_STREAM_END
-            && stream.pointee.avail_out == 0 && stream.pointee.avail_in == 0
+        var (consumed, produced) = (0, 0)
+        let result = libdeflate_zlib_decompress_ex(
+            state, chunk.baseAddress, chunk.count, raw.baseAddress, raw.count, &consumed, &produced)
+        return result == LIBDEFLATE_SUCCESS && consumed == chunk.count && produced == raw.count
     }
-}
-
-/// Runs `step` once over all of `input`, into `output`. `stream` then says how much of both was used.
-private func run(
-    _ stream: UnsafeMutablePointer<z_stream>, on input: UnsafeRawBufferPointer,
-    into output: UnsafeMutableRawBufferPointer, _ step: (z_streamp, Int32) -> Int32
-) -> Int32 {
-    // zlib only reads from it; the type predates its use of const.
-    stream.pointee.next_in = UnsafeMutablePointer(mutating: input.bindMemory(to: Bytef.self).baseAddress)
-    stream.pointee.avail_in = uInt(input.count)
-    stream.pointee.next_out = output.bindMemory(to: Bytef.self).baseAddress
-    stream.pointee.avail_out = uInt(output.count)
-    return step(stream, Z_FINISH)
 }
 
 /// Unpacks the chunks of one snapshot, in order, and verifies them against their checksums and the sender's totals.

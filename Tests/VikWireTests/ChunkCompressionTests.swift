@@ -1,3 +1,4 @@
+import CVikZlib
 import NIOCore
 import Testing
 import VikDB
@@ -20,6 +21,22 @@ import VikWire
             #expect(try codec.decompress(chunk, rawBytes: count) == raw)
         }
         #expect(smaller > 40)
+    }
+
+    /// Earlier releases use zlib itself.
+    @Test func chunksAreInterchangeableWithThoseOfZlib() throws {
+        var random = Seeds.announced()
+        let codec = Codec()
+        let raw = (0..<300_000).map { _ in UInt8.random(in: 0...15, using: &random) }
+        let chunk = Array(try #require(codec.compress(ByteBuffer(bytes: raw))).readableBytesView)
+        var (output, count) = ([UInt8](repeating: 0, count: raw.count), UInt(raw.count))
+        let inflated = uncompress(&output, &count, chunk, UInt(chunk.count))
+        #expect(inflated == Z_OK && count == raw.count && output == raw)
+
+        let deflated = compress2(&output, &count, raw, UInt(raw.count), 1)
+        try #require(deflated == Z_OK)
+        let decompressed = try codec.decompress(ByteBuffer(bytes: output.prefix(Int(count))), rawBytes: raw.count)
+        #expect(decompressed == ByteBuffer(bytes: raw))
     }
 
     @Test func whatDoesNotShrinkIsNotCompressed() {

@@ -166,7 +166,7 @@ extension Block {
         }
         let raw = UnsafeMutableRawBufferPointer.allocate(byteCount: rawBytes, alignment: 8)
         let block = Block(adopting: raw.baseAddress!, count: rawBytes, path: path, offset: offset)
-        // zlib's state for decompression is small, so setting it up for each block costs little.
+        // The state for decompression is small, so setting it up for each block costs little.
         var zlib = ChunkDecompressor()
         guard zlib.decompress(stream, into: raw) else {
             throw damaged("a compressed block does not inflate to \(rawBytes) bytes")

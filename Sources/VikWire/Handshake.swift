@@ -115,7 +115,6 @@ package struct LocalHello: Equatable, Sendable {
 
 /// The first frame in each direction of a replication connection (invariant 11): the dialler sends its Hello, the
 /// acceptor replies with its own. Anything else closes the connection before a byte of it is trusted.
-@dynamicMemberLookup
 package struct Hello: Equatable, Sendable {
     /// The oldest and newest supported protocol versions. The connection uses the lower of the two newest versions. A
     /// member never offers a version below its cluster's ``Level``, and may withhold newer ones to keep the level from
@@ -145,7 +144,7 @@ package struct Hello: Equatable, Sendable {
     /// The newest version that this build speaks.
     package static let currentVersion = Level.newest.rawValue
 
-    /// The sender of a Hello. Its fields are also accessible directly on the Hello.
+    /// The sender of a Hello. Its fields can also be read directly on the Hello.
     package struct Sender: Equatable, Sendable {
         package var member: MemberID
         package var store: StoreID
@@ -164,10 +163,12 @@ package struct Hello: Equatable, Sendable {
         }
     }
 
-    package subscript<Value>(dynamicMember field: WritableKeyPath<Sender, Value>) -> Value {
-        get { sender[keyPath: field] }
-        set { sender[keyPath: field] = newValue }
-    }
+    // Not a dynamic member lookup: its key paths are evaluated at run time, and every message asks for its sender.
+    package var member: MemberID { sender.member }
+    package var store: StoreID { sender.store }
+    package var nodeName: String { sender.nodeName }
+    package var address: String { sender.address }
+    package var apiAddress: String { sender.apiAddress }
 
     package init(
         minVersion: UInt16 = Hello.oldestVersion, maxVersion: UInt16 = Hello.currentVersion, features: UInt64 = 0,

@@ -57,9 +57,9 @@ import VikWire
         #expect(Self.hello(21, UInt8(3)) == .unknown(field: "store state", value: 3))
         #expect(Self.hello(22, UInt8(2)) == .unknown(field: "hello flags", value: 2))
         #expect(Self.hello(23, UInt8(1)) == .unknown(field: "hello reserved field", value: 1))
-        #expect(Self.hello { $0.member = .none } != nil)
+        #expect(Self.hello { $0.sender.member = .none } != nil)
         #expect(Self.hello { $0.peer = .none } != nil)
-        #expect(Self.hello { $0.store = .zero } != nil)
+        #expect(Self.hello { $0.sender.store = .zero } != nil)
     }
 
     /// Some fields may only be in a reply, and only for a dialler that understands them.
@@ -100,14 +100,15 @@ import VikWire
     }
 
     @Test func stringsAreChecked() {
-        #expect(Self.hello { $0.nodeName = "" } != nil)
-        #expect(Self.hello { $0.nodeName = String(repeating: "x", count: WireLimits.maxNodeNameBytes) } == nil)
-        #expect(Self.hello { $0.nodeName = String(repeating: "x", count: WireLimits.maxNodeNameBytes + 1) } != nil)
-        #expect(Self.hello { $0.nodeName = "nøde ✓" } == nil)
-        #expect(Self.hello { $0.nodeName = "a\r\nb" } == .invalid("node name has control characters"))
-        #expect(Self.hello { $0.address = "nowhere" } != nil)
-        #expect(Self.hello { $0.apiAddress = "host/path:80" } != nil)
-        #expect(Self.hello { $0.apiAddress = "host:80\r\nX-Evil: 1" } != nil)
+        #expect(Self.hello { $0.sender.nodeName = "" } != nil)
+        #expect(Self.hello { $0.sender.nodeName = String(repeating: "x", count: WireLimits.maxNodeNameBytes) } == nil)
+        #expect(
+            Self.hello { $0.sender.nodeName = String(repeating: "x", count: WireLimits.maxNodeNameBytes + 1) } != nil)
+        #expect(Self.hello { $0.sender.nodeName = "nøde ✓" } == nil)
+        #expect(Self.hello { $0.sender.nodeName = "a\r\nb" } == .invalid("node name has control characters"))
+        #expect(Self.hello { $0.sender.address = "nowhere" } != nil)
+        #expect(Self.hello { $0.sender.apiAddress = "host/path:80" } != nil)
+        #expect(Self.hello { $0.sender.apiAddress = "host:80\r\nX-Evil: 1" } != nil)
         #expect(Self.hello(90, UInt8(0xff)) == .invalid("node name is not UTF-8"))
         #expect(Self.hello(88, UInt16(0xffff)) == .tooLarge(field: "node name", value: 0xffff, limit: 128))
         #expect(Self.hello(88, UInt16(128)) == .truncated("node name"))
@@ -176,7 +177,7 @@ import VikWire
     }
 
     @Test func onlyAClusterOfOneNeedsNoAddress() throws {
-        let nowhere = Samples.configuration.changing(Samples.members[2]) { $0.address = "" }
+        let nowhere = Samples.configuration.changing(Samples.members[2]) { $0.sender.address = "" }
         #expect(Self.refusal { $0 = nowhere.encoded() } == .invalid("a member of a multi-node cluster has no address"))
         let alone = Configuration(
             clusterID: Samples.clusterID,

@@ -35,9 +35,9 @@ extension MemberIdentity {
         let stranger = LocalHello(
             clusterID: ClusterID(using: &system), state: .entries, level: local.level, highestLevel: local.highestLevel)
         var answer = self.answer(to: hello, stranger)
-        answer.store = StoreID(using: &system)
+        answer.sender.store = StoreID(using: &system)
         // A founder ignores the reply unless it comes from the member that it expects at this address.
-        answer.member = hello.peer
+        answer.sender.member = hello.peer
         return answer
     }
 

@@ -68,9 +68,9 @@ import VikWire
         "a later version": hello {
             ($0.minVersion, $0.maxVersion) = (Hello.currentVersion + 1, Hello.currentVersion + 2)
         },
-        "an unknown member": hello { $0.member = MemberID(rawValue: 4) },
-        "the node's own member id": hello { $0.member = MemberID(rawValue: 1) },
-        "the node's own label": hello { $0.nodeName = "node1" },
+        "an unknown member": hello { $0.sender.member = MemberID(rawValue: 4) },
+        "the node's own member id": hello { $0.sender.member = MemberID(rawValue: 1) },
+        "the node's own label": hello { $0.sender.nodeName = "node1" },
         "a flag that only an answer may have": hello { $0.isPeerUnknown = true },
         "another member meant": hello { $0.peer = MemberID(rawValue: 2) },
         "another cluster": hello { $0.clusterID = ClusterID(high: 1, low: 2) },

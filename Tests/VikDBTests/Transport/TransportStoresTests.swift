@@ -101,7 +101,7 @@ import VikWire
             node.stores.withLock { $0.onRecord = recorded }
             func dial(_ store: StoreID) async throws -> RawPeer {
                 var hello = Hello.from(3, to: 1, .control)
-                hello.store = store
+                hello.sender.store = store
                 let raw = try await RawPeer.dial(node.port)
                 try await raw.send(hello.dialled)
                 _ = try #require(try await raw.next(.helloReply))
@@ -138,7 +138,7 @@ import VikWire
             let recorded = StoreID(high: 8, low: 8)
             node.stores.withLock { $0 = (zombie.store, recorded) }
             var hello = Hello.from(3, to: 1, .control)
-            hello.store = recorded
+            hello.sender.store = recorded
             let raw = try await RawPeer.dial(node.port)
             try await raw.send(hello.dialled)
             try await eventually("no link to the other") {

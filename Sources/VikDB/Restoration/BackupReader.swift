@@ -22,6 +22,9 @@ package struct BackupReader: ~Copyable {
     /// Returns the next bytes in a buffer of any size, or an empty buffer at the end.
     package typealias Source = () throws(BackupError) -> ByteBuffer
 
+    /// The most chunks that are decompressed at once.
+    private static let maxAhead = 8
+
     package let header: BackupHeader
     /// The index and approximate size of the state.
     package let offer: SnapshotOffer
@@ -33,6 +36,8 @@ package struct BackupReader: ~Copyable {
     private var nextSequence: UInt64 = 1
     /// The number of bytes consumed from ``buffer``.
     private var offset: UInt64
+    /// Messages that were consumed from ``buffer`` and are not verified yet, with their offsets. The next comes last.
+    private var ahead: [(start: UInt64, message: Message)] = []
     private var isOver = false
     /// The cluster's time when the backup was taken. The clock record precedes all user keys.
     private var time: UInt64 = 0
@@ -90,8 +95,9 @@ package struct BackupReader: ~Copyable {
         _ body: (_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, _ ending: Ending?) -> Void
     ) throws(BackupError) -> ByteBuffer? {
         guard !isOver else { return nil }
-        let start = offset
-        switch try Self.next(frames, from: &buffer, &offset, source) {
+        if ahead.isEmpty { try readAhead() }
+        let (start, message) = ahead.removeLast()
+        switch message {
         case .snapshotChunk(let chunk) where chunk.transfer == offer.transfer && chunk.sequence == nextSequence:
             nextSequence += 1
             do throws(WireError) {
@@ -115,6 +121,32 @@ package struct BackupReader: ~Copyable {
             return nil
         default: throw .damaged(offset: start, "a part is missing, or belongs to another backup")
         }
+    }
+
+    /// Takes the next message and the chunks that are already buffered, and decompresses them in parallel, because that
+    /// is most of the work. Damage in a later one is left for its turn, so that the first damage is reported.
+    private mutating func readAhead() throws(BackupError) {
+        var start = offset
+        var batch = [(start: start, message: try Self.next(frames, from: &buffer, &offset, source))]
+        while batch.count < Self.maxAhead, case .snapshotChunk = batch[batch.count - 1].message {
+            var rest = buffer
+            start = offset
+            guard let message = try? Self.next(frames, from: &rest, &offset, { ByteBuffer() }) else { break }
+            batch.append((start, message))
+            buffer = rest
+        }
+        ahead = batch.parallelMap { ($0.start, Self.decompressed($0.message)) }.reversed()
+    }
+
+    /// A chunk in its stored form; any other message, or a damaged chunk, unchanged.
+    private static func decompressed(_ message: Message) -> Message {
+        guard case .snapshotChunk(let chunk) = message, chunk.encoding == .zlib else { return message }
+        var decompressor = ChunkDecompressor()
+        guard let raw = try? decompressor.decompress(chunk.bytes, rawBytes: Int(chunk.rawBytes)) else { return message }
+        return .snapshotChunk(
+            SnapshotChunk(
+                term: chunk.term, transfer: chunk.transfer, sequence: chunk.sequence, encoding: .stored,
+                rawBytes: chunk.rawBytes, rawChecksum: chunk.rawChecksum, bytes: raw))
     }
 
     private mutating func check(

@@ -40,6 +40,9 @@ extension ForwardingFile {
     package func read(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(StorageError) -> Int {
         try file.read(at: offset, into: buffer)
     }
+    package func readIfCached(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) -> Bool {
+        file.readIfCached(at: offset, into: buffer)
+    }
     package func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(StorageError) {
         try file.write(bytes, at: offset)
     }

@@ -94,6 +94,11 @@ package final class MemoryFileSystem: FileSystem {
         return try outcome.get().value
     }
 
+    /// Looks at a file without counting a call, so that it never uses up a fault. Nil after a crash.
+    fileprivate func peek(_ id: Int, epoch: Int, _ body: (Inode) -> Int) -> Int? {
+        disk.withLock { disk in disk.epoch == epoch ? disk.nodes[id].map(body) : nil }
+    }
+
     fileprivate func close(_ id: Int, epoch: Int) {
         disk.withLock { $0.close(id, epoch: epoch) }
     }
@@ -222,6 +227,12 @@ private final class MemoryFile: File {
 
     func read(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(StorageError) -> Int {
         try call("read") { node throws(StorageError) in node.current.read(at: Int(offset), into: buffer) }
+    }
+
+    /// A fixed half of the blocks counts as cached, so that reads take both paths and runs stay reproducible.
+    func readIfCached(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) -> Bool {
+        guard (offset &+ UInt64(id)).nonzeroBitCount.isMultiple(of: 2) else { return false }
+        return fileSystem.peek(id, epoch: epoch) { $0.current.read(at: Int(offset), into: buffer) } == buffer.count
     }
 
     func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(StorageError) {

@@ -4,7 +4,7 @@ Meanwhile another client reads a key that is in memory. slow-reads.c models the 
 maps its file into memory.
 
     make build
-    scripts/measure/slow-disk.py [--runs N] [--program VIKDB]
+    scripts/measure/slow-disk.py [--connections N] [--runs N] [--program VIKDB]
 
 Needs a C compiler and Debian's wrk. Leaves nothing behind.
 """
@@ -26,9 +26,9 @@ KEYS = 500_000
 FLAGS = ["-memtable-max-size", str(4 << 20), "-block-cache-size", str(1 << 20)]
 
 
-def measure(cluster: Cluster, leader: Node) -> dict[str, float]:
+def measure(cluster: Cluster, leader: Node, connections: int) -> dict[str, float]:
     with Probe(leader, "GET", "/raw/in-memory") as in_memory:
-        gets = load.run(cluster, leader, dataset.gets(KEYS), 64, 4)
+        gets = load.run(cluster, leader, dataset.gets(KEYS), connections, 4)
     return {
         "gets from the disk, per second": gets["a second"], "gets from the disk, p99 ms": gets["p99, us"] / 1000,
         "a key in memory, median ms": in_memory.percentile(50)}
@@ -36,6 +36,7 @@ def measure(cluster: Cluster, leader: Node) -> dict[str, float]:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--connections", type=int, default=64)
     parser.add_argument("--runs", type=int, default=3)
     parser.add_argument("--program", default=f"{ROOT}/vikdb", metavar="VIKDB")
     options = parser.parse_args()
@@ -50,7 +51,7 @@ def main() -> None:
             time.sleep(3)  # Lets the merges finish.
             leader.request("PUT", "/raw/in-memory", "1")
             trigger.touch()
-            runs = [measure(cluster, leader) for _ in range(options.runs)]
+            runs = [measure(cluster, leader, options.connections) for _ in range(options.runs)]
     print("| | median (range) |\n|---|---|")
     for name in runs[0]:
         print_row([name, cell(runs, name)])

@@ -12,7 +12,10 @@ extension EngineView {
     }
 
     /// Whether both views retain the same memtables and tables.
-    func sharesStorage(with other: EngineView) -> Bool { state === other.state }
+    func sharesStorage(with other: EngineView) -> Bool {
+        state.active === other.state.active && state.version === other.state.version
+            && state.sealed.count == other.state.sealed.count
+    }
 
     func page(_ query: ListingQuery) throws(StorageError) -> ListingPage {
         var page = try storedPage(query)

@@ -29,7 +29,7 @@ extension EngineView {
         var page = PageBuilder(query)
         guard let start = gaps.beginning(of: query.start, to: query.end) else { return page.page }
         let skippedAtOnce = min(gaps.isEmpty ? .max : gaps.minSteps, Self.skippedAtOnce)
-        var cursor = VisibleCursor(state.cursor(fillCache: true), bound: index, maxSkipped: skippedAtOnce)
+        var cursor = VisibleCursor(state.cursor(), bound: index, maxSkipped: skippedAtOnce)
         var left = Self.maxSkipped
         try cursor.seek(.user, start)
         while cursor.isValid || cursor.isPaused {
@@ -52,7 +52,7 @@ extension EngineView {
         let first = [KeySpace.user.rawValue] + query.start
         var page = PageBuilder(query)
         var last: [UInt8] = []
-        var cursor = VisibleCursor(state.cursor(fillCache: true), bound: index, maxSkipped: Self.maxSkipped)
+        var cursor = VisibleCursor(state.cursor(), bound: index, maxSkipped: Self.maxSkipped)
         if query.end.isEmpty {
             try cursor.seekToLast()
         } else {

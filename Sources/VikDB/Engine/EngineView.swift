@@ -10,6 +10,14 @@ package struct EngineView: Sendable {
     /// Key ranges known to be empty at ``index``. There may be others.
     let gaps: KeyGaps
 
+    /// The same view, whose reads throw ``StorageError/wouldWait`` instead of waiting for the disk.
+    package var withoutWaiting: EngineView { with(.withoutWaiting) }
+
+    func with(_ access: TableAccess) -> EngineView {
+        let state = ReadState(active: state.active, sealed: state.sealed, version: state.version, access: access)
+        return EngineView(index: index, state: state, gaps: gaps)
+    }
+
     /// Executes a client's query, which sees only the user space.
     ///
     /// - Throws: ``StorageError`` if a table cannot be read or is damaged. This applies to every read.
@@ -43,17 +51,17 @@ package struct EngineView: Sendable {
 
     /// Walks all replicated keys without ever pausing. Reads tables, so it may block.
     package func cursor() -> VisibleCursor {
-        VisibleCursor(state.cursor(fillCache: true), bound: index, maxSkipped: .max)
+        VisibleCursor(state.cursor(), bound: index, maxSkipped: .max)
     }
 
     /// Like ``cursor()``, but it pauses after stepping over this many tombstones and old versions.
     func cursor(pausingAfter steps: Int) -> VisibleCursor {
-        VisibleCursor(state.cursor(fillCache: true), bound: index, maxSkipped: steps)
+        VisibleCursor(state.cursor(), bound: index, maxSkipped: steps)
     }
 
     /// The sorted runs that a read merges, with all versions of all keys.
     package func runs() -> [Cursor] {
-        state.cursors(fillCache: true)
+        state.cursors(state.access)
     }
 
     func get(_ space: KeySpace, _ key: [UInt8]) throws(StorageError) -> StoredValue? {

@@ -7,8 +7,10 @@ final class ReadState: Sendable {
     /// Oldest first.
     let sealed: [SealedMemtable]
     let version: Version
+    let access: TableAccess
 
-    init(active: Memtable, sealed: [SealedMemtable], version: Version) {
+    init(active: Memtable, sealed: [SealedMemtable], version: Version, access: TableAccess = .waiting) {
+        self.access = access
         self.active = active
         self.sealed = sealed
         self.version = version
@@ -24,20 +26,21 @@ final class ReadState: Sendable {
             guard case .absent = found else { break }
             found = sealed.memtable.find(target)
         }
-        if case .absent = found { found = try version.find(target) }
+        if case .absent = found { found = try version.find(target, access) }
         guard case .found(let value) = found else { return nil }
         return value
     }
 
-    /// - Parameter fillCache: false for a reader that needs every block just once.
-    func cursor(fillCache: Bool) -> MergeCursor {
-        MergeCursor(cursors(fillCache: fillCache))
+    func cursor() -> MergeCursor { cursor(access) }
+
+    func cursor(_ access: TableAccess) -> MergeCursor {
+        MergeCursor(cursors(access))
     }
 
     /// One cursor for each sorted run: each memtable, each level 0 table and each lower level.
-    func cursors(fillCache: Bool) -> [Cursor] {
+    func cursors(_ access: TableAccess) -> [Cursor] {
         let memtables = [MemtableCursor(active)] + sealed.map { MemtableCursor($0.memtable) }
-        return memtables + version.cursors(fillCache: fillCache)
+        return memtables + version.cursors(access)
     }
 
     /// Memory that all memtables use, in bytes.

@@ -55,6 +55,8 @@ package struct GatewayOptions: Sendable, Equatable {
     /// The corresponding limit on unsent responses (`-max-answer-memory`), with ``countedAnswerBytes`` as the
     /// threshold. Dropping a partly sent response closes its connection.
     package var maxUnsentBytes = 256 << 20
+    /// The number of event loops among which the configured memory limits were divided; 1 if each has them in full.
+    package var sharingLoops = 1
 
     /// How many bytes of an unwanted body are read and discarded. Beyond this the connection closes, with a 413 if no
     /// response has been sent yet.

@@ -37,18 +37,18 @@ package enum NodeInput: Sendable {
     case logHasRoom
     /// The apply lane applied a run of entries.
     case applied(AppliedRun)
-    /// The read lane looked up the next expiry deadlines for the leader of this term.
+    /// The disk lane looked up the next expiry deadlines for the leader of this term.
     case deadlines(DeadlineScan, in: Term)
-    /// The read lane looked for stale records.
+    /// The disk lane looked for stale records.
     case staleRecords(StaleRecordScan)
-    /// The read lane fetched old entries for a follower.
+    /// The disk lane fetched old entries for a follower.
     case fetched([Entry], for: MemberID)
     /// A job made progress with a snapshot that this node sends or receives.
     case snapshotProgress(MemberID, transfer: UInt64, SendingProgress)
     case snapshotInstallation(InstallationProgress)
     /// The snapshot lane hashed part of the state for a read. The hash comes with the last part.
     case stateHashed(StateHasher, UInt64?, Caller<ReadOutcome>)
-    /// The snapshot lane produced the last part of a backup.
+    /// The compress lane produced the last part of a backup.
     case backupEnded(BackupPart, index: LogIndex, Caller<BackupOutcome>)
     /// An operator's request. `forwards` is whether this node may forward it to the leader.
     case administer(AdminRequest, forwards: Bool, stamp: AuthorizationStamp = .none, Caller<AdminOutcome>)

@@ -4,6 +4,8 @@ import VikWire
 package struct NodeOptions: Sendable {
     /// The length of a tick, the only unit of time in the consensus core.
     package var tickMilliseconds = 10
+    /// The most ticks that an idle node sleeps through; less than the longest turn that ``Timekeeper`` counts.
+    package var maxIdleTicks = 8
     package var raft = RaftOptions()
     /// `-hold-level`: caps the cluster's level, so that its nodes can be downgraded to the previous release.
     package var heldLevel = Level.newest
@@ -33,6 +35,8 @@ package struct NodeOptions: Sendable {
     package var maxRecordsPerEntry = WireLimits.maxOperationsPerCommand
     /// The maximum number of gets that one job of the read lane answers.
     package var maxReadsPerJob = 64
+    /// The maximum number of reads that wait for the disk. More are refused as overloaded.
+    package var maxDiskReads = 16_384
     /// How long the view of a paginated range stays pinned after the most recent page was read: one minute.
     package var pinTicks = 6_000
     /// The same for a backup, whose client may read slowly: ten minutes.

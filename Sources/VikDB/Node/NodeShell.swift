@@ -24,6 +24,10 @@ package final class NodeShell {
     package internal(set) var core: RaftCore
     /// Ticks since the start.
     var now: UInt64 = 0
+    /// The tick of the last input other than a tick or a heartbeat.
+    private var activeAt: UInt64 = 0
+    /// Whether a tick has passed since the last ``pump()``.
+    private var hasTicked = false
     var phase = Phase.running
 
     // Requests.
@@ -126,10 +130,22 @@ package final class NodeShell {
     package var isInBackground: Bool { background.isBusy }
     package var failure: StorageError? { if case .failed(let error) = phase { error } else { nil } }
 
+    /// How many ticks may be delivered at once if no input comes first. More than one only while the node is idle.
+    package var ticksUntilDue: Int {
+        guard now > activeAt + 1, phase == .running, writes.count == 0, forwarded.count == 0,
+            applied == core.lastIndex, outgoing.isEmpty, !(core.isLeader && time.awaitsExpiry)
+        else { return 1 }
+        return min(core.ticksUntilTimeout, options.maxIdleTicks)
+    }
+
     // MARK: Inputs
 
     package func handle(_ input: NodeInput) {
         if case .failed = phase { return refuseAfterFailure(input) }
+        switch input {
+        case .tick, .message(.heartbeat, _, _), .message(.heartbeatReply, _, _): break
+        default: activeAt = now
+        }
         switch input {
         case .tick: tick()
         case .write(let proposal, let caller): admitWrite(proposal, caller)
@@ -207,6 +223,7 @@ package final class NodeShell {
 
     /// Acts on everything handled since the last call.
     package func pump() {
+        if hasTicked { refresh() }
         stopIfStoreIsLost()
         switch phase {
         case .running, .draining:
@@ -265,12 +282,17 @@ package final class NodeShell {
         forwarded.expire(at: now, &replies)
         peerRequests.expire(at: now, &replies)
         watchForStalls()
-        reads.boundViews()
-        // Members change rarely, so once per tick is often enough.
-        updatePeers()
-        publishSizes()
+        hasTicked = true
         // No job may follow the one that closes the log.
         if now % UInt64(options.housekeepingTicks) == 0, phase == .running || phase == .draining { runHousekeeping() }
+    }
+
+    /// Work for which once per tick is often enough, and which need not be repeated for each of several ticks.
+    private func refresh() {
+        hasTicked = false
+        reads.boundViews()
+        updatePeers()
+        publishSizes()
     }
 
     // MARK: Messages
@@ -359,7 +381,7 @@ package final class NodeShell {
     }
 
     private func submit(_ fetch: FetchRequest) {
-        lanes.run(.read) { [log = lanes.log] () throws(StorageError) in
+        lanes.run(.disk) { [log = lanes.log] () throws(StorageError) in
             .fetched(
                 try log.read(from: fetch.from, through: fetch.through, maxBytes: fetch.maxBytes), for: fetch.member)
         }

@@ -73,6 +73,10 @@ package protocol File: AnyObject, Sendable {
     /// Fills `buffer` with bytes at `offset` and returns the number read, which falls short only at the end of the
     /// file.
     func read(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(StorageError) -> Int
+    /// Fills `buffer` with bytes at `offset` if that needs no wait for the disk.
+    ///
+    /// - Returns: false if it does, or on any error, which ``read(at:into:)`` then reports.
+    func readIfCached(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) -> Bool
     /// Writes all of `bytes` at `offset`; the file grows as needed.
     func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(StorageError)
     /// Reserves `size` bytes, which read as zeros, so that later writes neither grow the file nor run out of space.

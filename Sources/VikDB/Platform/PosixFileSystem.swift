@@ -186,6 +186,11 @@ private final class PosixFile: File {
         return done
     }
 
+    /// Always false on a file system that cannot tell, such as NFS.
+    func readIfCached(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) -> Bool {
+        vik_read_cached(descriptor, buffer.baseAddress, buffer.count, Int(offset)) == buffer.count
+    }
+
     func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(StorageError) {
         var done = 0
         while done < bytes.count {

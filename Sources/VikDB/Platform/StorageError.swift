@@ -16,6 +16,9 @@ package enum StorageError: Error, Equatable, Sendable, CustomStringConvertible {
     /// The files are intact, but older than what this node has promised, or in conflict with the rest of the cluster.
     case rolledBack(path: String, reason: String)
 
+    /// Ends a read that was told not to wait for the disk. Nothing is wrong with the file.
+    package static let wouldWait = StorageError.io(operation: "read without waiting", path: "", code: EAGAIN)
+
     /// The error of a system call that failed with the errno `code`.
     package init(operation: String, path: String, code: Int32) {
         self =

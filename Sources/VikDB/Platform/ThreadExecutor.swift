@@ -1,19 +1,26 @@
+import CVikLinux
 import DequeModule
 import Glibc
+import NIOCore
 
-/// The production executor, with two threads for reads by default and one for each other lane. They run until
-/// ``shutdown()``.
+/// The production executor. Each lane starts with one thread, which runs until ``shutdown()``. Lanes that run jobs in
+/// any order add threads while jobs wait, up to a limit.
 package final class ThreadExecutor: Executor {
+    /// The most reads in flight at the disk.
+    package static let maxDiskThreads = 64
+
     /// Indexed by the raw value of the lane.
     private let lanes: [LaneThreads]
 
-    package init(readThreads: Int = 2) {
-        precondition(readThreads >= 1, "reads need a thread")
+    /// - Parameter idleMilliseconds: an added thread ends after this long without a job.
+    package init(cores: Int = usableCores(), idleMilliseconds: UInt64 = 10_000) {
         lanes = Lane.allCases.map { lane in
-            LaneThreads(
-                name: "vikdb-\(lane)", threadCount: lane == .read ? readThreads : 1, niceness: lane.niceness)
+            LaneThreads(lane, maxThreads: lane.maxThreads(cores: cores), idleMilliseconds: idleMilliseconds)
         }
     }
+
+    /// The number of threads that a lane has now.
+    package func threadCount(of lane: Lane) -> Int { lanes[lane.rawValue].threadCount }
 
     package func submit(_ lane: Lane, _ job: @escaping @Sendable () -> Void) {
         lanes[lane.rawValue].submit(job)
@@ -23,7 +30,7 @@ package final class ThreadExecutor: Executor {
     /// threads of a lane have exited never run.
     package func shutdown() {
         for lane in lanes { lane.stop() }
-        for lane in lanes { lane.join() }
+        for lane in lanes { _ = lane.join(until: .max) }
     }
 
     /// Like ``shutdown()``, but waits for at most this many milliseconds, because a disk may hang.
@@ -38,40 +45,44 @@ package final class ThreadExecutor: Executor {
 
 /// The queue of a lane, and the threads that run its jobs.
 ///
-/// `@unchecked Sendable`: `jobs`, `idleThreads`, `isStopping` and `threads` are only accessed under `queue`,
-/// `endedThreads` under `ending`.
+/// `@unchecked Sendable`: all variables are only accessed under `queue`.
 private final class LaneThreads: @unchecked Sendable {
     typealias Job = @Sendable () -> Void
 
     /// Submitters limit their jobs to far fewer than this, so a longer queue indicates a bug rather than high load.
     private static let maxQueuedJobs = 1 << 20
 
-    private let name: String
-    private let niceness: Int32
-    private let isOrdered: Bool
-    /// Notified when a job arrives or the lane is stopping.
+    private let lane: Lane
+    private let maxThreads: Int
+    private let idleNanoseconds: UInt64
+    /// Notified when a job arrives, the lane is stopping, or a thread of a stopping lane ends.
     private let queue = Monitor()
     private var jobs = Deque<Job>()
-    private var idleThreads = 0
+    private var threads = 1
+    /// Threads that are starting or waiting, and so will each take a job.
+    private var idleThreads = 1
     private var isStopping = false
-    private var threads: [pthread_t] = []
-    private let threadCount: Int
-    /// Notified when a thread has run its last job.
-    private let ending = Monitor()
-    private var endedThreads = 0
 
-    init(name: String, threadCount: Int, niceness: Int32) {
-        self.name = name
-        self.niceness = niceness
-        self.threadCount = threadCount
-        isOrdered = threadCount == 1
-        queue.locked { for _ in 0..<threadCount { threads.append(startThread()) } }
+    init(_ lane: Lane, maxThreads: Int, idleMilliseconds: UInt64) {
+        self.lane = lane
+        self.maxThreads = maxThreads
+        idleNanoseconds = idleMilliseconds * 1_000_000
+        check(startThread(), "pthread_create")
     }
+
+    var threadCount: Int { queue.locked { threads } }
 
     func submit(_ job: @escaping Job) {
         let mustWake = queue.locked {
-            precondition(jobs.count < Self.maxQueuedJobs, "the queue of \(name) is bounded by its submitters")
+            precondition(jobs.count < Self.maxQueuedJobs, "the queue of the \(lane) lane is bounded by its submitters")
+            // A job that never runs would keep the node's files open.
+            guard threads > 0 else { return false }
             jobs.append(job)
+            // If the process may have no more threads, those of the lane do the work.
+            if jobs.count > idleThreads, threads < maxThreads, !isStopping, startThread() == 0 {
+                threads += 1
+                idleThreads += 1
+            }
             return idleThreads > 0
         }
         if mustWake { queue.notifyOne() }
@@ -82,22 +93,13 @@ private final class LaneThreads: @unchecked Sendable {
         queue.notifyAll()
     }
 
-    func join() {
-        let endingThreads = queue.locked {
-            defer { threads = [] }
-            return threads
-        }
-        for thread in endingThreads { check(pthread_join(thread, nil), "pthread_join") }
-    }
-
     /// - Returns: False if a thread still has a job at `deadline`, in nanoseconds on ``MonotonicClock``.
     func join(until deadline: UInt64) -> Bool {
-        guard ending.locked({ ending.wait(until: deadline) { endedThreads == threadCount } }) else { return false }
-        join()
-        return true
+        queue.locked { queue.wait(until: deadline) { threads == 0 } }
     }
 
-    private func startThread() -> pthread_t {
+    /// - Returns: the error code of `pthread_create`.
+    private func startThread() -> Int32 {
         var thread = pthread_t()
         let owner = Unmanaged.passRetained(self)
         let code = pthread_create(
@@ -106,41 +108,51 @@ private final class LaneThreads: @unchecked Sendable {
                 Unmanaged<LaneThreads>.fromOpaque(owner!).takeRetainedValue().run()
                 return nil
             }, owner.toOpaque())
-        check(code, "pthread_create")
-        return thread
+        if code == 0 { pthread_detach(thread) } else { owner.release() }
+        return code
     }
 
     private func run() {
-        nameThread(name)
+        nameThread("vikdb-\(lane)")
         // On Linux this affects only the calling thread. If it fails, the thread keeps its normal priority.
-        if niceness != 0 { _ = setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, niceness) }
+        if lane.niceness != 0 { _ = setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, lane.niceness) }
         var batch = Deque<Job>()
-        while takeJobs(into: &batch) {
+        var isNew = true
+        while queue.locked({ takeJobs(into: &batch, isNew: isNew) }) {
+            isNew = false
             while let job = batch.popFirst() { job() }
         }
-        ending.locked { endedThreads += 1 }
-        ending.notifyAll()
     }
 
-    /// Waits for jobs. The thread of an ordered lane takes all queued jobs; threads that share a lane take one at a
-    /// time.
+    /// Waits for jobs, under the lock. The thread of an ordered lane takes all queued jobs; threads that share a lane
+    /// take one at a time.
     ///
-    /// - Returns: False if the lane has stopped and there are no more jobs.
-    private func takeJobs(into batch: inout Deque<Job>) -> Bool {
-        queue.locked {
-            while jobs.isEmpty {
-                if isStopping { return false }
-                idleThreads += 1
-                queue.wait()
-                idleThreads -= 1
+    /// - Returns: False if the thread must end: it is spare, or the lane has stopped and there are no more jobs.
+    private func takeJobs(into batch: inout Deque<Job>, isNew: Bool) -> Bool {
+        if !isNew { idleThreads += 1 }
+        defer { idleThreads -= 1 }
+        while jobs.isEmpty {
+            if isStopping || isSpareAfterWaiting() {
+                threads -= 1
+                if isStopping { queue.notifyAll() }
+                return false
             }
-            if isOrdered {
-                swap(&jobs, &batch)
-            } else {
-                batch.append(jobs.removeFirst())
-            }
-            return true
         }
+        if lane.isOrdered {
+            swap(&jobs, &batch)
+        } else {
+            batch.append(jobs.removeFirst())
+        }
+        return true
+    }
+
+    private func isSpareAfterWaiting() -> Bool {
+        guard threads > 1 else {
+            queue.wait()
+            return false
+        }
+        let isNeeded = queue.wait(until: MonotonicClock.nanoseconds + idleNanoseconds) { !jobs.isEmpty || isStopping }
+        return !isNeeded && threads > 1
     }
 }
 
@@ -148,10 +160,26 @@ extension Lane {
     /// Merges and snapshots run for milliseconds at a time; on a machine with few cores, writes must not wait for them.
     fileprivate var niceness: Int32 {
         switch self {
-        case .log, .apply, .read: 0
-        case .background, .snapshot: 10
+        case .log, .apply, .read, .disk: 0
+        case .background, .snapshot, .compress: 10
         }
     }
+
+    fileprivate func maxThreads(cores: Int) -> Int {
+        switch self {
+        case .log, .apply, .background, .snapshot: 1
+        // With at least two, a get need not wait for a long range.
+        case .read: min(max(2, cores / 2), 8)
+        case .disk: ThreadExecutor.maxDiskThreads
+        case .compress: min(cores, 4)
+        }
+    }
+}
+
+/// The number of cores that this process may use, given its affinity and its control group's quota.
+package func usableCores() -> Int {
+    let allowed = Int(vik_allowed_cores())
+    return max(1, allowed > 0 ? min(allowed, System.coreCount) : System.coreCount)
 }
 
 /// Names the calling thread, as shown by `top -H`. Uses /proc, because Swift's Glibc module lacks `pthread_setname_np`;
@@ -161,28 +189,4 @@ package func nameThread(_ name: String) {
     guard descriptor >= 0 else { return }
     _ = Array(name.utf8.prefix(15)).withUnsafeBytes { write(descriptor, $0.baseAddress, $0.count) }
     close(descriptor)
-}
-
-/// A queue for work that must not block the node's event loop.
-///
-/// The log, the engine and the node's shell own no threads. In production each lane has threads of its own, the
-/// simulator runs jobs in a seeded order, and a single-threaded benchmark runs them inline.
-package enum Lane: Int, Sendable, CaseIterable {
-    /// Appends to the log, fdatasync and the hard state. Runs jobs in order.
-    case log
-    /// Applies committed entries to the engine. Runs jobs in order.
-    case apply
-    /// Flushes and merges. Runs jobs in order.
-    case background
-    /// Serves client reads, and reads old log entries for slow followers. Runs jobs in any order.
-    case read
-    /// Sends or receives a snapshot. Runs jobs in order.
-    case snapshot
-}
-
-/// The port to the threads behind the lanes.
-package protocol Executor: Sendable {
-    /// Runs `job` on `lane`, and not inline unless the implementation says so. Jobs of an ordered lane run one at a
-    /// time, in the order of submission.
-    func submit(_ lane: Lane, _ job: @escaping @Sendable () -> Void)
 }

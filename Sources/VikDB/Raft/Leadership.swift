@@ -14,7 +14,7 @@ struct Leadership {
     /// their messages are ignored.
     var findings: [MemberID: StoreVerdict.Finding] = [:]
     /// Ticks since the last heartbeat.
-    private var heartbeatElapsed = 0
+    private(set) var heartbeatElapsed = 0
 
     init(of members: [MemberID], next: LogIndex, at now: UInt64) {
         since = now

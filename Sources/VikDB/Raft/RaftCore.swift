@@ -120,6 +120,13 @@ package struct RaftCore {
         log.entries(from: first, through: last, maxBytes: maxBytes, maxCount: maxCount)
     }
 
+    /// The ticks until a heartbeat, quorum check or election is due; 1 while any other timeout may be running.
+    package var ticksUntilTimeout: Int {
+        guard leader != nil, ownReads == nil, !isTransferringLeadership, !isInstalling else { return 1 }
+        guard let elapsed = leadership?.heartbeatElapsed else { return max(1, electionTimeout - electionElapsed) }
+        return max(1, min(options.heartbeatTicks - elapsed, options.electionTicks.lowerBound - electionElapsed))
+    }
+
     // MARK: Inputs
 
     /// Advances time by one tick, the only unit of time here.

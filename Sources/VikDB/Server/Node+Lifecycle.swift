@@ -27,7 +27,7 @@ extension Node {
         whenReplaced: @escaping @Sendable ([HostPort]) -> Void = { _ in }
     ) throws(StartError) -> Node {
         let nodeGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-        let executor = ThreadExecutor(readThreads: settings.readThreads)
+        let executor = ThreadExecutor()
         do throws(StartError) {
             let own = try OwnMember.find(
                 settings, store: stores.identity.id, stored: stores.configuration, joined: joined, logger: logger)
@@ -179,12 +179,11 @@ private struct LoopParts: Sendable {
             of: identity, settings, eventLoop: eventLoop, options: options, logger: logger, whenReplaced: whenReplaced)
         let loop = NodeLoop(
             eventLoop: eventLoop, inbox: inbox, shell: shell, sender: sender, board: board, ended: ended,
-            identityCheck: identityCheck)
+            identityCheck: identityCheck, tick: .milliseconds(Int64(settings.node.tickMilliseconds)))
         inbox.connect(to: loop.drain)
         let bound = NIOLoopBound(loop, eventLoop: eventLoop)
-        let tick = TimeAmount.milliseconds(Int64(settings.node.tickMilliseconds))
         guard let address = own.address else {
-            loop.start(tick: tick)
+            loop.start()
             return eventLoop.makeSucceededFuture(bound)
         }
         let transport = PeerTransport(
@@ -192,7 +191,7 @@ private struct LoopParts: Sendable {
             logger: logger, options: options)
         sender.transport = transport
         return transport.start().assumeIsolated().map { _ in
-            loop.start(tick: tick)
+            loop.start()
             return bound
         }.nonisolated()
     }

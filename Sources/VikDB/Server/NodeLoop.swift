@@ -3,13 +3,14 @@ import VikWire
 
 /// Drives a ``NodeShell`` and its transport on one event loop: feeds inputs and ticks to the shell, and calls
 /// ``NodeShell/pump()`` once after each burst. Bound to that loop.
-final class NodeLoop: TransportDelegate {
+final class NodeLoop: TransportDelegate, NIOScheduledCallbackHandler {
     private let eventLoop: any EventLoop
     private let inbox: LoopInbox
     let shell: NodeShell
     private let sender: TransportSender
     private let board: StatusBoard
-    private var ticker: RepeatedTask?
+    private var ticks: TickSchedule
+    private var timer: NIOScheduledCallback?
     private var drained: [NodeInput] = []
     private var isPumpScheduled = false
     private var publishedWireBytes: UInt64 = 0
@@ -17,16 +18,18 @@ final class NodeLoop: TransportDelegate {
     /// Fulfilled when the shell is closed or has failed.
     private let ended: EventLoopPromise<StorageError?>
     private var hasEnded = false
+    private var isClosed = false
     private let identityCheck: IdentityCheck?
     /// Answers other members' questions about this node; returns nil for any other subject.
     var describe: (PeerRequest.Subject) -> ByteBuffer? = { _ in nil }
-    /// Responses cached since the last tick, so that a flood of questions cannot overload this loop.
+    /// Responses cached since the timer last fired, so that a flood of questions cannot overload this loop.
     private var descriptions: [(subject: PeerRequest.Subject, text: ByteBuffer)] = []
 
     init(
         eventLoop: any EventLoop, inbox: LoopInbox, shell: NodeShell, sender: TransportSender, board: StatusBoard,
-        ended: EventLoopPromise<StorageError?>, identityCheck: IdentityCheck?
+        ended: EventLoopPromise<StorageError?>, identityCheck: IdentityCheck?, tick: TimeAmount
     ) {
+        ticks = TickSchedule(length: tick, at: eventLoop.now)
         self.eventLoop = eventLoop
         self.inbox = inbox
         self.shell = shell
@@ -36,27 +39,51 @@ final class NodeLoop: TransportDelegate {
         self.identityCheck = identityCheck
     }
 
-    func start(tick: TimeAmount) {
-        let bound = NIOLoopBound(self, eventLoop: eventLoop)
+    func start() {
         board.ticked()
-        ticker = eventLoop.scheduleRepeatedTask(initialDelay: tick, delay: tick) { _ in bound.value.tick() }
+        ticks.restart(at: eventLoop.now, ticks: 1)
+        setTimer()
         pump()
     }
 
-    private func tick() {
+    private func setTimer() {
+        timer?.cancel()
+        // This fails only once the loop has shut down.
+        timer = try? eventLoop.assumeIsolated().scheduleCallback(at: ticks.deadline, handler: self)
+    }
+
+    func handleScheduledCallback(eventLoop: some EventLoop) {
+        // A timer that is already due cannot be cancelled, so this may not be the newest one. Setting the next timer
+        // cancels that, or two would run from then on.
+        guard !isClosed else { return }
+        guard eventLoop.now >= ticks.deadline else { return setTimer() }
         sender.transport?.endUntrustedConnections()
-        shell.handle(.tick)
+        for _ in 0..<ticks.remaining { shell.handle(.tick) }
+        ticks.restart(at: eventLoop.now, ticks: 1)
         pump()
         descriptions.removeAll()
         publishPlainPeers()
+        ticks.restart(at: eventLoop.now, ticks: shell.ticksUntilDue)
+        setTimer()
         // Comes last, because a tick that hangs must not count.
         board.ticked()
+    }
+
+    private func handle(_ input: NodeInput) {
+        catchUp()
+        shell.handle(input)
+    }
+
+    /// Delivers the ticks that an idle node has slept through.
+    private func catchUp() {
+        guard ticks.remaining > 1 else { return }
+        for _ in 0..<ticks.takePassed(at: eventLoop.now) { shell.handle(.tick) }
     }
 
     /// Handles inputs from other threads.
     func drain() {
         inbox.takeAll(into: &drained)
-        for input in drained { shell.handle(input) }
+        for input in drained { handle(input) }
         drained.removeAll(keepingCapacity: true)
         pump()
     }
@@ -74,6 +101,7 @@ final class NodeLoop: TransportDelegate {
     private func pump() {
         shell.pump()
         publishWireBytes()
+        if ticks.remaining > 1, ticks.shorten(to: shell.ticksUntilDue), !isClosed { setTimer() }
         if !hasEnded, shell.isClosed || shell.failure != nil {
             hasEnded = true
             ended.succeed(shell.failure)
@@ -98,7 +126,7 @@ final class NodeLoop: TransportDelegate {
     /// Responds to all pending requests, and accepts no new ones.
     func stopWaiting() {
         guard !hasEnded else { return }
-        shell.handle(.stop)
+        handle(.stop)
         shell.abandonEverything()
         pump()
     }
@@ -113,8 +141,9 @@ final class NodeLoop: TransportDelegate {
     }
 
     func close() -> EventLoopFuture<Void> {
-        ticker?.cancel()
-        ticker = nil
+        isClosed = true
+        timer?.cancel()
+        timer = nil
         identityCheck?.stop()
         return sender.transport?.close() ?? eventLoop.makeSucceededVoidFuture()
     }
@@ -125,7 +154,7 @@ final class NodeLoop: TransportDelegate {
         if case .peerRequest(let request) = message, let text = description(request.subject) {
             return sender.send(.peerReply(PeerReply(id: request.id, .text(text))), to: peer.member)
         }
-        shell.handle(.message(message, from: peer.member, store: peer.store))
+        handle(.message(message, from: peer.member, store: peer.store))
     }
 
     private func description(_ subject: PeerRequest.Subject) -> ByteBuffer? {
@@ -140,33 +169,33 @@ final class NodeLoop: TransportDelegate {
     }
 
     func transportConnected(_ peer: Hello, _ channel: PeerChannel, acknowledged: AcknowledgedLog?) {
-        shell.handle(
+        handle(
             channel == .snapshot
                 ? .snapshotConnected(peer.member) : .peerConnected(peer, acknowledged: acknowledged))
-        if channel == .bulk { shell.handle(.appendsOpened(peer.member)) }
+        if channel == .bulk { handle(.appendsOpened(peer.member)) }
         schedulePump()
     }
 
     func transportDisconnected(_ member: MemberID, _ channel: PeerChannel) {
-        shell.handle(channel == .snapshot ? .snapshotDisconnected(member) : .peerDisconnected(member))
-        if channel == .bulk { shell.handle(.appendsCutOff(member)) }
+        handle(channel == .snapshot ? .snapshotDisconnected(member) : .peerDisconnected(member))
+        if channel == .bulk { handle(.appendsCutOff(member)) }
         schedulePump()
     }
 
     func transportAccepted(_ peer: Hello) {
-        shell.handle(.peerAccepted(peer))
+        handle(.peerAccepted(peer))
     }
 
     func transportAcquainted(_ stranger: Hello) -> Bool {
         let mayBeNew = shell.mayBeNew(stranger)
-        shell.handle(.acquainted(stranger))
+        handle(.acquainted(stranger))
         schedulePump()
         if !mayBeNew, shell.cluster == .zero { findOutWhoThisIs(from: stranger) }
         return mayBeNew
     }
 
     func transportIsUnknown(to peer: Hello) {
-        shell.handle(.unknownToPeer(peer))
+        handle(.unknownToPeer(peer))
         findOutWhoThisIs(from: peer)
         schedulePump()
     }
@@ -178,7 +207,7 @@ final class NodeLoop: TransportDelegate {
     }
 
     func transportIsRefused(by peer: Hello) {
-        shell.handle(.storeRefused(peer))
+        handle(.storeRefused(peer))
         schedulePump()
     }
 
@@ -189,6 +218,7 @@ final class NodeLoop: TransportDelegate {
     func acknowledgedLog(of member: MemberID) -> AcknowledgedLog? { shell.core.acknowledgedLog(of: member) }
 
     func joinReply(to request: JoinRequest, _ answer: @escaping (JoinReply?) -> Void) {
+        catchUp()
         shell.handle(request, answer)
         schedulePump()
     }

@@ -29,7 +29,6 @@ package struct NodeSettings: Sendable {
     package var node = NodeOptions()
     package var gateway = GatewayOptions()
     package var httpThreads = 1
-    package var readThreads = 2
     /// For election timeouts and back-off; nil: random.
     package var seed: UInt64?
 

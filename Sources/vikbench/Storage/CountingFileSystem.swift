@@ -59,6 +59,10 @@ private final class CountingFile: File {
         try file.read(at: offset, into: buffer)
     }
 
+    func readIfCached(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) -> Bool {
+        file.readIfCached(at: offset, into: buffer)
+    }
+
     func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(StorageError) {
         try file.write(bytes, at: offset)
         counter.add(bytes.count)

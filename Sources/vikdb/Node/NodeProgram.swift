@@ -31,7 +31,7 @@ enum NodeProgram {
             var settings = flags.settings(credentials)
             settings.askWhoThisIs(Successor.membersToAsk)
             settings.gateway.maxConnections = try DescriptorLimit.raised().connections(
-                wanted: flags.api.maxConnections, httpThreads: flags.api.httpThreads, logger: logger)
+                wanted: flags.api.maxConnections, httpThreads: settings.httpThreads, logger: logger)
             started = try start(settings, signals, reloading, logger) { members in
                 ending.withLock { ending in
                     ending.membersToAsk = members

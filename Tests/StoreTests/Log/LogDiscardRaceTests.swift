@@ -59,7 +59,7 @@ import VikWire
         let isDone = Atomic(false)
         let complaints = Mutex<[String]>([])
         let reads = Mutex((found: 0, gone: 0))
-        let executor = ThreadExecutor(readThreads: 2)
+        let executor = ThreadExecutor(cores: 2)
         @Sendable func guarded(_ name: String, _ body: () throws -> Void) {
             do { try body() } catch { complaints.withLock { $0.append("\(name): \(error)") } }
         }

@@ -30,6 +30,20 @@ import VikWire
         }
     }
 
+    /// Not every file system can tell what is cached, so a read may fail, but never with the wrong bytes.
+    @Test func aCachedReadIsWholeOrFails() throws {
+        try withTemporaryDirectory { root in
+            let file = try fileSystem.open(root + "/file", .create)
+            try file.write(ByteBuffer(string: "vikdb"), at: 0)
+            var bytes = [UInt8](repeating: 0, count: 3)
+            let isRead = bytes.withUnsafeMutableBytes { file.readIfCached(at: 1, into: $0) }
+            // The same file systems as those that note first writes: ext4 and XFS.
+            #expect(isRead ? bytes == Array("ikd".utf8) : !fileSystem.notesFirstWrites(root))
+            let isPastEndRead = bytes.withUnsafeMutableBytes { file.readIfCached(at: 3, into: $0) }
+            #expect(!isPastEndRead)
+        }
+    }
+
     @Test func namesAreCreatedRenamedAndRemoved() throws {
         try withTemporaryDirectory { root in
             let directory = root + "/a/b//c/"

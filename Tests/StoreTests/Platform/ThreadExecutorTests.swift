@@ -26,7 +26,7 @@ import VikDB
 
     /// Two reads that wait for each other only finish if they run at the same time.
     @Test func readsRunAtTheSameTime() {
-        let executor = ThreadExecutor(readThreads: 2)
+        let executor = ThreadExecutor(cores: 1)
         let arrived = Atomic(0)
         let met = Atomic(0)
         for _ in 0..<2 {
@@ -68,5 +68,34 @@ import VikDB
             guard rest > 0 else { return finish() }
             executor.submit(Lane(rawValue: rest % Lane.allCases.count)!) { self.hop(rest - 1) }
         }
+    }
+
+    @Test func diskLaneAddsThreadsUpToItsLimitAndEndsThemWhenIdle() {
+        let executor = ThreadExecutor(idleMilliseconds: 20)
+        let (release, started, finished) = (OneTimeEvent(), Atomic(0), Atomic(0))
+        let limit = ThreadExecutor.maxDiskThreads
+        for _ in 0..<3 * limit {
+            executor.submit(.disk) {
+                started.add(1, ordering: .relaxed)
+                _ = release.wait(milliseconds: 60_000)
+                finished.add(1, ordering: .relaxed)
+            }
+        }
+        let isFull = eventually { started.load(ordering: .relaxed) == limit }
+        #expect(isFull && executor.threadCount(of: .disk) == limit)
+        release.signal()
+        let hasShrunk = eventually { executor.threadCount(of: .disk) == 1 }
+        #expect(hasShrunk)
+
+        executor.submit(.disk) { finished.add(1, ordering: .relaxed) }
+        executor.shutdown()
+        let count = finished.load(ordering: .relaxed)
+        #expect(count == 3 * limit + 1 && executor.threadCount(of: .disk) == 0)
+    }
+
+    private func eventually(_ condition: () -> Bool) -> Bool {
+        let deadline = time(nil) + 30
+        while !condition(), time(nil) < deadline { usleep(1_000) }
+        return condition()
     }
 }

@@ -66,9 +66,9 @@ struct LastMember {
             chunkBytes: 300)
         var backup: [UInt8] = []
         while true {
-            let (bytes, isLast) = try stream.next()
-            backup += bytes.readableBytesView
-            if isLast { break }
+            let draft = try stream.next()
+            for bytes in (0..<draft.count).compactMap(draft.encode) { backup += bytes.readableBytesView }
+            if draft.isLast { break }
         }
         self.backup = backup
         node.engine.requestFlush()

@@ -19,7 +19,7 @@ import VikWire
 
     private static func wait(_ ticks: Int, _ node: ShellHarness) {
         for _ in 0..<ticks {
-            node.tick(running: [.log, .read])
+            node.tick(running: [.log, .read, .disk])
             for number in [2, 3] {
                 node.step(
                     .heartbeatReply(HeartbeatReply(term: node.core.term, round: 0, verified: node.core.lastIndex)),
@@ -64,7 +64,7 @@ import VikWire
         func page(_ pin: Pin, from start: [UInt8] = []) -> RangePage? {
             let query = RangeQuery(start: start, end: [], limit: 1, maxBytes: 1 << 20, content: .keys)
             let read = node.read(.pinned(pin, query))
-            node.run(.log, .read)
+            node.run(.log, .read, .disk)
             guard case .served(.page(let page), _)? = node.outcome(of: read) else { return nil }
             return page
         }

@@ -30,7 +30,7 @@ import VikWire
 
     private func reply(to context: UInt64, index: LogIndex = 1) {
         node.step(.readIndexReply(ReadIndexReply(term: 1, context: context, index: index)), from: 2)
-        node.run(.log, .apply, .read)
+        node.run(.log, .apply, .read, .disk)
     }
 
     @Test func readsWithinATickShareTheNextRequest() {

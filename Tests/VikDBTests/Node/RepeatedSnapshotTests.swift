@@ -13,6 +13,7 @@ import VikWire
         /// Snapshots that member 2 was offered.
         private(set) var snapshots = 0
         private var offer: SnapshotOffer?
+        private var lastChunk: UInt64 = 0
         private var hasEnded = false
         private var taken: [(due: Int, sequence: UInt64)] = []
         private var last: LogIndex = 0
@@ -61,7 +62,12 @@ import VikWire
         func tick() {
             write()
             node.tick(1, answeredBy: [2, 3])
-            node.run(.log, .apply, .background, .read, .snapshot)
+            node.run(.log, .apply, .background, .read, .disk, .snapshot)
+            // Chunks must be sent in order, and the end last, even if they are compressed in reverse.
+            while node.waitingJobs(.compress) > 0 {
+                node.runNewest(.compress)
+                node.run(.disk)
+            }
             if node.peers.snapshotConnections > connections {
                 connections = node.peers.snapshotConnections
                 node.handle(.snapshotConnected(ShellHarness.member(2)))
@@ -87,11 +93,15 @@ import VikWire
             switch message {
             case .snapshotOffer(let offer):
                 if offer != self.offer { snapshots += 1 }
-                self.offer = offer
+                (self.offer, lastChunk) = (offer, 0)
                 reply(.wants(sequence: 1))
             case .snapshotChunk(let chunk):
+                #expect(chunk.sequence == lastChunk + 1)
+                lastChunk = chunk.sequence
                 taken.append((max(now, taken.last?.due ?? 0) + ticksOfChunk, chunk.sequence))
-            case .snapshotEnd: hasEnded = true
+            case .snapshotEnd(let end):
+                #expect(end.chunks == lastChunk)
+                hasEnded = true
             case .append(let request) where request.previousIndex <= last:
                 last = max(last, request.entries.last?.index ?? 0)
                 node.acknowledge(through: last, from: 2)

@@ -79,6 +79,7 @@ final class ShellHarness {
     }()
 
     var core: RaftCore { shell.core }
+    var ticksUntilDue: Int { shell.ticksUntilDue }
     var status: NodeStatus { board.status }
     var metrics: NodeMetrics { board.metrics }
     var counters: NodeCounters { board.counters }
@@ -124,7 +125,15 @@ final class ShellHarness {
         run([])
     }
 
-    func tick(_ count: Int = 1, running lanes: [Lane] = [.log, .apply, .read]) {
+    /// Runs the newest pending job of a lane, whose jobs may run in any order.
+    func runNewest(_ lane: Lane) {
+        let jobs = executor.takeAll([lane])
+        for job in jobs.dropLast() { executor.submit(lane, job) }
+        jobs.last?()
+        run([])
+    }
+
+    func tick(_ count: Int = 1, running lanes: [Lane] = [.log, .apply, .read, .disk]) {
         for _ in 0..<count {
             shell.handle(.tick)
             run(lanes)
@@ -133,7 +142,7 @@ final class ShellHarness {
 
     /// Advances time by the request timeout, without running the engine.
     func waitInVain() {
-        tick(options.requestWaitTicks + 1, running: [.log, .read])
+        tick(options.requestWaitTicks + 1, running: [.log, .read, .disk])
     }
 
     // MARK: Requests

@@ -211,17 +211,16 @@ extension Simulation {
             case .apply: draw(20...1_000)
             case .background: draw(500...10_000) * process.node.slowness
             case .read: draw(10...1_000)
-            case .snapshot: draw(10...5_000)
+            case .disk, .snapshot, .compress: draw(10...5_000)
             }
         let longer = isFaulty && profile.hasSlowJobs && chance(1) ? draw(10_000...200_000) : 0
         var end = now + duration + longer
-        if job.lane != .read {
+        if job.lane.isOrdered {
             end = max(now, process.laneIsFreeAt[lane]) + duration + longer
             process.laneIsFreeAt[lane] = end
         }
         at(process, after: end - now) { [unowned self] in
-            // Reads run in any order; all other lanes run in submission order.
-            let next = job.lane == .read ? Int.random(in: 0..<process.jobs[lane].count, using: &random) : 0
+            let next = job.lane.isOrdered ? 0 : Int.random(in: 0..<process.jobs[lane].count, using: &random)
             runJob(process.jobs[lane].remove(at: next), of: process)
         }
     }
@@ -238,7 +237,7 @@ extension Simulation {
         process.gateway?.wake()
         for input in process.inbox.posted.takeAll() {
             var delay = draw(0...200)
-            if job.lane != .read {
+            if job.lane.isOrdered {
                 let lane = job.lane.rawValue
                 process.lastPostOfLane[lane] = max(now + delay, process.lastPostOfLane[lane])
                 delay = process.lastPostOfLane[lane] - now

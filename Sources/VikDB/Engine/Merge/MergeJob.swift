@@ -27,8 +27,8 @@ final class MergeJob {
         let lowerTables = version.levels[plan.outputLevel].filter { lower.contains($0.metadata.number) }
         var cursors: [Cursor] = version.levels[plan.level]
             .filter { upper.contains($0.metadata.number) }
-            .map { TableCursor($0, fillCache: false) }
-        if !lowerTables.isEmpty { cursors.append(LevelCursor(lowerTables, fillCache: false)) }
+            .map { TableCursor($0, .once) }
+        if !lowerTables.isEmpty { cursors.append(LevelCursor(lowerTables, .once)) }
         cursor = MergeCursor(cursors)
         below = Array(version.levels.dropFirst(plan.outputLevel + 1))
         output = MultiTableWriter(storage, maxTableBytes: options.maxTableBytes)

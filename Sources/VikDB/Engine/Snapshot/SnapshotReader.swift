@@ -35,7 +35,7 @@ package final class SnapshotReader: @unchecked Sendable {
         index = view.index
         let tables = view.state.version.metadata.levels.joined()
         estimatedBytes = tables.reduce(UInt64(view.state.memtableBytes)) { $0 + $1.fileBytes }
-        cursor = VisibleCursor(view.state.cursor(fillCache: false), bound: view.index, maxSkipped: .max)
+        cursor = VisibleCursor(view.state.cursor(.once), bound: view.index, maxSkipped: .max)
     }
 
     /// Reads the next chunk. May block.

@@ -15,7 +15,7 @@ package final class StateHasher: @unchecked Sendable {
 
     init(_ state: ReadState, at index: LogIndex) {
         self.index = index
-        cursor = VisibleCursor(state.cursor(fillCache: false), bound: index, maxSkipped: .max)
+        cursor = VisibleCursor(state.cursor(.once), bound: index, maxSkipped: .max)
     }
 
     /// Hashes about `targetBytes` more of keys and values. May block.

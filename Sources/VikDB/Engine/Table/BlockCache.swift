@@ -41,9 +41,19 @@ package final class BlockCache: Sendable {
         shards = (0..<count).map { _ in Shard(capacity: bytes / count) }
     }
 
-    package func block(_ key: Key) -> Block? {
+    /// - Parameter countsMiss: false if the caller may give up and look again later. If it reads the block after all,
+    ///   it calls ``countMiss(_:)``.
+    package func block(_ key: Key, countsMiss: Bool = true) -> Block? {
         let hash = key.hash
-        return shard(hash).state.withLock { $0.block(key, hash) }
+        return shard(hash).state.withLock { shard in
+            let block = shard.block(key, hash)
+            if block == nil, countsMiss { shard.misses += 1 }
+            return block
+        }
+    }
+
+    func countMiss(_ key: Key) {
+        shard(key.hash).state.withLock { $0.misses += 1 }
     }
 
     package func insert(_ block: Block, for key: Key) {
@@ -98,7 +108,7 @@ private struct ClockCache {
     private let capacity: Int
     private(set) var bytes = 0
     private(set) var hits: UInt64 = 0
-    private(set) var misses: UInt64 = 0
+    var misses: UInt64 = 0
     private var slots: [Slot] = []
     private var free: [Int32] = []
     /// The first slot of each bucket. The bucket count is a power of two and at least the slot count.
@@ -110,10 +120,7 @@ private struct ClockCache {
     }
 
     mutating func block(_ key: BlockCache.Key, _ hash: UInt64) -> Block? {
-        guard let position = position(of: key, hash) else {
-            misses += 1
-            return nil
-        }
+        guard let position = position(of: key, hash) else { return nil }
         hits += 1
         slots[position].wasUsed = true
         return slots[position].block

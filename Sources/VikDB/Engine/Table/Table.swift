@@ -58,8 +58,8 @@ final class Table: @unchecked Sendable {
     /// Opens the table if it is not open. It stays open for as long as the caller keeps the reader.
     ///
     /// - Throws: ``StorageError`` if the file cannot be opened or is damaged.
-    func reader() throws(StorageError) -> TableReader {
-        try storage.reader(of: metadata, in: slot)
+    func reader(_ access: TableAccess) throws(StorageError) -> TableReader {
+        try storage.reader(of: metadata, in: slot, access)
     }
 
     private static func copy(_ key: [UInt8]) -> UnsafeRawBufferPointer {

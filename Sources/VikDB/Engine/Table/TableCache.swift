@@ -11,6 +11,8 @@ final class TableCache: Sendable {
     final class Slot: Sendable {
         /// Writers also hold the ring's lock; readers do not.
         fileprivate let reader = Mutex<TableReader?>(nil)
+        /// Held while the table is being opened, so that many readers at once load its filter and index only once.
+        fileprivate let opening = Mutex(())
         fileprivate let wasUsed = Atomic<Bool>(false)
     }
 
@@ -32,16 +34,20 @@ final class TableCache: Sendable {
 
     /// Returns the reader in `slot`, calling `open` to create it if necessary.
     ///
-    /// - Throws: any error thrown by `open`.
+    /// - Throws: any error thrown by `open`; ``StorageError/wouldWait`` if it is needed and `mayWait` is false.
     func reader(
-        in slot: Slot, _ open: () throws(StorageError) -> TableReader
+        in slot: Slot, mayWait: Bool, _ open: () throws(StorageError) -> TableReader
     ) throws(StorageError) -> TableReader {
         if let reader = slot.reader.withLock({ $0 }) {
             // Even a store that changes nothing would invalidate the cache line on other cores.
             if !slot.wasUsed.load(ordering: .relaxed) { slot.wasUsed.store(true, ordering: .relaxed) }
             return reader
         }
-        return admit(try open(), slot)
+        guard mayWait else { throw .wouldWait }
+        return try slot.opening.withLock { _ throws(StorageError) in
+            if let reader = slot.reader.withLock({ $0 }) { return reader }
+            return admit(try open(), slot)
+        }
     }
 
     /// Closes the table in `slot`, which has no readers left.
@@ -59,8 +65,6 @@ final class TableCache: Sendable {
         // Released outside the lock, because closing a file is a system call.
         var closed: [TableReader] = []
         return ring.withLock { ring in
-            // Another thread may have opened the same table meanwhile.
-            if let earlier = slot.reader.withLock({ $0 }) { return earlier }
             while !ring.slots.isEmpty, ring.slots.count >= maxTables || ring.bytes + opened.bytes > maxBytes {
                 closed.append(Self.evictNext(&ring))
             }

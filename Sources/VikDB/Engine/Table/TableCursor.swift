@@ -1,15 +1,14 @@
 /// Walks one table, block by block. Opens it for the first search, and keeps it open.
 final class TableCursor: Cursor {
     private let table: Table
-    private let fillCache: Bool
+    private let access: TableAccess
     @exclusivity(unchecked) private var reader: TableReader?
     @exclusivity(unchecked) private var index = BlockCursor()
     @exclusivity(unchecked) private var data = BlockCursor()
 
-    /// - Parameter fillCache: false for a merge, which needs every block just once.
-    init(_ table: Table, fillCache: Bool) {
+    init(_ table: Table, _ access: TableAccess) {
         self.table = table
-        self.fillCache = fillCache
+        self.access = access
     }
 
     override func seek(_ target: UnsafeRawBufferPointer) throws(StorageError) {
@@ -54,7 +53,7 @@ final class TableCursor: Cursor {
 
     private func openTable() throws(StorageError) {
         guard reader == nil else { return }
-        let opened = try table.reader()
+        let opened = try table.reader(access)
         index.open(opened.index)
         reader = opened
     }
@@ -62,7 +61,7 @@ final class TableCursor: Cursor {
     /// Opens the data block that the current index entry points to.
     private func openBlock() throws(StorageError) {
         guard let reader else { preconditionFailure("the table is open once it was searched") }
-        data.open(try reader.dataBlock(index.value, fillCache: fillCache))
+        data.open(try reader.dataBlock(index.value, access))
     }
 
     /// Moves on to the next block if this one is exhausted, and publishes the position.

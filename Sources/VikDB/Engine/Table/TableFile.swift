@@ -61,8 +61,8 @@ struct TableFile: Sendable {
     ///
     /// - Throws: ``StorageError/corrupt(path:offset:reason:)`` if it is damaged or of another kind, and
     ///   ``StorageError/incompatible(path:reason:)`` if this build does not know its compression.
-    func block(_ handle: BlockHandle, _ kind: BlockKind) throws(StorageError) -> Block {
-        let (stored, compression) = try storedBlock(handle, kind)
+    func block(_ handle: BlockHandle, _ kind: BlockKind, mayWait: Bool = true) throws(StorageError) -> Block {
+        let (stored, compression) = try storedBlock(handle, kind, mayWait: mayWait)
         let block =
             switch compression {
             case .none: stored
@@ -77,7 +77,7 @@ struct TableFile: Sendable {
 
     /// Reads and verifies a block without decompressing it.
     func storedBlock(
-        _ handle: BlockHandle, _ kind: BlockKind
+        _ handle: BlockHandle, _ kind: BlockKind, mayWait: Bool = true
     ) throws(StorageError) -> (block: Block, compression: BlockCompression) {
         let count = Int(handle.length) + BlockTrailer.encodedBytes
         guard handle.offset < bytes, UInt64(count) <= bytes - handle.offset else {
@@ -86,8 +86,12 @@ struct TableFile: Sendable {
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: count, alignment: 8)
         let block = Block(
             adopting: buffer.baseAddress!, count: Int(handle.length), path: file.path, offset: handle.offset)
-        let found = try file.read(at: handle.offset, into: buffer)
-        guard found == count else { throw block.damaged("a block is cut off") }
+        if mayWait {
+            let found = try file.read(at: handle.offset, into: buffer)
+            guard found == count else { throw block.damaged("a block is cut off") }
+        } else {
+            guard file.readIfCached(at: handle.offset, into: buffer) else { throw .wouldWait }
+        }
         let trailer = Int(handle.length)
         let form = buffer[trailer + 1]
         let checksum = BlockTrailer.checksum(

@@ -29,14 +29,14 @@ final class TableReader: Sendable {
     ///
     /// - Parameter hash: the hash of the target's stem.
     /// - Throws: ``StorageError`` if the data block cannot be read or is damaged.
-    func find(_ target: borrowing SearchKey, hash: UInt64) throws(StorageError) -> Lookup {
+    func find(_ target: borrowing SearchKey, hash: UInt64, _ access: TableAccess) throws(StorageError) -> Lookup {
         guard BloomFilter.mayContain(hash, in: filter.bytes) else { return .absent }
         var index = BlockCursor()
         index.open(self.index)
         index.seek(target.bytes)
         guard index.isValid else { return .absent }
         var data = BlockCursor()
-        let block = try dataBlock(index.value, valueBytes: target.valueBytes)
+        let block = try dataBlock(index.value, valueBytes: target.valueBytes, access)
         data.open(block)
         data.seek(target.bytes)
         guard data.isValid,
@@ -53,12 +53,19 @@ final class TableReader: Sendable {
     ///
     /// - Parameter encodedHandle: the value of that entry.
     /// - Throws: ``StorageError`` if the block cannot be read or is damaged.
-    func dataBlock(_ encodedHandle: UnsafeRawBufferPointer, fillCache: Bool) throws(StorageError) -> Block {
-        let handle = try file.dataHandle(encodedHandle)
+    func dataBlock(_ encodedHandle: UnsafeRawBufferPointer, _ access: TableAccess) throws(StorageError) -> Block {
+        try dataBlock(try file.dataHandle(encodedHandle), access, fillsCache: access != .once)
+    }
+
+    private func dataBlock(
+        _ handle: BlockHandle, _ access: TableAccess, fillsCache: Bool
+    ) throws(StorageError) -> Block {
         let key = BlockCache.Key(file: file.number, offset: handle.offset)
-        if let cached = cache.block(key) { return cached }
-        let block = try file.block(handle, .data)
-        if fillCache { cache.insert(block, for: key) }
+        let mayWait = access != .withoutWaiting
+        if let cached = cache.block(key, countsMiss: mayWait) { return cached }
+        let block = try file.block(handle, .data, mayWait: mayWait)
+        if !mayWait { cache.countMiss(key) }
+        if fillsCache { cache.insert(block, for: key) }
         return block
     }
 }
@@ -76,14 +83,17 @@ extension TableReader {
     ///
     /// - Parameter encodedHandle: the value of that entry.
     /// - Throws: ``StorageError`` if the block cannot be read or is damaged.
-    func dataBlock(_ encodedHandle: UnsafeRawBufferPointer, valueBytes: Int) throws(StorageError) -> Block {
-        guard valueBytes <= Self.valueBytes else { return try dataBlock(encodedHandle, fillCache: true) }
+    func dataBlock(
+        _ encodedHandle: UnsafeRawBufferPointer, valueBytes: Int, _ access: TableAccess
+    ) throws(StorageError) -> Block {
         let handle = try file.dataHandle(encodedHandle)
-        guard handle.length >= Self.minOutlinedBytes else { return try dataBlock(encodedHandle, fillCache: true) }
+        guard valueBytes <= Self.valueBytes, handle.length >= Self.minOutlinedBytes else {
+            return try dataBlock(handle, access, fillsCache: true)
+        }
         // No real block has an offset with the top bit set.
         let key = BlockCache.Key(file: file.number, offset: handle.offset | 1 << 63)
         if let cached = cache.block(key) { return cached }
-        let outline = try dataBlock(encodedHandle, fillCache: false).outline(valueBytes: Self.valueBytes)
+        let outline = try dataBlock(handle, access, fillsCache: false).outline(valueBytes: Self.valueBytes)
         cache.insert(outline, for: key)
         return outline
     }

@@ -40,8 +40,10 @@ struct TableStorage: Sendable {
     }
 
     /// The reader of a table, which the table cache keeps in `slot`.
-    func reader(of metadata: TableMetadata, in slot: TableCache.Slot) throws(StorageError) -> TableReader {
-        try tableCache.reader(in: slot) { () throws(StorageError) in
+    func reader(
+        of metadata: TableMetadata, in slot: TableCache.Slot, _ access: TableAccess
+    ) throws(StorageError) -> TableReader {
+        try tableCache.reader(in: slot, mayWait: access != .withoutWaiting) { () throws(StorageError) in
             try TableReader(try file(metadata), cache: blockCache)
         }
     }

@@ -2,20 +2,20 @@
 /// one table open at a time.
 final class LevelCursor: Cursor {
     private let tables: [Table]
-    private let fillCache: Bool
+    private let access: TableAccess
     @exclusivity(unchecked) private var position = 0
     @exclusivity(unchecked) private var current: TableCursor?
 
-    init(_ tables: [Table], fillCache: Bool) {
+    init(_ tables: [Table], _ access: TableAccess) {
         self.tables = tables
-        self.fillCache = fillCache
+        self.access = access
     }
 
     override func seek(_ target: UnsafeRawBufferPointer) throws(StorageError) {
         let found = tables.firstTable(endingNotBefore: target)
         if current == nil || found != position {
             position = found
-            current = found < tables.count ? TableCursor(tables[found], fillCache: fillCache) : nil
+            current = found < tables.count ? TableCursor(tables[found], access) : nil
         }
         try current?.seek(target)
         try settle()
@@ -30,7 +30,7 @@ final class LevelCursor: Cursor {
         let found = min(tables.firstTable(endingNotBefore: target), tables.count - 1)
         if current == nil || found != position {
             position = found
-            current = TableCursor(tables[found], fillCache: fillCache)
+            current = TableCursor(tables[found], access)
         }
         try current?.seek(before: target)
         try settleBackward()
@@ -38,7 +38,7 @@ final class LevelCursor: Cursor {
 
     override func seekToLast() throws(StorageError) {
         position = tables.count - 1
-        let last = TableCursor(tables[position], fillCache: fillCache)
+        let last = TableCursor(tables[position], access)
         current = last
         try last.seekToLast()
         try settleBackward()
@@ -57,7 +57,7 @@ final class LevelCursor: Cursor {
             }
             position += 1
             guard position < tables.count else { break }
-            let following = TableCursor(tables[position], fillCache: fillCache)
+            let following = TableCursor(tables[position], access)
             current = following
             try following.seek(tables[position].smallest)
         }
@@ -73,7 +73,7 @@ final class LevelCursor: Cursor {
             }
             position -= 1
             guard position >= 0 else { break }
-            let preceding = TableCursor(tables[position], fillCache: fillCache)
+            let preceding = TableCursor(tables[position], access)
             current = preceding
             try preceding.seekToLast()
         }

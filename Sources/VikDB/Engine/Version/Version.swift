@@ -23,26 +23,26 @@ final class Version: Sendable {
     /// Finds the newest version of `target`'s key within its bound.
     ///
     /// - Throws: ``StorageError`` if a table cannot be read or is damaged.
-    func find(_ target: borrowing SearchKey) throws(StorageError) -> Lookup {
+    func find(_ target: borrowing SearchKey, _ access: TableAccess) throws(StorageError) -> Lookup {
         let stem = InternalKey.stem(target.bytes)
         let hash = Hash64.hash(stem)
         // Loop over indices, because iterating over an array retains and releases each element.
         for position in level0.indices where level0[position].covers(stem) {
-            let found = try level0[position].reader().find(target, hash: hash)
+            let found = try level0[position].reader(access).find(target, hash: hash, access)
             guard case .absent = found else { return found }
         }
         for number in sortedLevels.indices {
             let position = sortedLevels[number].firstTable(endingNotBefore: target.bytes)
             guard position < sortedLevels[number].count, sortedLevels[number][position].covers(stem) else { continue }
-            let found = try sortedLevels[number][position].reader().find(target, hash: hash)
+            let found = try sortedLevels[number][position].reader(access).find(target, hash: hash, access)
             guard case .absent = found else { return found }
         }
         return .absent
     }
 
     /// One cursor for each level 0 table, and one for each lower level that has tables.
-    func cursors(fillCache: Bool) -> [Cursor] {
-        level0.map { TableCursor($0, fillCache: fillCache) }
-            + sortedLevels.map { LevelCursor($0, fillCache: fillCache) }
+    func cursors(_ access: TableAccess) -> [Cursor] {
+        level0.map { TableCursor($0, access) }
+            + sortedLevels.map { LevelCursor($0, access) }
     }
 }

@@ -73,6 +73,9 @@ package struct Timekeeper {
         return scan.map { !$0.due.isEmpty || min($0.next, firstNew) < .max } ?? true
     }
 
+    /// Whether a key or lease may be waiting for the clock.
+    var awaitsExpiry: Bool { isScanning || firstNew < .max || scan.map { $0.nextExpiry < .max } ?? (term > 0) }
+
     /// What to do next, if anything.
     ///
     /// - Parameters:

@@ -33,7 +33,7 @@ final class ListingViews: Sendable {
 
     /// Reads a page. A listing that fits in one page needs no pin.
     ///
-    /// - Parameter current: the engine's current state.
+    /// - Parameter current: the engine's current state. It also says whether to wait for the disk.
     /// - Throws: ``StorageError`` if a table cannot be read or is damaged.
     func page(_ query: ListingQuery, current: EngineView, now: UInt64) throws(StorageError) -> ReadOutcome {
         guard let position = query.position else {
@@ -47,7 +47,7 @@ final class ListingViews: Sendable {
         guard let view = state.withLock({ $0.pinned.first { $0.id == position.pin }?.view }) else {
             return .notServed(.gone)
         }
-        var page = try view.view(at: position.index).page(query)
+        var page = try view.view(at: position.index).with(current.state.access).page(query)
         page.next?.pin = position.pin
         state.withLock { state in
             guard let place = state.pinned.firstIndex(where: { $0.id == position.pin }) else { return }

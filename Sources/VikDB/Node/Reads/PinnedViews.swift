@@ -36,13 +36,14 @@ final class PinnedViews: Sendable {
 
     /// Runs a query, and pins its view for further pages.
     ///
+    /// - Parameter current: the engine's current state. It also says whether to wait for the disk.
     /// - Throws: ``StorageError`` if a table cannot be read or is damaged.
     func answer(
-        _ pin: Pin, _ range: RangeQuery, _ engine: Engine, now: UInt64
+        _ pin: Pin, _ range: RangeQuery, current: EngineView, now: UInt64
     ) throws(StorageError) -> ReadOutcome {
-        guard case .kept(let id) = pin else { return try answerFirst(range, engine.view(), now: now) }
+        guard case .kept(let id) = pin else { return try answerFirst(range, current, now: now) }
         guard let view = state.withLock({ $0.pinned[id]?.view }) else { return .notServed(.gone) }
-        var page = try view.page(range)
+        var page = try view.with(current.state.access).page(range)
         let isKept = state.withLock { state in
             state.pinned[id]?.usedAt = now
             state.pinned[id]?.isOver = page.next == nil

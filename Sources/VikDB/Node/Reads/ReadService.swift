@@ -7,23 +7,22 @@ struct ReadService {
     private static let hashedBytes = 4 << 20
 
     var queue: ReadQueue
-    private let pins: PinnedViews
-    private let listings = ListingViews()
+    private let runner: QueryRunner
     private var isHashing = false
     /// Backups whose state is fresh enough, until the shell takes them.
     private var dueBackups: [(isStale: Bool, caller: Caller<BackupOutcome>)] = []
     private let options: NodeOptions
     private let lanes: NodeLanes
-    private let board: StatusBoard
 
     init(options: NodeOptions, lanes: NodeLanes, board: StatusBoard, firstContext: UInt64, seed: UInt64) {
         self.options = options
         self.lanes = lanes
-        self.board = board
         queue = ReadQueue(firstContext: firstContext)
-        pins = PinnedViews(seed: seed)
+        runner = QueryRunner(options: options, lanes: lanes, board: board, seed: seed)
     }
 
+    private var pins: PinnedViews { runner.pins }
+    private var listings: ListingViews { runner.listings }
     var pinnedViews: Int { pins.count + listings.count }
 
     /// - Parameter obstacle: why the node serves no reads at all, if so.
@@ -66,35 +65,7 @@ struct ReadService {
         switch batch.first?.request {
         case .query(.stateHash, let caller): return startHashing(for: caller, &replies)
         case .backup(let isStale, let caller): return dueBackups.append((isStale, caller))
-        default: break
-        }
-        lanes.run(.read) { [lanes, pins, listings, board] () throws(StorageError) in
-            let view = lanes.engine.view()
-            func outcome(of query: Query) throws(StorageError) -> ReadOutcome {
-                switch query {
-                case .pinned(let pin, let range): try pins.answer(pin, range, lanes.engine, now: now)
-                case .listing(let query): try listings.page(query, current: view, now: now)
-                case .changes(nil, _): .served(.changes(ChangeBatch(through: view.index)), index: view.index)
-                case .changes(let index?, let maxBytes):
-                    .served(.changes(try lanes.changes(after: index, maxBytes: maxBytes)), index: view.index)
-                case .get, .range, .stateHash, .decide, .lease, .leases, .tokens:
-                    .served(try view.execute(query), index: view.index)
-                }
-            }
-            var replies = ReplyBatch()
-            for read in batch {
-                guard case .query(let query, let caller) = read.request else { continue }
-                do throws(StorageError) {
-                    replies.append(try outcome(of: query), to: caller)
-                } catch {
-                    replies.append(.notServed(.failed("\(error)")), to: caller)
-                    lanes.post(.failed(error))
-                }
-            }
-            // Watchers wait for other clients' writes, so they do not count towards read latency.
-            board.observeReads(since: batch.lazy.filter { !$0.isForChanges }.map(\.since))
-            replies.deliver()
-            return nil
+        default: runner.run(batch, now: now)
         }
     }
 

@@ -1,5 +1,4 @@
 import NIOCore
-import Synchronization
 import VikWire
 
 /// Streams backups to clients. Only one runs at a time, because each pins memtables and tables and reads the entire
@@ -48,18 +47,25 @@ struct BackupService {
             return replies.append(.notServed(.gone), to: caller)
         }
         current?.usedAt = now
-        lanes.run(.snapshot) { () throws(StorageError) in
+        lanes.run(.snapshot) { [lanes, index = stream.index] () throws(StorageError) in
+            let draft: BackupStream.Draft
             do throws(StorageError) {
-                let (bytes, isLast) = try stream.next()
-                let part = BackupPart(id: id, bytes: bytes, isLast: isLast)
-                // The backup must end first, because the client may request another one immediately.
-                if isLast { return .backupEnded(part, index: stream.index, caller) }
-                caller.deliver(.part(part, index: stream.index))
-                return nil
+                draft = try stream.next()
             } catch {
                 caller.deliver(.notServed(.failed("\(error)")))
                 throw error
             }
+            for position in 0..<draft.count {
+                lanes.run(.compress) {
+                    guard let bytes = draft.encode(position) else { return nil }
+                    let part = BackupPart(id: id, bytes: bytes, isLast: draft.isLast)
+                    // The backup must end first, because the client may request another one immediately.
+                    if part.isLast { return .backupEnded(part, index: index, caller) }
+                    caller.deliver(.part(part, index: index))
+                    return nil
+                }
+            }
+            return nil
         }
     }
 
@@ -79,49 +85,5 @@ struct BackupService {
         else { return }
         if isRunning { events.dropsBackup(at: index, isDiskFull: isDiskFull) }
         end(id)
-    }
-}
-
-/// Writes the state at one index as a backup file, part by part: ``BackupHeader``, then the frames of a snapshot. Keeps
-/// the view that it reads. Used by one job of the snapshot lane at a time.
-package final class BackupStream: Sendable {
-    /// The approximate size of a part, in bytes before compression.
-    private static let partBytes = 1 << 20
-
-    package let index: LogIndex
-    private let producer: SnapshotProducer
-    /// The header and offer, held until they are written to the first part.
-    private let beginning: Mutex<ByteBuffer?>
-
-    /// - Parameters:
-    ///   - term: the term of the entry at the reader's index.
-    ///   - transfer: a random id, so that parts of two backups are never mistaken for a single backup.
-    package init(_ reader: SnapshotReader, _ header: BackupHeader, term: Term, transfer: UInt64, chunkBytes: Int) {
-        index = reader.index
-        producer = SnapshotProducer(reader, term: term, transfer: transfer, chunkBytes: chunkBytes)
-        var bytes = ByteBuffer()
-        header.write(into: &bytes)
-        let offer = SnapshotOffer(
-            term: term, transfer: transfer, index: reader.index, indexTerm: term,
-            estimatedBytes: min(reader.estimatedBytes, WireLimits.maxSnapshotBytes))
-        FrameEncoder.write(.snapshotOffer(offer), into: &bytes)
-        beginning = Mutex(bytes)
-    }
-
-    /// - Throws: ``StorageError`` if a table is unreadable or damaged, in which case the backup cannot continue.
-    package func next() throws(StorageError) -> (bytes: ByteBuffer, isLast: Bool) {
-        var part = beginning.withLock { $0.take() } ?? ByteBuffer()
-        var rawBytes = 0
-        while rawBytes < Self.partBytes {
-            let raw = try producer.read()
-            rawBytes += raw?.readableBytes ?? 0
-            switch producer.encode(raw) {
-            case .chunk(let chunk): FrameEncoder.write(.snapshotChunk(chunk), into: &part)
-            case .end(let end):
-                FrameEncoder.write(.snapshotEnd(end), into: &part)
-                return (part, true)
-            }
-        }
-        return (part, false)
     }
 }

@@ -27,6 +27,8 @@ struct OutgoingSnapshots {
 
     private var sendersInOrder: [SnapshotSender] { senders.values.sorted { $0.member < $1.member } }
 
+    var isEmpty: Bool { senders.isEmpty }
+
     /// The progress of the snapshot to `member`, in percent; nil if there is none.
     func percent(for member: MemberID) -> Int? { senders[member]?.percent }
 
@@ -115,21 +117,21 @@ struct OutgoingSnapshots {
 
     private func produce(for sender: SnapshotSender) {
         let (producer, member, transfer) = (sender.producer, sender.member, sender.offer.transfer)
-        lanes.run(.read) { [lanes] () throws(StorageError) in
-            let raw = try producer.read()
-            // Submitted here, before the next chunk is read, so that chunks are encoded in order.
-            lanes.run(.snapshot) {
-                .snapshotProgress(member, transfer: transfer, .produced(producer.encode(raw)))
-            }
-            return .snapshotProgress(member, transfer: transfer, .read(isEnd: raw == nil))
+        lanes.run(.disk) { () throws(StorageError) in
+            .snapshotProgress(member, transfer: transfer, .read(try producer.read()))
         }
     }
 
     func progressed(for member: MemberID, _ transfer: UInt64, _ progress: SendingProgress, now: UInt64) {
         guard let sender = senders[member], sender.offer.transfer == transfer else { return }
         switch progress {
-        case .read(let isEnd): sender.read(isEnd: isEnd)
-        case .produced(let product): sender.produced(product, now)
+        case .read(let product):
+            sender.read(product, now)
+            guard case .chunk(let chunk) = product else { return }
+            lanes.run(.compress) { [producer = sender.producer] in
+                .snapshotProgress(member, transfer: transfer, .compressed(producer.compress(chunk)))
+            }
+        case .compressed(let chunk): sender.add(chunk, now)
         }
     }
 

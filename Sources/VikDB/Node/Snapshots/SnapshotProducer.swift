@@ -2,64 +2,57 @@ import NIOCore
 import Synchronization
 import VikWire
 
-/// Reads and encodes the chunks of one snapshot, in two stages: the next chunk is read while one is compressed. Each
-/// stage runs one job at a time.
+/// Produces the chunks of one snapshot, in two stages: one job at a time reads them in order, and any number of jobs
+/// compress them.
 package final class SnapshotProducer: Sendable {
     package enum Product: Sendable {
         case chunk(SnapshotChunk)
         case end(SnapshotEnd)
     }
 
-    private struct Encoder: ~Copyable {
-        var compressor = ChunkCompressor()
-        var trials = CompressionTrials()
-        var end: SnapshotEnd
-    }
-
-    // Never contended, because each stage runs one job at a time.
-    private let reader: Mutex<SnapshotReader>
-    private let encoder: Mutex<Encoder>
+    /// The reader, and the totals of what it has read.
+    private let source: Mutex<(reader: SnapshotReader, end: SnapshotEnd)>
+    private let trials = Mutex(CompressionTrials())
     private let chunkBytes: Int
 
     init(_ reader: SnapshotReader, term: Term, transfer: UInt64, chunkBytes: Int) {
-        self.reader = Mutex(reader)
         self.chunkBytes = chunkBytes
         let end = SnapshotEnd(term: term, transfer: transfer, chunks: 0, records: 0, rawBytes: 0, checksum: 0)
-        encoder = Mutex(Encoder(end: end))
+        source = Mutex((reader, end))
     }
 
-    /// Returns the next records; nil after the last. Runs on the read lane.
-    func read() throws(StorageError) -> ByteBuffer? {
-        try reader.withLock { reader throws(StorageError) in try reader.next(targetBytes: chunkBytes) }
-    }
-
-    /// Encodes records as a chunk, and nil as the end of the snapshot. Runs on the snapshot lane.
-    func encode(_ raw: ByteBuffer?) -> Product {
-        encoder.withLock { encoder in
-            guard let raw else {
-                encoder.end.records = reader.withLock(\.records)
-                return .end(encoder.end)
+    /// Returns the next chunk, uncompressed, or the end of the snapshot. May block.
+    func read() throws(StorageError) -> Product {
+        try source.withLock { source throws(StorageError) in
+            guard let raw = try source.reader.next(targetBytes: chunkBytes) else {
+                source.end.records = source.reader.records
+                return .end(source.end)
             }
             let checksum = Checksum.crc32(raw)
-            encoder.end.checksum = Checksum.crc32Combine(
-                encoder.end.checksum, checksum, secondBytes: raw.readableBytes)
-            encoder.end.chunks += 1
-            encoder.end.rawBytes += UInt64(raw.readableBytes)
-            var compressed: ByteBuffer?
-            if encoder.trials.takeTurn() {
-                compressed = encoder.compressor.compress(raw)
-                encoder.trials.ended(paid: compressed != nil)
-            }
+            source.end.checksum = Checksum.crc32Combine(source.end.checksum, checksum, secondBytes: raw.readableBytes)
+            source.end.chunks += 1
+            source.end.rawBytes += UInt64(raw.readableBytes)
             return .chunk(
                 SnapshotChunk(
-                    term: encoder.end.term, transfer: encoder.end.transfer, sequence: encoder.end.chunks,
-                    encoding: compressed == nil ? .stored : .zlib, rawBytes: UInt32(raw.readableBytes),
-                    rawChecksum: checksum, bytes: compressed ?? raw))
+                    term: source.end.term, transfer: source.end.transfer, sequence: source.end.chunks,
+                    encoding: .stored, rawBytes: UInt32(raw.readableBytes), rawChecksum: checksum, bytes: raw))
         }
+    }
+
+    /// Returns the chunk unchanged if compression does not pay.
+    func compress(_ chunk: SnapshotChunk) -> SnapshotChunk {
+        guard trials.withLock({ $0.takeTurn() }) else { return chunk }
+        var compressor = ChunkCompressor()
+        let compressed = compressor.compress(chunk.bytes)
+        trials.withLock { $0.ended(paid: compressed != nil) }
+        guard let compressed else { return chunk }
+        return SnapshotChunk(
+            term: chunk.term, transfer: chunk.transfer, sequence: chunk.sequence, encoding: .zlib,
+            rawBytes: chunk.rawBytes, rawChecksum: chunk.rawChecksum, bytes: compressed)
     }
 }
 
-/// Decides which chunks to try to compress. zlib is slowest on incompressible data, so after an unsuccessful attempt
+/// Decides which chunks to try to compress. Incompressible data wastes the effort, so after an unsuccessful attempt
 /// the next chunks are stored uncompressed, twice as many each time. A successful attempt resets the backoff.
 package struct CompressionTrials {
     private static let maxSkips = 32

@@ -30,10 +30,10 @@ final class SnapshotSender {
     private var sentThrough: UInt64?
     private var isEndSent = false
     private var isReading = false
-    private var isReadToEnd = false
-    /// Chunks that were read and are being encoded.
-    private var encoding = 0
-    private static let maxEncoding = 2
+    /// Chunks that were read and are not in the window yet, and those of them that are compressed, by sequence.
+    private var compressing = 0
+    private var compressed: [UInt64: SnapshotChunk] = [:]
+    private static let maxCompressing = 4
     /// Bytes that may be produced now.
     private var credit = 0
     private var movedAt: UInt64
@@ -89,32 +89,35 @@ final class SnapshotSender {
         return now - movedAt < options.snapshotPatienceTicks
     }
 
-    /// Whether to read the next chunk now. The caller then reads it, and reports that with ``read(isEnd:)`` and, once
-    /// it is encoded, with ``produced(_:_:)``.
+    /// Whether to read the next chunk now. The caller then reads it, and reports that with ``read(_:_:)`` and, once it
+    /// is compressed, with ``add(_:_:)``.
     func takeRead() -> Bool {
-        guard !isReading, !isReadToEnd, encoding < Self.maxEncoding, window.count + encoding < maxWindow,
+        guard !isReading, end == nil, compressing < Self.maxCompressing, window.count + compressing < maxWindow,
             bytesPerTick == nil || credit > 0
         else { return false }
         isReading = true
-        encoding += 1
         return true
     }
 
-    func read(isEnd: Bool) {
+    func read(_ product: SnapshotProducer.Product, _ now: UInt64) {
         isReading = false
-        isReadToEnd = isEnd
-    }
-
-    func produced(_ product: SnapshotProducer.Product, _ now: UInt64) {
-        encoding -= 1
         movedAt = now
         switch product {
         case .chunk(let chunk):
-            precondition(chunk.sequence == nextSequence, "chunks are produced in order")
-            nextSequence += 1
+            compressing += 1
             if bytesPerTick != nil { credit -= Int(chunk.rawBytes) }
-            window.append(chunk)
         case .end(let end): self.end = end
+        }
+    }
+
+    /// Chunks are compressed in any order, but enter the window in sequence.
+    func add(_ chunk: SnapshotChunk, _ now: UInt64) {
+        movedAt = now
+        compressed[chunk.sequence] = chunk
+        while let next = compressed.removeValue(forKey: nextSequence) {
+            window.append(next)
+            nextSequence += 1
+            compressing -= 1
         }
     }
 
@@ -131,7 +134,7 @@ final class SnapshotSender {
             }
             let firstKept = window.first?.sequence ?? nextSequence
             // The receiver has every chunk, and is still installing them.
-            if end != nil, sequence == nextSequence { movedAt = now }
+            if end != nil, compressing == 0, sequence == nextSequence { movedAt = now }
             guard sequence >= firstKept else {
                 // This chunk has left the window. If the receiver asks for it in answer to the offer, it has lost data;
                 // otherwise this is a late reply.
@@ -161,7 +164,7 @@ final class SnapshotSender {
         }
         var messages: [Message] = window.drop { $0.sequence <= sent }.map { .snapshotChunk($0) }
         sentThrough = nextSequence - 1
-        if let end, !isEndSent {
+        if let end, compressing == 0, !isEndSent {
             isEndSent = true
             messages.append(.snapshotEnd(end))
         }
@@ -171,10 +174,8 @@ final class SnapshotSender {
 
 /// What a job has done for a snapshot that is being sent.
 package enum SendingProgress: Sendable {
-    /// The next records are read, or there are none.
-    case read(isEnd: Bool)
-    /// The next chunk, or the end, is encoded.
-    case produced(SnapshotProducer.Product)
+    case read(SnapshotProducer.Product)
+    case compressed(SnapshotChunk)
 }
 
 /// What a job has done for a snapshot that is being received.

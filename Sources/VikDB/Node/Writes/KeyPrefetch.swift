@@ -26,7 +26,7 @@ final class KeyPrefetch {
         guard isWorthwhile, entries.contains(where: \.kind.readsState), jobs.take(below: Self.maxJobs) else {
             return
         }
-        lanes.run(.read) { [jobs, engine = lanes.engine] () throws(StorageError) in
+        lanes.run(.disk) { [jobs, engine = lanes.engine] () throws(StorageError) in
             defer { jobs.release() }
             try engine.warm(entries)
             return nil

@@ -217,7 +217,7 @@ struct TransactionEvaluation {
     ) throws(StorageError) -> [(key: [UInt8], value: [UInt8])] {
         var records: [(key: [UInt8], value: [UInt8])] = []
         // The cursor pauses, so that it does not scan all the tombstones after the wanted records.
-        var cursor = VisibleCursor(state.cursor(fillCache: true), bound: index - 1, maxSkipped: Self.recordSteps)
+        var cursor = VisibleCursor(state.cursor(), bound: index - 1, maxSkipped: Self.recordSteps)
         try cursor.seek(.system, start)
         while records.count < limit, cursor.isValid || cursor.isPaused {
             guard cursor.stem[0] == KeySpace.system.rawValue, isIncluded(cursor.userKey) else { break }
@@ -257,7 +257,7 @@ struct TransactionEvaluation {
         gaps.noteUse(at: index)
         guard let first = gaps.beginning(of: start, to: end) else { return [] }
         var keys: [[UInt8]] = []
-        var cursor = VisibleCursor(state.cursor(fillCache: true), bound: index - 1, maxSkipped: gaps.minSteps)
+        var cursor = VisibleCursor(state.cursor(), bound: index - 1, maxSkipped: gaps.minSteps)
         try cursor.seek(.user, first)
         while keys.count < limit {
             if cursor.isPaused { try cross(&cursor, from: keys.last.map { $0 + [0] } ?? start, to: end) }

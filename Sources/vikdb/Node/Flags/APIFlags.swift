@@ -175,7 +175,11 @@ struct APIFlags: ParsableArguments {
     var maxAnswerMemory = GatewayOptions().maxUnsentBytes
 
     @Option(
-        name: .both("http-threads"), help: .value("count", "Number of HTTP threads. At most 64.", default: "1"),
+        name: .both("http-threads"),
+        help: .value(
+            "count",
+            "Number of HTTP threads. At most 64. Without this flag there is one for every four cores, up to four, and "
+                + "they share one -max-body-memory and -max-answer-memory.", default: "automatic"),
         transform: FlagValues.number(1...64))
-    var httpThreads = 1
+    var httpThreads: Int?
 }

@@ -18,7 +18,6 @@ extension Flags {
         settings.engine.memtableMaxBytes = storage.memtableMaxSize
         settings.engine.blockCacheBytes = storage.blockCacheSize
         settings.engine.compression = storage.sstableCompression
-        settings.httpThreads = api.httpThreads
         settings.node.heldLevel = replication.holdLevel
 
         let tick = settings.node.tickMilliseconds
@@ -57,6 +56,11 @@ extension Flags {
         settings.gateway.limits.idempotencyMemory.maxKeys = UInt32(api.maxIdempotencyKeys)
         settings.gateway.limits.maxBatchBytes = api.maxBatchBytes
         settings.gateway.limits.maxRangeLimit = api.maxRangeLimit
+        if let threads = api.httpThreads {
+            settings.httpThreads = threads
+        } else {
+            settings.deriveHTTPThreads(cores: usableCores())
+        }
         return settings
     }
 }

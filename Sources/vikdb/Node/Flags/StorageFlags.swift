@@ -79,7 +79,7 @@ struct StorageFlags: ParsableArguments {
         help: .value(
             "size",
             "Maximum snapshot bytes sent per second. Measured before compression. Doubles with each "
-                + "consecutive snapshot that the log outruns; 0 means no limit.", default: "32MiB"),
+                + "consecutive snapshot that the log outruns; 0 means no limit.", default: "64MiB"),
         transform: FlagValues.size(0...1 << 40))
-    var snapshotRate = 32 << 20
+    var snapshotRate = 64 << 20
 }

@@ -155,7 +155,7 @@ import VikWire
         }
     }
 
-    @Test func theRootTokenIsLoggedAtEachUseAndFollowsItsFile() throws {
+    @Test func theRootTokenIsLoggedAtEachUseUntilItIsWithdrawn() throws {
         try TokenNode.run { node throws in
             for _ in 0..<3 { #expect(try node.status("GET", "/auth/tokens", as: TokenNode.root) == 200) }
             #expect(node.log.count { $0.contains("root token") } == 3)

@@ -90,7 +90,8 @@ private final class EtcdRangeScan {
             returned += 1
         }
         count += page.count
-        let maxBytes = context.host.options.maxUnsentBytes / 4
+        // The same on every machine, however many threads share the memory.
+        let maxBytes = context.host.options.maxUnsentBytes * context.host.options.sharingLoops / 4
         guard response.body.readableBytes <= maxBytes else {
             throw .etcd(
                 .resourceExhausted,

@@ -103,7 +103,7 @@ final class ChangeFeed {
         self.eventLoop = eventLoop
         self.service = service
         // Leave connections for other requests.
-        places = Quota(limit: max(1, options.maxConnections / 4 * 3))
+        places = Quota(limit: max(1, options.maxConnections / 4 * 3 / options.sharingLoops))
         memory = WatchMemory(limit: options.maxUnsentBytes, maxWatchers: places.limit)
         cache = WindowCache(maxBytes: memory.cacheBytes)
     }

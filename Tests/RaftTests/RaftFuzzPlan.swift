@@ -4,6 +4,8 @@ import VikTestSupport
 /// The faults and load that one seed applies to its cluster.
 struct RaftFuzzPlan {
     let members: Int
+    /// The first members vote; any other is a learner for good.
+    let voters: Int
     let loss: Double
     let duplication: Double
     let maxDelay: Int
@@ -27,11 +29,12 @@ struct RaftFuzzPlan {
         proposals = 0.4
         forgeries = [0, 0.02].randomElement(using: &random)!
         wipes = members >= 3 ? [0, 0.3].randomElement(using: &random)! : 0
+        voters = members >= 3 && Int.random(in: 0..<4, using: &random) == 0 ? members - 1 : members
     }
 
     /// A plan without faults or load.
     private init(healing plan: RaftFuzzPlan) {
-        members = plan.members
+        (members, voters) = (plan.members, plan.voters)
         (loss, duplication, maxDelay, maxDiskDelay) = (0, 0, 1, 0)
         (crashes, cuts, pauses, wipes, proposals, forgeries) = (0, 0, 0, 0, 0, 0)
     }

@@ -61,9 +61,11 @@ struct RaftFuzzWorld {
     init(seed: UInt64) {
         random = SplitMix64(seed: seed)
         plan = RaftFuzzPlan(using: &random)
-        bootstrap = Names.configuration(plan.members, clusterID: random.next())
+        let founders = Names.configuration(plan.members, clusterID: random.next())
+        bootstrap =
+            plan.voters < plan.members ? founders.changing(Names.member(plan.members)) { $0.role = .learner } : founders
         invariants = RaftInvariants(bootstrap: bootstrap)
-        evidence = ReadEvidence(members: plan.members)
+        evidence = ReadEvidence(voters: plan.voters)
         for number in 1...plan.members {
             let node = SimulatedNode(
                 id: Names.member(number), disk: SimulatedDisk(store: Names.store(number)), options: Self.options,
@@ -158,7 +160,7 @@ struct RaftFuzzWorld {
     }
 
     private mutating func read(at index: Int) throws(RaftInvariants.Violation) {
-        guard members[index].node.core.mayServeReads else { return }
+        // A node that may not serve reads still asks, to learn when it has caught up.
         let context = members[index].nextContext
         members[index].nextContext += 1
         members[index].reads.append((context, LogIndex(invariants.committed.count)))
@@ -333,7 +335,7 @@ struct RaftFuzzWorld {
             let disk = SimulatedDisk(store: Names.store(index + 1, generation: generation))
             let node = SimulatedNode(
                 id: Names.member(index + 1), disk: disk, options: Self.options, seed: random.next())
-            members[index] = Member(node: node, generation: generation)
+            members[index] = Member(node: node, generation: generation, nextContext: members[index].nextContext)
         } else {
             let restored = members[index]
             if restored.node.core.term < before.disk.hardState.term { try fail("the term went down in a restart") }
@@ -349,14 +351,14 @@ struct RaftFuzzWorld {
     /// VikDB promises to survive the loss of a disk as long as a majority of the members still have theirs, and each of
     /// them knows all stores recorded so far.
     private func mayLoseDisk(_ index: Int) -> Bool {
-        let sound = members.indices.filter { other in
+        let sound = (0..<plan.voters).filter { other in
             guard other != index else { return false }
             let disk = members[other].node.disk
             guard let configuration = invariants.configuration else { return members[other].generation == 1 }
             return configuration.value.member(Names.member(other + 1))?.store == disk.store
                 && disk.hardState.commit >= configuration.index && disk.lastIndex >= configuration.index
         }
-        return sound.count >= plan.members / 2 + 1
+        return sound.count >= plan.voters / 2 + 1
     }
 
     private mutating func check(_ confirmed: ConfirmedRead, at index: Int) throws(RaftInvariants.Violation) {

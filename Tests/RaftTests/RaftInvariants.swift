@@ -24,7 +24,7 @@ struct RaftInvariants {
 
     init(bootstrap: Configuration) {
         self.bootstrap = bootstrap
-        quorum = bootstrap.members.count / 2 + 1
+        quorum = bootstrap.voters.count / 2 + 1
     }
 
     /// A lost disk's entries counted as durable until the loss.
@@ -100,8 +100,8 @@ struct RaftInvariants {
             for (member, disk) in disks {
                 guard let found = disk.entry(at: entryIndex), found.term == term else { continue }
                 entry = found
-                let recorded = (configuration?.value ?? bootstrap).member(Names.member(member + 1))?.store
-                if recorded == disk.store { holders.insert(member) }
+                let recorded = (configuration?.value ?? bootstrap).member(Names.member(member + 1))
+                if recorded?.store == disk.store, recorded?.role == .voter { holders.insert(member) }
             }
             if holders.count < quorum {
                 try fail("leader \(index + 1) commits \(entryIndex), durable on \(holders.map { $0 + 1 }.sorted())")

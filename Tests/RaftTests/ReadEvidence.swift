@@ -17,20 +17,19 @@ struct ReadEvidence {
     /// For the leader of each term, when each member sent the newest message that it has received in that term.
     private var newest: [Term: [Int: Int]] = [:]
 
-    init(members: Int) {
-        quorum = members / 2 + 1
+    init(voters: Int) {
+        quorum = voters / 2 + 1
     }
 
     mutating func beginRead(at member: Int, context: UInt64) {
         now += 1
-        // A member that lost its disk reuses contexts, and a late reply may be for the earlier read.
-        let read = Read(member: member, context: context)
-        if starts[read] == nil { starts[read] = now }
+        starts[Read(member: member, context: context)] = now
     }
 
     mutating func note(_ message: Message, from member: Int, store: StoreID, sentAt: Int, to receiver: RaftCore) {
         guard receiver.isLeader, message.term == receiver.term,
-            receiver.configuration?.member(Names.member(member + 1))?.store == store
+            let sender = receiver.configuration?.member(Names.member(member + 1)), sender.store == store,
+            sender.role == .voter
         else { return }
         newest[message.term, default: [:]][member] = max(newest[message.term]?[member] ?? 0, sentAt)
     }

@@ -177,7 +177,7 @@ import VikWire
     }
 
     @Test func onlyAClusterOfOneNeedsNoAddress() throws {
-        let nowhere = Samples.configuration.changing(Samples.members[2]) { $0.sender.address = "" }
+        let nowhere = Samples.configuration.changing(Samples.members[2]) { $0.address = "" }
         #expect(Self.refusal { $0 = nowhere.encoded() } == .invalid("a member of a multi-node cluster has no address"))
         let alone = Configuration(
             clusterID: Samples.clusterID,

@@ -27,7 +27,7 @@ extension NodeShell {
         }
     }
 
-    /// Publishes the values that change slowly and cost more to collect. Called once per tick.
+    /// Publishes the values that change slowly and cost more to collect. Called after ticks.
     func publishSizes() {
         let engine = lanes.engine.statistics
         let logBytes = lanes.log.bytesOnDisk

@@ -72,7 +72,9 @@ import VikDB
 
     @Test func diskLaneAddsThreadsUpToItsLimitAndEndsThemWhenIdle() {
         let executor = ThreadExecutor(idleMilliseconds: 20)
-        let (release, started, finished) = (OneTimeEvent(), Atomic(0), Atomic(0))
+        let release = OneTimeEvent()
+        let started = Atomic(0)
+        let finished = Atomic(0)
         let limit = ThreadExecutor.maxDiskThreads
         for _ in 0..<3 * limit {
             executor.submit(.disk) {

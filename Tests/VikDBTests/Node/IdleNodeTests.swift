@@ -41,6 +41,11 @@ import VikWire
         let node = try idleLeader()
         node.step(.heartbeat(Heartbeat(term: node.core.term + 1, commit: 0, round: 0)), from: 2)
         node.run(.log)
+        for case .readIndexRequest(let request) in node.peers.take(to: 2) {
+            #expect(node.ticksUntilDue == 1)
+            let reply = ReadIndexReply(term: request.term, context: request.context, index: node.core.commit)
+            node.step(.readIndexReply(reply), from: 2)
+        }
         var longestSleep = 0
         while node.core.role == .follower {
             let ticks = node.ticksUntilDue

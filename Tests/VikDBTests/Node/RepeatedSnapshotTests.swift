@@ -64,7 +64,7 @@ import VikWire
             node.tick(1, answeredBy: [2, 3])
             node.run(.log, .apply, .background, .read, .disk, .snapshot)
             // Chunks must be sent in order, and the end last, even if they are compressed in reverse.
-            while node.waitingJobs(.compress) > 0 {
+            while offer != nil, node.waitingJobs(.compress) > 0 {
                 node.runNewest(.compress)
                 node.run(.disk)
             }

@@ -4,22 +4,24 @@
 /// take turns, one step each, and prefetch the node that their next step needs (Chen et al., "Improving Hash Join
 /// Performance through Prefetching", 2004).
 struct GroupSearch: ~Copyable {
+    typealias Place = SkipListNodes.Place
+
     /// About as many cache misses as a core can have in flight.
     static let capacity = 16
 
     private struct Search {
         let node: UInt32
         let height: Int
-        var level = Memtable.maxHeight - 1
+        var level = SkipListNodes.maxHeight - 1
         /// The last node known to precede `node`, and the node to compare next; 0 once the search has ended.
-        var position = UInt32(Memtable.head)
+        var position = SkipListNodes.head
         var candidate: UInt32 = 0
     }
 
     private(set) var count = 0
     private let searches = UnsafeMutablePointer<Search>.allocate(capacity: capacity)
     /// For each search, the neighbours on each level.
-    private let places = UnsafeMutablePointer<Memtable.Place>.allocate(capacity: capacity * Memtable.maxHeight)
+    private let places = UnsafeMutablePointer<Place>.allocate(capacity: capacity * SkipListNodes.maxHeight)
 
     deinit {
         searches.deallocate()
@@ -37,20 +39,20 @@ struct GroupSearch: ~Copyable {
     /// - Parameter link: gets the node's neighbours on each level as they were before any of the group was linked.
     @inline(__always)
     mutating func finish(
-        in list: Memtable, _ link: (_ node: UInt32, _ height: Int, UnsafeMutablePointer<Memtable.Place>) -> Void
+        in nodes: SkipListNodes, _ link: (_ node: UInt32, _ height: Int, UnsafeMutablePointer<Place>) -> Void
     ) {
         var unfinished = 0
-        for number in 0..<count where advance(number, in: list, notBefore: 0) { unfinished += 1 }
+        for number in 0..<count where advance(number, in: nodes, notBefore: 0) { unfinished += 1 }
         while unfinished > 0 {
             for number in 0..<count where searches[number].candidate != 0 {
                 let (node, candidate) = (searches[number].node, searches[number].candidate)
-                let isBefore = InternalKey.compare(list.key(of: candidate), list.key(of: node)) < 0
+                let isBefore = InternalKey.compare(nodes.key(of: candidate), nodes.key(of: node)) < 0
                 if isBefore { searches[number].position = candidate }
-                if !advance(number, in: list, notBefore: isBefore ? bound(of: number) : candidate) { unfinished -= 1 }
+                if !advance(number, in: nodes, notBefore: isBefore ? bound(of: number) : candidate) { unfinished -= 1 }
             }
         }
         for number in 0..<count {
-            link(searches[number].node, searches[number].height, places + number * Memtable.maxHeight)
+            link(searches[number].node, searches[number].height, places + number * SkipListNodes.maxHeight)
         }
         count = 0
     }
@@ -59,24 +61,24 @@ struct GroupSearch: ~Copyable {
     @inline(__always)
     private func bound(of number: Int) -> UInt32 {
         let above = searches[number].level + 1
-        return above < Memtable.maxHeight ? places[number * Memtable.maxHeight + above].after : 0
+        return above < SkipListNodes.maxHeight ? places[number * SkipListNodes.maxHeight + above].after : 0
     }
 
     /// Descends until there is a node to compare, and prefetches it.
     ///
     /// - Returns: false if the search has ended.
     @inline(__always)
-    private func advance(_ number: Int, in list: Memtable, notBefore bound: UInt32) -> Bool {
+    private func advance(_ number: Int, in nodes: SkipListNodes, notBefore bound: UInt32) -> Bool {
         let search = searches + number
         while search.pointee.level >= 0 {
             let (position, level) = (search.pointee.position, search.pointee.level)
-            let following = list.next(position, level)
+            let following = nodes.next(position, level)
             guard following == 0 || following == bound else {
                 search.pointee.candidate = following
-                list.prefetch(following, level)
+                nodes.prefetch(following, level)
                 return true
             }
-            places[number * Memtable.maxHeight + level] = Memtable.Place(before: position, after: following)
+            places[number * SkipListNodes.maxHeight + level] = Place(before: position, after: following)
             search.pointee.level = level - 1
         }
         search.pointee.candidate = 0

@@ -1,5 +1,4 @@
 import Atomics
-import CVikLinux
 import Glibc
 import Synchronization
 import VikWire
@@ -11,42 +10,31 @@ import VikWire
 /// release store links it, and is never changed or moved afterwards. The arena is freed as a whole when the last reader
 /// releases the memtable.
 ///
-/// A node at offset o, a multiple of four:
-///
-///     o - 4 * (level + 1)   offset of the next node on that level, 0 = none
-///     o                     key length (4), value length (4), value offset (4), internal key
-///
-/// Nodes fill the arena from its start and values from its end, so that a search touches fewer pages and cache lines.
+/// Nodes (``SkipListNodes``) fill the arena from its start and values from its end, so that a search touches fewer
+/// pages and cache lines.
 ///
 /// `@unchecked Sendable`: only the writer uses `nodesEnd`, `valuesStart`, `random`, `group`, `isAscending` and `last`;
 /// everything else is immutable or atomic.
 package final class Memtable: @unchecked Sendable {
-    /// The neighbours of a new node on one level.
-    struct Place {
-        var before: UInt32
-        var after: UInt32
-    }
+    private typealias Place = SkipListNodes.Place
 
-    /// The maximum number of levels in a node.
-    static let maxHeight = 12
-    private static let headerBytes = 12
+    private static let maxHeight = SkipListNodes.maxHeight
+    private static let headerBytes = SkipListNodes.headerBytes
     /// The maximum number of bytes that an operation needs beyond its key and value: header, next offsets, space,
     /// trailer, alignment.
     private static let worstOverhead = headerBytes + 4 * maxHeight + 1 + InternalKey.trailerBytes + 4
-    /// Offset of the head, a node without a key.
-    static let head = 4 * maxHeight + 4
     /// Where the first node's next offsets begin.
-    private static let firstFree = head + headerBytes
+    private static let firstFree = Int(SkipListNodes.head) + headerBytes
     /// The largest size that 32-bit offsets can address.
     package static let maxCapacity = Int(UInt32.max) & ~7
 
     private let base: UnsafeMutableRawPointer
+    var nodes: SkipListNodes { SkipListNodes(base: base) }
     /// Size of the arena in bytes.
     package let capacity: Int
     /// The free space is between these offsets.
     private var nodesEnd: Int
     private var valuesStart: Int
-    private static let prefetchedBytes = 512
     private static let hugePageBytes = 2 << 20
     /// The state of ``randomHeight()``; any nonzero seed works.
     private var random: UInt64 = 0x9e37_79b9_7f4a_7c15
@@ -71,7 +59,7 @@ package final class Memtable: @unchecked Sendable {
         memset(base, 0, Self.firstFree)
         // ``hasMemory(for:)`` relies on both ends being in use.
         base.storeBytes(of: 0, toByteOffset: capacity - 1, as: UInt8.self)
-        last.initialize(repeating: UInt32(Self.head), count: Self.maxHeight)
+        last.initialize(repeating: SkipListNodes.head, count: Self.maxHeight)
     }
 
     deinit {
@@ -155,7 +143,7 @@ package final class Memtable: @unchecked Sendable {
     /// Makes all staged versions visible.
     package func linkStaged() {
         guard group.count > 0 else { return }
-        group.finish(in: self) { node, height, places in
+        group.finish(in: nodes) { node, height, places in
             for level in 0..<height { link(node, level, narrowing(places[level], to: node, level)) }
             isAscending = last[0] == node
             countTombstones(adding: node)
@@ -163,15 +151,16 @@ package final class Memtable: @unchecked Sendable {
     }
 
     private func belongsAtEnd(_ node: UInt32) -> Bool {
-        last[0] == UInt32(Self.head) || InternalKey.compare(key(of: last[0]), key(of: node)) < 0
+        last[0] == SkipListNodes.head || InternalKey.compare(nodes.key(of: last[0]), nodes.key(of: node)) < 0
     }
 
     /// Accounts for the nodes that were linked into `place` since it was found.
     @inline(__always)
     private func narrowing(_ place: Place, to node: UInt32, _ level: Int) -> Place {
-        var narrowed = Place(before: place.before, after: next(place.before, level))
-        while narrowed.after != place.after, InternalKey.compare(key(of: narrowed.after), key(of: node)) < 0 {
-            narrowed = Place(before: narrowed.after, after: next(narrowed.after, level))
+        var narrowed = Place(before: place.before, after: nodes.next(place.before, level))
+        while narrowed.after != place.after, InternalKey.compare(nodes.key(of: narrowed.after), nodes.key(of: node)) < 0
+        {
+            narrowed = Place(before: narrowed.after, after: nodes.next(narrowed.after, level))
         }
         return narrowed
     }
@@ -180,13 +169,13 @@ package final class Memtable: @unchecked Sendable {
     @inline(__always)
     private func link(_ node: UInt32, _ level: Int, _ place: Place) {
         if place.after == 0 { last[level] = node }
-        nextPointer(node, level).initialize(to: UnsafeAtomic<UInt32>.Storage(place.after))
-        UnsafeAtomic<UInt32>(at: nextPointer(place.before, level)).store(node, ordering: .releasing)
+        nodes.nextPointer(node, level).initialize(to: UnsafeAtomic<UInt32>.Storage(place.after))
+        UnsafeAtomic<UInt32>(at: nodes.nextPointer(place.before, level)).store(node, ordering: .releasing)
     }
 
     private func countTombstones(adding node: UInt32) {
         // Load and store need not be one atomic step, since there is one writer.
-        let (count, isDelete) = (deletes.load(ordering: .relaxed), InternalKey.isDelete(key(of: node)))
+        let (count, isDelete) = (deletes.load(ordering: .relaxed), InternalKey.isDelete(nodes.key(of: node)))
         guard isDelete || count > 0 else { return }
         let change = (isDelete ? 1 : 0) - (hasDeleteBefore(node) ? 1 : 0)
         if change != 0 { deletes.store(count + change, ordering: .relaxed) }
@@ -194,16 +183,10 @@ package final class Memtable: @unchecked Sendable {
 
     /// Whether the previous version of `node`'s key is a tombstone. That version follows `node` in the list.
     private func hasDeleteBefore(_ node: UInt32) -> Bool {
-        let older = next(node, 0)
-        guard older != 0, InternalKey.isDelete(key(of: older)) else { return false }
-        return InternalKey.compareStems(InternalKey.stem(key(of: older)), InternalKey.stem(key(of: node))) == 0
-    }
-
-    /// Prefetches a node's next offset on a level and the start of its key, which may be in two cache lines.
-    @inline(__always)
-    func prefetch(_ node: UInt32, _ level: Int) {
-        vik_prefetch(nextPointer(node, level))
-        vik_prefetch(base + Int(node) + Self.headerBytes + 16)
+        let older = nodes.next(node, 0)
+        guard older != 0, InternalKey.isDelete(nodes.key(of: older)) else { return false }
+        return InternalKey.compareStems(InternalKey.stem(nodes.key(of: older)), InternalKey.stem(nodes.key(of: node)))
+            == 0
     }
 
     /// 1 with probability 3/4, 2 with 3/16 and so on. The random numbers come from `xor64` (Marsaglia, "Xorshift RNGs",
@@ -221,12 +204,12 @@ package final class Memtable: @unchecked Sendable {
     package func find(_ target: borrowing SearchKey) -> Lookup {
         let node = firstNode(notBefore: target.bytes)
         guard node != 0 else { return .absent }
-        let key = self.key(of: node)
+        let key = nodes.key(of: node)
         guard InternalKey.compareStems(InternalKey.stem(key), InternalKey.stem(target.bytes)) == 0 else {
             return .absent
         }
         if InternalKey.isDelete(key) { return .deleted }
-        guard let value = StoredValue(key, value(of: node), atMost: target.valueBytes) else {
+        guard let value = StoredValue(key, nodes.value(of: node), atMost: target.valueBytes) else {
             preconditionFailure("the engine checks a head before it gets here")
         }
         return .found(value)
@@ -241,72 +224,36 @@ package final class Memtable: @unchecked Sendable {
     /// each step back is a search.
     func lastNode(before target: UnsafeRawBufferPointer) -> UInt32 {
         let position = neighbours(of: target).before
-        return position == UInt32(Self.head) ? 0 : position
+        return position == SkipListNodes.head ? 0 : position
     }
 
     @inline(__always)
     private func neighbours(of target: UnsafeRawBufferPointer) -> (before: UInt32, notBefore: UInt32) {
-        var position = UInt32(Self.head)
+        var position = SkipListNodes.head
         var known: UInt32 = 0
         var level = Self.maxHeight
         while level > 0 {
             level -= 1
-            var following = next(position, level)
+            var following = nodes.next(position, level)
             // The node that ended the search on the level above need not be compared again.
-            while following != 0, following != known, InternalKey.compare(key(of: following), target) < 0 {
+            while following != 0, following != known, InternalKey.compare(nodes.key(of: following), target) < 0 {
                 position = following
-                following = next(position, level)
+                following = nodes.next(position, level)
             }
             known = following
         }
         return (position, known)
     }
 
-    /// Prefetches for a scan: the start of the next value, and the node after that.
-    @inline(__always)
-    func prefetch(after node: UInt32) {
-        let following = next(node, 0)
-        guard following != 0 else { return }
-        let value = value(of: following)
-        for offset in stride(from: 0, to: min(value.count, Self.prefetchedBytes), by: 64) {
-            vik_prefetch(value.baseAddress! + offset)
-        }
-        if case let later = next(following, 0), later != 0 { prefetch(later, 0) }
-    }
-
     /// Offset of the last node; 0 if there is none.
     func lastNode() -> UInt32 {
-        var position = UInt32(Self.head)
+        var position = SkipListNodes.head
         var level = Self.maxHeight
         while level > 0 {
             level -= 1
-            while case let following = next(position, level), following != 0 { position = following }
+            while case let following = nodes.next(position, level), following != 0 { position = following }
         }
-        return position == UInt32(Self.head) ? 0 : position
-    }
-
-    @inline(__always)
-    func next(_ node: UInt32, _ level: Int) -> UInt32 {
-        UnsafeAtomic<UInt32>(at: nextPointer(node, level)).load(ordering: .acquiring)
-    }
-
-    @inline(__always)
-    private func nextPointer(_ node: UInt32, _ level: Int) -> UnsafeMutablePointer<UnsafeAtomic<UInt32>.Storage> {
-        (base + Int(node) - 4 * (level + 1)).assumingMemoryBound(to: UnsafeAtomic<UInt32>.Storage.self)
-    }
-
-    @inline(__always)
-    func key(of node: UInt32) -> UnsafeRawBufferPointer {
-        let start = base + Int(node)
-        return UnsafeRawBufferPointer(start: start + Self.headerBytes, count: Int(start.load(as: UInt32.self)))
-    }
-
-    @inline(__always)
-    func value(of node: UInt32) -> UnsafeRawBufferPointer {
-        let start = base + Int(node)
-        return UnsafeRawBufferPointer(
-            start: base + Int(start.load(fromByteOffset: 8, as: UInt32.self)),
-            count: Int(start.load(fromByteOffset: 4, as: UInt32.self)))
+        return position == SkipListNodes.head ? 0 : position
     }
 }
 

@@ -12,7 +12,7 @@ package final class MemtableCursor: Cursor {
     }
 
     package override func next() throws(StorageError) {
-        move(to: memtable.next(node, 0))
+        move(to: memtable.nodes.next(node, 0))
     }
 
     package override func seek(before target: UnsafeRawBufferPointer) throws(StorageError) {
@@ -31,9 +31,9 @@ package final class MemtableCursor: Cursor {
         self.node = node
         isValid = node != 0
         guard isValid else { return }
-        key = memtable.key(of: node)
-        value = memtable.value(of: node)
+        key = memtable.nodes.key(of: node)
+        value = memtable.nodes.value(of: node)
         // Neighbours in the list are far apart in memory.
-        memtable.prefetch(after: node)
+        memtable.nodes.prefetch(after: node)
     }
 }

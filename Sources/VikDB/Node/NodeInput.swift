@@ -37,11 +37,11 @@ package enum NodeInput: Sendable {
     case logHasRoom
     /// The apply lane applied a run of entries.
     case applied(AppliedRun)
-    /// The disk lane looked up the next expiry deadlines for the leader of this term.
+    /// The fetch lane looked up the next expiry deadlines for the leader of this term.
     case deadlines(DeadlineScan, in: Term)
-    /// The disk lane looked for stale records.
+    /// The fetch lane looked for stale records.
     case staleRecords(StaleRecordScan)
-    /// The disk lane fetched old entries for a follower.
+    /// The fetch lane fetched old entries for a follower.
     case fetched([Entry], for: MemberID)
     /// A job made progress with a snapshot that this node sends or receives.
     case snapshotProgress(MemberID, transfer: UInt64, SendingProgress)

@@ -23,7 +23,7 @@ extension NodeShell {
         switch time.step(applied: applied, firstNew: lanes.engine.takeFirstNewDeadline()) {
         case .scan(let start):
             let (served, term, limit) = (time.served, core.term, options.maxRecordsPerEntry)
-            lanes.run(.disk) { [engine = lanes.engine] () throws(StorageError) in
+            lanes.run(.fetch) { [engine = lanes.engine] () throws(StorageError) in
                 .deadlines(
                     try DeadlineScan(engine.view(), from: start, after: served, in: term, limit: limit), in: term)
             }
@@ -69,7 +69,7 @@ extension NodeShell {
         let writes = lanes.engine.clientWriteCount
         switch cleanup.step(applied: applied, writes: writes, isDiskFull: disk.isFull, now: now) {
         case .scan(let position):
-            lanes.run(.disk) { [engine = lanes.engine, limit = options.maxRecordsPerEntry] () throws(StorageError) in
+            lanes.run(.fetch) { [engine = lanes.engine, limit = options.maxRecordsPerEntry] () throws(StorageError) in
                 .staleRecords(try StaleRecordScan(engine.view(), from: position, limit: limit))
             }
         case .propose(let entry):

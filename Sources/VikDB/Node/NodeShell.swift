@@ -381,7 +381,7 @@ package final class NodeShell {
     }
 
     private func submit(_ fetch: FetchRequest) {
-        lanes.run(.disk) { [log = lanes.log] () throws(StorageError) in
+        lanes.run(.fetch) { [log = lanes.log] () throws(StorageError) in
             .fetched(
                 try log.read(from: fetch.from, through: fetch.through, maxBytes: fetch.maxBytes), for: fetch.member)
         }

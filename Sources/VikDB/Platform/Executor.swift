@@ -11,8 +11,11 @@ package enum Lane: Int, Sendable, CaseIterable {
     case background
     /// Serves client reads from memory. No job waits for the disk.
     case read
-    /// Reads that may wait for the disk: those of clients, and old log entries and snapshots for followers.
+    /// Client reads that may wait for the disk.
     case disk
+    /// The node's own reads, which must not queue behind those: log entries for followers and watchers, snapshots, and
+    /// expiry scans.
+    case fetch
     /// Receives snapshots, and reads backups.
     case snapshot
     /// Compresses the chunks of snapshots and backups.
@@ -22,7 +25,7 @@ package enum Lane: Int, Sendable, CaseIterable {
     package var isOrdered: Bool {
         switch self {
         case .log, .apply, .background, .snapshot: true
-        case .read, .disk, .compress: false
+        case .read, .disk, .fetch, .compress: false
         }
     }
 }

@@ -160,7 +160,7 @@ extension Lane {
     /// Merges and snapshots run for milliseconds at a time; on a machine with few cores, writes must not wait for them.
     fileprivate var niceness: Int32 {
         switch self {
-        case .log, .apply, .read, .disk: 0
+        case .log, .apply, .read, .disk, .fetch: 0
         case .background, .snapshot, .compress: 10
         }
     }
@@ -171,6 +171,7 @@ extension Lane {
         // With at least two, a get need not wait for a long range.
         case .read: min(max(2, cores / 2), 8)
         case .disk: ThreadExecutor.maxDiskThreads
+        case .fetch: 8
         case .compress: min(cores, 4)
         }
     }

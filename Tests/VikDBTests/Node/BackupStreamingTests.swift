@@ -19,7 +19,7 @@ import VikWire
 
     private func ask(_ node: ShellHarness, _ step: BackupStep) -> AnyOutcome? {
         let token = node.backUp(step)
-        node.run(.log, .apply, .read, .disk, .snapshot)
+        node.run(.log, .apply, .read, .disk, .fetch, .snapshot)
         // The frames of a part must be in order even if they are compressed in reverse.
         while node.waitingJobs(.compress) > 0 { node.runNewest(.compress) }
         return node.outcome(of: token)
@@ -71,7 +71,7 @@ import VikWire
         node.run(.log, .apply)
         let part = try Self.part(ask(node, .begin(.linearizable)))
         #expect(!part.isLast)
-        node.tick(500, running: [.log, .apply, .read, .disk, .snapshot, .compress])
+        node.tick(500, running: [.log, .apply, .read, .disk, .fetch, .snapshot, .compress])
         guard case .notServed(.gone)? = ask(node, .next(part.id)) else {
             Issue.record("it is still there")
             return

@@ -19,7 +19,7 @@ import VikWire
 
     private static func wait(_ ticks: Int, _ node: ShellHarness) {
         for _ in 0..<ticks {
-            node.tick(running: [.log, .read, .disk])
+            node.tick(running: [.log, .read, .disk, .fetch])
             for number in [2, 3] {
                 node.step(
                     .heartbeatReply(HeartbeatReply(term: node.core.term, round: 0, verified: node.core.lastIndex)),
@@ -64,7 +64,7 @@ import VikWire
         func page(_ pin: Pin, from start: [UInt8] = []) -> RangePage? {
             let query = RangeQuery(start: start, end: [], limit: 1, maxBytes: 1 << 20, content: .keys)
             let read = node.read(.pinned(pin, query))
-            node.run(.log, .read, .disk)
+            node.run(.log, .read, .disk, .fetch)
             guard case .served(.page(let page), _)? = node.outcome(of: read) else { return nil }
             return page
         }
@@ -81,6 +81,6 @@ import VikWire
         #expect(page(.kept(try #require(pages[0].pin)), from: try #require(pages[0].next)) == nil)
         // The table disk hangs, and no work piles up behind it.
         node.tick(10, running: [.log, .apply])
-        #expect(node.waitingJobs(.read) < 5)
+        #expect(node.waitingJobs(.read) + node.waitingJobs(.fetch) < 5)
     }
 }

@@ -49,7 +49,7 @@ import VikWire
         }
         func answer(_ context: UInt64, _ index: LogIndex) {
             node.step(.readIndexReply(ReadIndexReply(term: 1, context: context, index: index)), from: 2)
-            node.run(.log, .apply, .read, .disk)
+            node.run(.log, .apply, .read, .disk, .fetch)
         }
         node.step(.append(term: 1, after: (1, 1), commit: 1), from: 2)
         node.run(.log, .apply)
@@ -89,7 +89,7 @@ import VikWire
             let commit = node.core.commit
             switch Int.random(in: 0..<9, using: &random) {
             case 0: node.tick(Int.random(in: 1...20, using: &random))
-            case 1: node.run(.log, .apply, .read, .disk)
+            case 1: node.run(.log, .apply, .read, .disk, .fetch)
             case 2: node.run(.snapshot, .compress, .background, .log)
             case 3: _ = node.core.isLeader ? node.put([1]) : node.get()
             case 4:
@@ -118,7 +118,7 @@ import VikWire
             #expect(node.failure == nil, "VIK_SEED=\(seed)")
             #expect(node.core.commit >= commit && node.core.commit <= node.core.lastIndex, "VIK_SEED=\(seed)")
         }
-        node.run(.log, .apply, .read, .disk, .snapshot, .compress, .background)
+        node.run(.log, .apply, .read, .disk, .fetch, .snapshot, .compress, .background)
         node.waitInVain()
         #expect(node.failure == nil, "VIK_SEED=\(seed)")
     }

@@ -84,7 +84,7 @@ import VikWire
         let write = node.put([1])
         node.run(.log)
         let read = node.get()
-        node.run(.log, .read, .disk)
+        node.run(.log, .read, .disk, .fetch)
         #expect(node.outcome(of: read) == nil)
         node.waitInVain()
         guard case .notServed(.behind)? = node.outcome(of: read) else {
@@ -105,7 +105,7 @@ import VikWire
         let read = node.get()
         node.run(.log)
         #expect(node.isWritten(write) && node.waitingJobs(.apply) == 0)
-        node.run(.read, .disk)
+        node.run(.read, .disk, .fetch)
         guard case .served(.value(let value?), _)? = node.outcome(of: read) else {
             Issue.record("the read ended as \(String(describing: node.outcome(of: read)))")
             return

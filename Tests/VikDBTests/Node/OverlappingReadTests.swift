@@ -30,7 +30,7 @@ import VikWire
 
     private func reply(to context: UInt64, index: LogIndex = 1) {
         node.step(.readIndexReply(ReadIndexReply(term: 1, context: context, index: index)), from: 2)
-        node.run(.log, .apply, .read, .disk)
+        node.run(.log, .apply, .read, .disk, .fetch)
     }
 
     @Test func readsWithinATickShareTheNextRequest() {

@@ -62,11 +62,11 @@ import VikWire
         func tick() {
             write()
             node.tick(1, answeredBy: [2, 3])
-            node.run(.log, .apply, .background, .read, .disk, .snapshot)
+            node.run(.log, .apply, .background, .read, .disk, .fetch, .snapshot)
             // Chunks must be sent in order, and the end last, even if they are compressed in reverse.
             while offer != nil, node.waitingJobs(.compress) > 0 {
                 node.runNewest(.compress)
-                node.run(.disk)
+                node.run(.fetch)
             }
             if node.peers.snapshotConnections > connections {
                 connections = node.peers.snapshotConnections

@@ -133,7 +133,7 @@ final class ShellHarness {
         run([])
     }
 
-    func tick(_ count: Int = 1, running lanes: [Lane] = [.log, .apply, .read, .disk]) {
+    func tick(_ count: Int = 1, running lanes: [Lane] = [.log, .apply, .read, .disk, .fetch]) {
         for _ in 0..<count {
             shell.handle(.tick)
             run(lanes)
@@ -142,7 +142,7 @@ final class ShellHarness {
 
     /// Advances time by the request timeout, without running the engine.
     func waitInVain() {
-        tick(options.requestWaitTicks + 1, running: [.log, .read, .disk])
+        tick(options.requestWaitTicks + 1, running: [.log, .read, .disk, .fetch])
     }
 
     // MARK: Requests

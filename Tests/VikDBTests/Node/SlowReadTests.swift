@@ -82,6 +82,19 @@ import VikWire
         #expect(whole.items.count == 11 && node.failure == nil)
     }
 
+    @Test func watchersAndExpiryDoNotWaitForClientReads() throws {
+        let node = try node()
+        let cold = node.get("cold1")
+        let changes = node.read(.changes(after: node.core.lastIndex - 1, maxBytes: 1 << 20))
+        _ = node.propose(Proposal(LeaseCommand.grant(milliseconds: 600_000)))
+        node.tick(50, running: [.log, .apply, .read, .fetch])
+        guard case .served(.changes, _)? = node.outcome(of: changes) else {
+            Issue.record("no changes")
+            return
+        }
+        #expect(node.outcome(of: cold) == nil && node.waitingJobs(.disk) == 1)
+    }
+
     @Test func readsBeyondTheDiskLimitAreRejectedUntilItCatchesUp() throws {
         let node = try node(maxDiskReads: 2)
         for _ in 0..<2 {

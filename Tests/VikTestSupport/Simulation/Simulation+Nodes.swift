@@ -210,7 +210,7 @@ extension Simulation {
             case .log: draw(hostility.syncTime) * process.node.slowness
             case .apply: draw(20...1_000)
             case .background: draw(500...10_000) * process.node.slowness
-            case .read: draw(10...1_000)
+            case .read, .fetch: draw(10...1_000)
             case .disk, .snapshot, .compress: draw(10...5_000)
             }
         let longer = isFaulty && profile.hasSlowJobs && chance(1) ? draw(10_000...200_000) : 0

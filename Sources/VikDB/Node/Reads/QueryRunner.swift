@@ -22,8 +22,13 @@ final class QueryRunner: Sendable {
     }
 
     func run(_ batch: [PendingReads.Pending], now: UInt64) {
-        // Changes come from the log, whose reads always wait.
-        if let read = batch.first, read.isForChanges { return runOnDiskLane(read, now: now) }
+        // Changes come from the log, whose reads always wait. Each HTTP loop has at most two readers of them.
+        if batch.first?.isForChanges == true {
+            return lanes.run(.fetch) { [self] in
+                answer(batch, from: lanes.engine.view(), now: now)
+                return nil
+            }
+        }
         lanes.run(.read) { [self] in
             answer(batch, from: lanes.engine.view().withoutWaiting, now: now)
             return nil
@@ -31,8 +36,7 @@ final class QueryRunner: Sendable {
     }
 
     private func runOnDiskLane(_ read: PendingReads.Pending, now: UInt64) {
-        // Each HTTP loop has at most two readers of changes, so they need no limit.
-        guard diskReads.add(1, ordering: .relaxed).oldValue < maxDiskReads || read.isForChanges else {
+        guard diskReads.add(1, ordering: .relaxed).oldValue < maxDiskReads else {
             diskReads.subtract(1, ordering: .relaxed)
             var replies = ReplyBatch()
             read.reject(.overloaded, &replies)

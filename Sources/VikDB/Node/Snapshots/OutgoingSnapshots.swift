@@ -117,7 +117,7 @@ struct OutgoingSnapshots {
 
     private func produce(for sender: SnapshotSender) {
         let (producer, member, transfer) = (sender.producer, sender.member, sender.offer.transfer)
-        lanes.run(.disk) { () throws(StorageError) in
+        lanes.run(.fetch) { () throws(StorageError) in
             .snapshotProgress(member, transfer: transfer, .read(try producer.read()))
         }
     }

@@ -59,7 +59,9 @@ def running_node(program: Path, output: Path) -> Iterator[http.client.HTTPConnec
     with tempfile.TemporaryDirectory() as data, open(f"{data}/stderr", "w") as log:
         node = subprocess.Popen(
             ["valgrind", "--tool=callgrind", f"--callgrind-out-file={output}", str(program),
-             "-addr", f"127.0.0.1:{port}", "-wal-path", f"{data}/wal", "-sstable-dir", f"{data}/sstables"],
+             "-addr", f"127.0.0.1:{port}", "-wal-path", f"{data}/wal", "-sstable-dir", f"{data}/sstables",
+             # Otherwise the idling node would sleep through ticks that the busy one pays for.
+             "-heartbeat", "10ms"],
             stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
         def is_serving() -> bool:

@@ -41,6 +41,24 @@ struct GroupSearch: ~Copyable {
     mutating func finish(
         in nodes: SkipListNodes, _ link: (_ node: UInt32, _ height: Int, UnsafeMutablePointer<Place>) -> Void
     ) {
+        if count == 1 { searchAlone(in: nodes) } else { searchInTurns(in: nodes) }
+        for number in 0..<count {
+            link(searches[number].node, searches[number].height, places + number * SkipListNodes.maxHeight)
+        }
+        count = 0
+    }
+
+    /// A single put has nothing to take turns with, and should not pay for the bookkeeping.
+    private func searchAlone(in nodes: SkipListNodes) {
+        let key = nodes.key(of: searches[0].node)
+        var place = Place(before: SkipListNodes.head, after: 0)
+        for level in (0..<SkipListNodes.maxHeight).reversed() {
+            place = nodes.place(of: key, on: level, within: place)
+            places[level] = place
+        }
+    }
+
+    private func searchInTurns(in nodes: SkipListNodes) {
         var unfinished = 0
         for number in 0..<count where advance(number, in: nodes, notBefore: 0) { unfinished += 1 }
         while unfinished > 0 {
@@ -51,10 +69,6 @@ struct GroupSearch: ~Copyable {
                 if !advance(number, in: nodes, notBefore: isBefore ? bound(of: number) : candidate) { unfinished -= 1 }
             }
         }
-        for number in 0..<count {
-            link(searches[number].node, searches[number].height, places + number * SkipListNodes.maxHeight)
-        }
-        count = 0
     }
 
     /// The node that ended a search on the level above, which need not be compared again.

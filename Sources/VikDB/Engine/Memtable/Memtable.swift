@@ -144,7 +144,9 @@ package final class Memtable: @unchecked Sendable {
     package func linkStaged() {
         guard group.count > 0 else { return }
         group.finish(in: nodes) { node, height, places in
-            for level in 0..<height { link(node, level, narrowing(places[level], to: node, level)) }
+            // Other nodes of the group may have been linked into a place since it was found.
+            let key = nodes.key(of: node)
+            for level in 0..<height { link(node, level, nodes.place(of: key, on: level, within: places[level])) }
             isAscending = last[0] == node
             countTombstones(adding: node)
         }
@@ -152,17 +154,6 @@ package final class Memtable: @unchecked Sendable {
 
     private func belongsAtEnd(_ node: UInt32) -> Bool {
         last[0] == SkipListNodes.head || InternalKey.compare(nodes.key(of: last[0]), nodes.key(of: node)) < 0
-    }
-
-    /// Accounts for the nodes that were linked into `place` since it was found.
-    @inline(__always)
-    private func narrowing(_ place: Place, to node: UInt32, _ level: Int) -> Place {
-        var narrowed = Place(before: place.before, after: nodes.next(place.before, level))
-        while narrowed.after != place.after, InternalKey.compare(nodes.key(of: narrowed.after), nodes.key(of: node)) < 0
-        {
-            narrowed = Place(before: narrowed.after, after: nodes.next(narrowed.after, level))
-        }
-        return narrowed
     }
 
     /// A node must be linked from the lowest level up, because readers descend.
@@ -217,7 +208,7 @@ package final class Memtable: @unchecked Sendable {
 
     /// Offset of the first node whose key is not less than `target`; 0 if there is none.
     func firstNode(notBefore target: UnsafeRawBufferPointer) -> UInt32 {
-        neighbours(of: target).notBefore
+        neighbours(of: target).after
     }
 
     /// Offset of the last node whose key is less than `target`; 0 if there is none. The list has no backward links, so
@@ -228,21 +219,11 @@ package final class Memtable: @unchecked Sendable {
     }
 
     @inline(__always)
-    private func neighbours(of target: UnsafeRawBufferPointer) -> (before: UInt32, notBefore: UInt32) {
-        var position = SkipListNodes.head
-        var known: UInt32 = 0
-        var level = Self.maxHeight
-        while level > 0 {
-            level -= 1
-            var following = nodes.next(position, level)
-            // The node that ended the search on the level above need not be compared again.
-            while following != 0, following != known, InternalKey.compare(nodes.key(of: following), target) < 0 {
-                position = following
-                following = nodes.next(position, level)
-            }
-            known = following
-        }
-        return (position, known)
+    private func neighbours(of target: UnsafeRawBufferPointer) -> Place {
+        let nodes = nodes
+        var place = Place(before: SkipListNodes.head, after: 0)
+        for level in (0..<Self.maxHeight).reversed() { place = nodes.place(of: target, on: level, within: place) }
+        return place
     }
 
     /// Offset of the last node; 0 if there is none.

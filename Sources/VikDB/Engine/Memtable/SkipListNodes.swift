@@ -8,7 +8,7 @@ import CVikLinux
 ///     o - 4 * (level + 1)   offset of the next node on that level, 0 = none
 ///     o                     key length (4), value length (4), value offset (4), internal key
 struct SkipListNodes {
-    /// The neighbours of a new node on one level.
+    /// The neighbours of a key on one level.
     struct Place {
         var before: UInt32
         var after: UInt32
@@ -45,6 +45,18 @@ struct SkipListNodes {
         return UnsafeRawBufferPointer(
             start: base + Int(start.load(fromByteOffset: 8, as: UInt32.self)),
             count: Int(start.load(fromByteOffset: 4, as: UInt32.self)))
+    }
+
+    /// Finds the neighbours of `target` on a level.
+    ///
+    /// - Parameter bounds: a node before `target`, and one on this level that is not, which need not be compared again.
+    @inline(__always)
+    func place(of target: UnsafeRawBufferPointer, on level: Int, within bounds: Place) -> Place {
+        var place = Place(before: bounds.before, after: next(bounds.before, level))
+        while place.after != 0, place.after != bounds.after, InternalKey.compare(key(of: place.after), target) < 0 {
+            place = Place(before: place.after, after: next(place.after, level))
+        }
+        return place
     }
 
     /// Prefetches a node's next offset on a level and the start of its key, which may be in two cache lines.

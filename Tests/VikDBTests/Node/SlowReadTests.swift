@@ -85,6 +85,8 @@ import VikWire
     @Test func watchersAndExpiryDoNotWaitForClientReads() throws {
         let node = try node()
         let cold = node.get("cold1")
+        node.run(.read)
+        try #require(node.waitingJobs(.disk) == 1)
         let changes = node.read(.changes(after: node.core.lastIndex - 1, maxBytes: 1 << 20))
         _ = node.propose(Proposal(LeaseCommand.grant(milliseconds: 600_000)))
         node.tick(50, running: [.log, .apply, .read, .fetch])

@@ -2,7 +2,7 @@ import CVikDeflate
 import NIOCore
 
 /// Compresses chunks of a snapshot or blocks of a table, each on its own, in the zlib format (RFC 1950) at the fastest
-/// level. libdeflate writes and reads that format about twice as fast as zlib.
+/// level. libdeflate writes and reads that format faster than zlib.
 ///
 /// Use it from one thread at a time.
 package struct ChunkCompressor: ~Copyable {

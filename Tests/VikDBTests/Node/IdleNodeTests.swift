@@ -70,7 +70,7 @@ import VikWire
         #expect(!everSleeps())
     }
 
-    @Test func ticksThatPassedAreDeliveredOnceAndAFreezeDoesNotCount() {
+    @Test func ticksThatPassedAreDeliveredOnceAndAFreezeCountsAsOneSleep() {
         let start = NIODeadline.uptimeNanoseconds(1_000_000_000)
         var schedule = TickSchedule(length: .milliseconds(10), at: start)
         schedule.restart(at: start, ticks: 10)

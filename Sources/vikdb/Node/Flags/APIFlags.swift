@@ -158,9 +158,9 @@ struct APIFlags: ParsableArguments {
         name: .both("max-body-memory"),
         help: .value(
             "size",
-            "Request body bytes buffered per HTTP thread. Beyond this limit, the client address that uses the "
-                + "most gets 429. At least 64MiB.", default: FlagValues.text(ofSize: GatewayOptions().maxCollectedBytes)
-        ),
+            "Request body bytes buffered, per thread if -http-threads is given. Beyond this limit, the client address "
+                + "that uses the most gets 429. At least 64MiB.",
+            default: FlagValues.text(ofSize: GatewayOptions().maxCollectedBytes)),
         transform: FlagValues.size(GatewayOptions.minMemory...1 << 40))
     var maxBodyMemory = GatewayOptions().maxCollectedBytes
 
@@ -168,8 +168,8 @@ struct APIFlags: ParsableArguments {
         name: .both("max-answer-memory"),
         help: .value(
             "size",
-            "Response bytes buffered per HTTP thread. Like -max-body-memory, but for responses that clients "
-                + "have not read yet. Range reads in progress may need 50% more. At least 64MiB.",
+            "Response bytes buffered, per thread if -http-threads is given. Like -max-body-memory, but for responses "
+                + "that clients have not read yet. Range reads in progress may need 50% more. At least 64MiB.",
             default: FlagValues.text(ofSize: GatewayOptions().maxUnsentBytes)),
         transform: FlagValues.size(GatewayOptions.minMemory...1 << 40))
     var maxAnswerMemory = GatewayOptions().maxUnsentBytes

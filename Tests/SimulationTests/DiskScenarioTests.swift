@@ -39,6 +39,39 @@ extension ScenarioTests {
         if case .notApplied? = simulation.outcome(of: write) { Issue.record("the write counts as not applied") }
     }
 
+    /// Of five nodes, the leader and two followers have stalled engines. Leadership moves to one of the other two.
+    @Test(arguments: 1...10 as ClosedRange<UInt64>) func leadershipMovesToAWorkingEngine(seed: UInt64) throws {
+        let simulation = cluster(5, seed: seed) { $0.nodeOptions.maxDirectOperations = 0 }
+        let old = try #require(simulation.startCluster())
+        simulation.run(for: Self.electionTime / 4)
+        let stalled = [old] + others(simulation, than: old).prefix(2)
+        for position in stalled { simulation.stallEngine(of: position, for: 30_000_000) }
+        let write = simulation.put("k", at: old)
+        let new = try #require(simulation.awaitLeader(otherThan: stalled, within: 10_000_000), "seed \(seed)")
+        #expect(isWritten(simulation.awaitOutcome(of: simulation.put("k", at: new))))
+        if case .notApplied? = simulation.outcome(of: write) { Issue.record("the write counts as not applied") }
+        simulation.run(for: 30_000_000)
+        #expect(simulation.core(of: new)?.isLeader == true)
+        finish(simulation, seed: seed)
+    }
+
+    /// One follower has a stalled engine and declines, so a leader that runs out of files must also ask the other.
+    @Test(arguments: [0, 1]) func fullLeaderAsksAnotherVoterIfTheFirstDeclines(follower: Int) throws {
+        let simulation = cluster(3, seed: 1) { $0.nodeOptions.maxDirectOperations = 0 }
+        let old = try #require(simulation.startCluster())
+        simulation.run(for: Self.electionTime / 4)
+        let stalled = others(simulation, than: old)[follower]
+        simulation.stallEngine(of: stalled, for: 30_000_000)
+        #expect(isWritten(simulation.awaitOutcome(of: simulation.put("k", at: old))))
+        simulation.run(for: 2_000_000)
+        simulation.useUpFiles(of: old)
+        let new = try #require(simulation.awaitLeader(otherThan: [old, stalled], within: 20_000_000))
+        #expect(isWritten(simulation.awaitOutcome(of: simulation.put("k", at: new))))
+        simulation.makeRoom(on: old)
+        simulation.run(for: 30_000_000)
+        finish(simulation, seed: 1)
+    }
+
     /// A leader whose log is full rejects writes and steps down. It acts as a normal member once it has space.
     @Test(arguments: 1...3 as ClosedRange<UInt64>) func fullLeader(seed: UInt64) throws {
         let simulation = diskCluster(seed)

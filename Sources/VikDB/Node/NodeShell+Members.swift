@@ -89,6 +89,7 @@ extension NodeShell {
             guard target.id != identity.member.id else { throw .impossible("\(target.nodeName) is the leader already") }
             guard target.role == .voter else { throw .impossible("\(target.nodeName) is not a voter") }
         }
+        guard !core.isTransferringLeadership else { throw .busy("a leadership transfer is in progress") }
         guard beginTransfer(to: target?.id) else {
             throw .busy(target.map { "\($0.nodeName) is not responding" } ?? "no other voter is responding")
         }

@@ -137,18 +137,22 @@ extension NodeShell {
         else {
             return
         }
-        let roomy = core.progressOfPeers.filter { peer in
-            peer.isDiskFull == false && peer.silence < patience && members.understands(.diskReports, peer.member)
-                && core.configuration?.member(peer.member)?.role == .voter
-        }
-        // Try the members with the most complete logs first.
         guard
-            let target = roomy.sorted(by: { $0.match > $1.match }).first(where: {
-                beginTransfer(to: $0.member)
+            let target = transferLeadership(toOneWhere: {
+                $0.isDiskFull == false && members.understands(.diskReports, $0.member)
             })
         else { return }
         disk.transferred(at: now)
-        events.leavesLeadership(to: target.member)
+        events.leavesLeadership(to: target)
+    }
+
+    /// Begins a transfer to a responsive voter that satisfies `condition`, and returns it; nil if there is none.
+    private func transferLeadership(toOneWhere condition: (RaftCore.PeerProgress) -> Bool) -> MemberID? {
+        let candidates = core.progressOfPeers.filter { peer in
+            condition(peer) && !peer.isInstalling && peer.silence < UInt64(options.raft.electionTicks.upperBound)
+                && core.configuration?.member(peer.member)?.role == .voter
+        }
+        return successors.beginAttempt(among: candidates, in: core.term, at: now).first { beginTransfer(to: $0) }
     }
 
     // MARK: Stalled disks
@@ -163,6 +167,17 @@ extension NodeShell {
         events.applyStall(turns.apply, ticksOut: stalls.apply.ticksOut, applied: applied, committed: committed)
         status.metrics.logWriteOutMilliseconds = milliseconds(logTicksOut)
         status.metrics.applyBehindMilliseconds = milliseconds(stalls.apply.ticksOut)
+    }
+
+    /// A leader answers a write only after applying it, so one hung table read can stop all writes in the cluster.
+    func transferLeadershipIfEngineIsStalled() {
+        // A full disk also stalls the engine, and has its own rule.
+        guard stalls.apply.isStalled, core.isLeader, !core.isTransferringLeadership, !disk.isFull else { return }
+        // A declined transfer holds up proposals for the shortest election timeout, and all engines may be lagging.
+        let pause = UInt64(4 * options.raft.electionTicks.lowerBound)
+        guard now - successors.lastAttempt >= pause, transferLeadership(toOneWhere: { $0.isDiskFull != true }) != nil
+        else { return }
+        events.transfersLeadershipAfterStall(in: core.term)
     }
 
     func milliseconds(_ ticks: UInt64) -> UInt64 { ticks * UInt64(options.tickMilliseconds) }

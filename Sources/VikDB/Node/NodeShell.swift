@@ -65,6 +65,7 @@ package final class NodeShell {
     var upkeep: LogUpkeep
     var background = BackgroundWork()
     var stalls: StallMonitor
+    var successors = SuccessorRotation()
 
     var status: StatusReporter
     /// Nil for a standalone node, whose elections are a formality.
@@ -282,6 +283,7 @@ package final class NodeShell {
         forwarded.expire(at: now, &replies)
         peerRequests.expire(at: now, &replies)
         watchForStalls()
+        transferLeadershipIfEngineIsStalled()
         hasTicked = true
         // No job may follow the one that closes the log.
         if now % UInt64(options.housekeepingTicks) == 0, phase == .running || phase == .draining { runHousekeeping() }

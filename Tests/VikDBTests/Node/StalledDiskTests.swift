@@ -100,6 +100,44 @@ import VikWire
         #expect(!node.core.isLeader && node.status.diskStall != nil)
     }
 
+    /// Ticks without the engine, while the other members acknowledge everything but decline to take over.
+    ///
+    /// - Returns: the number of leadership transfers that began.
+    private func countTransfers(of node: ShellHarness, ticks: Int) -> Int {
+        (0..<ticks).count { _ in
+            let wasTransferring = node.core.isTransferringLeadership
+            node.tick(1, running: [.log])
+            let reply = AppendReply(term: node.core.term, outcome: .matched(node.core.lastIndex))
+            for number in [2, 3] { node.step(.appendReply(reply), from: number) }
+            return !wasTransferring && node.core.isTransferringLeadership
+        }
+    }
+
+    @Test(arguments: [30, 100]) func leaderWithAStalledEnginePausesBetweenTransfers(electionTicks: Int) throws {
+        var options = ShellHarness.impatient
+        options.raft.electionTicks = electionTicks...2 * electionTicks
+        let node = try ShellHarness(members: 3, options: options)
+        node.elect()
+        node.tick(200, answeredBy: [2, 3])
+        _ = node.put([1])
+        #expect(countTransfers(of: node, ticks: Self.stall) == 0)
+        #expect(countTransfers(of: node, ticks: 10) == 1)
+        let second = node.administer(.transferLeadership(to: nil))
+        node.run(.log)
+        guard case .notChanged(.busy(let reason))? = node.outcome(of: second) else {
+            Issue.record("a second transfer was not refused")
+            return
+        }
+        #expect(reason == "a leadership transfer is in progress")
+        #expect(countTransfers(of: node, ticks: 12 * electionTicks) == 3)
+        #expect(node.core.isLeader)
+        #expect(node.lines.count { $0.contains("the engine is stalled: transferring leadership") } == 1)
+
+        node.tick(1_500, answeredBy: [2, 3])
+        #expect(countTransfers(of: node, ticks: 100) == 0)
+        #expect(node.core.isLeader && node.status.applyStall == nil)
+    }
+
     /// The log accepts everything, but committed entries are not applied.
     @Test func laggingEngineIsReportedAsAnApplyStall() throws {
         let node = try ShellHarness()

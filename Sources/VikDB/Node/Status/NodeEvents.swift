@@ -11,6 +11,7 @@ final class NodeEvents {
 
     private var notedViolations = NotedViolations()
     private var notedPressure = PressureRecord()
+    private var notedStalledTerm: Term?
     private var notedMerge: UInt64 = 0
     private var bootstrapReminder: Reminder
     private var isDiskNotedFull = false
@@ -243,6 +244,13 @@ final class NodeEvents {
         logger.notice(
             "this disk is full: transferring leadership to a member with free space",
             metadata: ["to": "\(members.nodeName(of: member))"])
+    }
+
+    /// Logged once per term, however many attempts it takes.
+    func transfersLeadershipAfterStall(in term: Term) {
+        guard term != notedStalledTerm else { return }
+        notedStalledTerm = term
+        logger.notice("the engine is stalled: transferring leadership")
     }
 
     func logStall(_ turn: StallWatch.Turn?, ticksOut: UInt64) {

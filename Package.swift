@@ -85,8 +85,11 @@ let package = Package(
         .target(
             name: "VikTestSupport", dependencies: ["VikDB", "VikWire", nioCore, nioEmbedded, logging],
             path: "Tests/VikTestSupport", swiftSettings: strict),
+        // SwiftPM recompiles a target only if a direct dependency changes, but the simulator's layout in memory also
+        // depends on VikDB and VikWire.
         .executableTarget(
-            name: "VikSoak", dependencies: ["VikTestSupport", arguments], path: "Tests/VikSoak", swiftSettings: strict),
+            name: "VikSoak", dependencies: ["VikDB", "VikWire", "VikTestSupport", arguments], path: "Tests/VikSoak",
+            swiftSettings: strict),
         .executableTarget(name: "VikLint", path: "Tests/VikLint", swiftSettings: strict),
         .testTarget(
             name: "VikWireTests", dependencies: ["CVikZlib", "VikDB", "VikWire", "VikTestSupport", nioCore],

@@ -7,10 +7,10 @@ and prints the medians. Also compares a counter that 64 clients share with plain
 
 Needs an otherwise idle machine, and Debian's etcd-server and wrk. Leaves nothing behind.
 """
+import argparse
 import http.client
 import json
 import statistics
-import sys
 import tempfile
 import time
 from collections import defaultdict
@@ -70,7 +70,7 @@ def measure(cluster: Cluster, seconds: int, is_vikdb: bool) -> dict[str, float]:
         return figures
 
 
-def main(runs: int = 3, seconds: int = 3) -> None:
+def main(runs: int, seconds: int) -> None:
     results: dict[str, tuple[list[float], list[float]]] = defaultdict(lambda: ([], []))
     for _ in range(runs):
         for column in range(2):
@@ -86,4 +86,7 @@ def main(runs: int = 3, seconds: int = 3) -> None:
 
 
 if __name__ == "__main__":
-    main(*map(int, sys.argv[1:]))
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("runs", type=int, nargs="?", default=3)
+    parser.add_argument("seconds", type=int, nargs="?", default=3, help="duration of each run")
+    main(**vars(parser.parse_args()))

@@ -7,6 +7,7 @@ while 32 connections put and get. Prints the medians.
 
 Needs an otherwise idle machine, and Debian's wrk. Leaves nothing behind.
 """
+import argparse
 import http.client
 import json
 import statistics
@@ -40,7 +41,7 @@ class Administrator:
         return self.send("POST", "/auth/tokens", {"name": name, "allow": rights})["token"]
 
 
-def main(runs: int = 9, seconds: int = 2) -> None:
+def main(runs: int, seconds: int) -> None:
     results: dict[tuple[str, str], list[dict[str, float]]] = defaultdict(list)
     with tempfile.NamedTemporaryFile() as secret:
         subprocess.run([f"{ROOT}/vikdb", "secret"], stdout=secret, check=True)
@@ -66,4 +67,7 @@ def main(runs: int = 9, seconds: int = 2) -> None:
 
 
 if __name__ == "__main__":
-    main(*map(int, sys.argv[1:]))
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("runs", type=int, nargs="?", default=9)
+    parser.add_argument("seconds", type=int, nargs="?", default=2, help="duration of each run")
+    main(**vars(parser.parse_args()))

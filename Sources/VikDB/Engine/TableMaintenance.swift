@@ -84,7 +84,9 @@ struct TableMaintenance {
         let available = try storage.availableBytes()
         if let merge, scheduler.room(for: merge.plan, available) == 0 { abandonMerge(isDiskFull: true) }
         if merge == nil {
-            guard let plan = scheduler.next(available: available) else { return !scheduler.isDue }
+            guard let plan = scheduler.next(available: available, effectsFloor: effectsFloor) else {
+                return !scheduler.isDue
+            }
             guard !plan.isMove else {
                 try move(plan)
                 return true

@@ -246,6 +246,25 @@ struct ReclaimTests {
         #expect(engine.statistics.counters.mergesByCause == merges)
     }
 
+    /// The effects share a table with a key, and nothing else gives a reason to rewrite that table.
+    @Test func requestedSweepDropsEffectsThatTheLogNoLongerHas() throws {
+        let engine = try Engine.open(directory: "/db", fileSystem: MemoryFileSystem(), options: Self.options())
+        var log = TestLog()
+        for number in 0..<Self.keys { try log.put(Self.name(number) + String(repeating: "k", count: 100), "") }
+        try log.append(Transaction(then: [.deleteRange(start: [], end: [], limit: nil)]).encoded(), kind: .transaction)
+        try log.put("kept", "value")
+        try log.bringUp(engine)
+        engine.requestMerge()
+        try engine.runJobs()
+        try #require(engine.statistics.tableBytes > 30_000)
+
+        engine.forgetEffects(through: engine.appliedIndex)
+        engine.requestMerge()
+        try engine.runJobs()
+        #expect(engine.statistics.tableBytes < 1_000)
+        try expectEqual(engine, log.model)
+    }
+
     @Test func overwritingAgainAndAgainStaysBounded() throws {
         let engine = try Engine.open(directory: "/db", fileSystem: MemoryFileSystem(), options: Self.options())
         var log = TestLog()

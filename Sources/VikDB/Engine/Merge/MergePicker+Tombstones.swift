@@ -1,10 +1,13 @@
+import VikWire
+
 /// Merges that free disk space: they drop the data that tombstones hide, and tombstones that no longer hide anything.
 ///
 /// The amount of hidden data is estimated by assuming that each tombstone hides one entry of mean size on every level
 /// below it. If only one level has the key, this overestimates by a factor of at most the number of non-empty levels.
 ///
 /// The amount of overwritten data cannot be known without reading the keys. When all levels are in use, their size
-/// limits keep it to about one extra copy of the data. A sweep (``sweepStep(_:level:after:_:)``) removes all of it.
+/// limits keep it to about one extra copy of the data. A sweep (``sweepStep(_:level:after:_:effectsFloor:)``) removes
+/// all of it.
 extension MergePicker {
     /// A merge pays off if it frees at least this fraction of the bytes it processes.
     private static let worthwhilePart = 0.25
@@ -51,22 +54,26 @@ extension MergePicker {
     /// The next step of a sweep, which goes through a level key by key, and merges down every table that lies above
     /// another or has tombstones. After all levels, no key has two versions and no tombstone is left.
     ///
-    /// - Parameter after: the last key of the previous step on this level; nil for the first step.
+    /// - Parameters:
+    ///   - after: the last key of the previous step on this level; nil for the first step.
+    ///   - effectsFloor: an operator's sweep also drops the effects up to this index. A sweep for space does not look
+    ///     for them, since it would rewrite the same table again and again while the disk is full.
     /// - Returns: nil if the level is done.
     func sweepStep(
-        _ levels: [[TableMetadata]], level: Int, after: [UInt8]?, _ cause: MergeCause
+        _ levels: [[TableMetadata]], level: Int, after: [UInt8]?, _ cause: MergeCause, effectsFloor: LogIndex
     ) -> (plan: MergePlan, last: [UInt8])? {
         for upper in units(of: levels[level], on: level) {
             if let after, !InternalKey.stemPrecedes(after, upper[0].smallest) { continue }
             let reclaim = reclaim(of: upper, on: level, levels)
-            guard
-                reclaim.hasTablesBelow || upper.count > 1
-                    || upper.contains(where: { $0.tombstones > 0 || isTrimmed($0) })
-            else {
-                continue
-            }
+            let mustGoDown =
+                reclaim.hasTablesBelow || upper.count > 1 || upper.contains { $0.tombstones > 0 || isTrimmed($0) }
+            guard mustGoDown || cause == .request && upper[0].mayHaveEffects(through: effectsFloor) else { continue }
             let last = upper.map(\.largest).max(by: InternalKey.precedes)!
-            return (reclaimingPlan(from: level, upper, levels, reclaim, cause), last)
+            if mustGoDown || level == 0 { return (reclaimingPlan(from: level, upper, levels, reclaim, cause), last) }
+            // In place, or the sweep would meet the table again on every level.
+            return (
+                MergePlan(level: level, outputLevel: level, upper: [upper[0].number], lower: [], cause: cause), last
+            )
         }
         return nil
     }
@@ -125,6 +132,14 @@ extension VersionMetadata {
         guard hiddenByEach > 0, bytes >= options.minReclaimedBytes else { return .max }
         let wanted = max(options.minReclaimedBytes, min(bytes / 8, UInt64(options.memtableMaxBytes)))
         return max(1, Int((Double(wanted) / hiddenByEach).rounded(.up)))
+    }
+}
+
+extension TableMetadata {
+    /// Effects sort last. If the table also has other keys, its oldest effects are unknown.
+    fileprivate func mayHaveEffects(through index: LogIndex) -> Bool {
+        guard index > 0, largest[0] == KeySpace.effects.rawValue else { return false }
+        return smallest[0] != KeySpace.effects.rawValue || smallest.withUnsafeBytes { InternalKey.index($0) } <= index
     }
 }
 

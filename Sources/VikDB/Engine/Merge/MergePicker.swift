@@ -147,7 +147,7 @@ package struct MergePicker: Sendable {
 package struct MergePlan: Equatable, Sendable {
     /// The upper level.
     package var level: Int
-    /// Where the new tables go: the next level, or the same one if `level` is the last.
+    /// Where the new tables go: the next level, or the same one if a table is rewritten in place.
     package var outputLevel: Int
     /// Numbers of the tables on `level`.
     package var upper: [UInt64]

@@ -1,3 +1,5 @@
+import VikWire
+
 /// Decides which merge runs next: first those that the picker reports as due, then the next step of a sweep. Skips
 /// merges that do not fit on the disk.
 struct MergeScheduler {
@@ -80,7 +82,7 @@ struct MergeScheduler {
     /// The next merge that fits.
     ///
     /// - Parameter available: the free bytes on the disk.
-    mutating func next(available: UInt64) -> MergePlan? {
+    mutating func next(available: UInt64, effectsFloor: LogIndex) -> MergePlan? {
         if let due {
             if fits(due, available) { return due }
             let candidates = picker.candidates(levels)
@@ -93,7 +95,9 @@ struct MergeScheduler {
             }
         }
         while var sweep {
-            if let (plan, last) = picker.sweepStep(levels, level: sweep.level, after: sweep.last, sweep.cause) {
+            let step = picker.sweepStep(
+                levels, level: sweep.level, after: sweep.last, sweep.cause, effectsFloor: effectsFloor)
+            if let (plan, last) = step {
                 sweep.last = last
                 self.sweep = sweep
                 if fits(plan, available) || mayFit(plan, available) { return plan }

@@ -24,7 +24,9 @@ for sanitizer in "$@"; do
         preload=$PWD/$build/mutex.so
         clang -O2 -shared -fPIC -o "$preload" scripts/sanitize-mutex.c
         # A continuation's result crosses threads inside Swift's concurrency runtime, which is not instrumented either.
-        printf 'race_top:%s\n' withUnsafeThrowingContinuation Scc6resume9returning > "$build/suppressions"
+        # Nor is reference counting, which orders a reader's last use of an array before a writer's change in place.
+        printf 'race_top:%s\n' withUnsafeThrowingContinuation Scc6resume9returning 9HistogramV7observe \
+            > "$build/suppressions"
         export TSAN_OPTIONS=suppressions=$PWD/$build/suppressions
     fi
     result="tests passed"

@@ -49,7 +49,8 @@ run_tests() {
 
 "$swift" build -c release "${folder[@]}" --build-tests "$@"
 
-readonly alone="ProcessTests|VikClientTests|GatewaySocketTests|HungLoopTests|Transport[A-Za-z]*Tests|JoinClientTests"
+alone="ProcessTests|VikClientTests|GatewaySocketTests|HungLoopTests|Transport[A-Za-z]*Tests|JoinClientTests"
+alone+="|KeyAndLeaseExpiryTests|[.]WatchTests"
 status=0
 run_tests "tests in one process" --parallel --skip "$alone" || status=$?
 run_tests "tests with a clock or real nodes" --no-parallel --filter "$alone" "${without[@]}" || status=$?

@@ -103,6 +103,36 @@ import VikWire
         #expect(node.outcome(of: late)?.isLeadershipLost == true)
     }
 
+    /// Replies travel on the leader's connection to this node, which may open later than the one for the writes.
+    @Test func writeStopsWaitingSoonAfterTheLeaderReconnects() throws {
+        var options = ShellHarness.impatient
+        options.requestWaitTicks = 500
+        let node = try Self.follower(options)
+        func follow(for ticks: Int) {
+            for _ in 0..<ticks {
+                node.step(.heartbeat(Heartbeat(term: 1, commit: 1, round: 0)), from: 2)
+                node.tick()
+            }
+        }
+        let (answered, lost) = (node.propose(Self.put()), node.propose(Self.put()))
+        node.run()
+        let first = try #require(Self.sent(by: node).first)
+        node.handle(.peerAccepted(node.hello(of: 3)))
+        follow(for: options.raft.electionTicks.upperBound + 1)
+        #expect(node.outcome(of: lost) == nil, "another member's connection does not matter")
+
+        node.handle(.peerAccepted(node.hello(of: 2)))
+        let later = node.propose(Self.put())
+        follow(for: 1)
+        node.step(.forwardedReply(ForwardedReply(id: first.id, outcome: .applied(9))), from: 2)
+        follow(for: options.raft.electionTicks.upperBound)
+        #expect(node.isWritten(answered) && node.outcome(of: later) == nil)
+        guard case .unknown(.connectionLost)? = node.outcome(of: lost) else {
+            Issue.record("the write ended as \(String(describing: node.outcome(of: lost)))")
+            return
+        }
+    }
+
     /// More bytes than that would fill the connection's queue, and break it for the log too.
     @Test func forwardedBytesInFlightAreBounded() throws {
         let node = try Self.follower()

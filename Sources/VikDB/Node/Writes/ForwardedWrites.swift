@@ -73,17 +73,29 @@ struct ForwardedWrites {
         return violation
     }
 
-    /// Shortens the wait for a deposed leader, which may be frozen with its connections open. One that is running
-    /// replies within moments. So a write that the gateway can resend waits for two heartbeats, and any other for an
-    /// election timeout, as does one whose read results a replay would omit.
+    /// Shortens the wait for a deposed leader, which may be frozen with its connections open.
     mutating func follow(_ leader: MemberID?, at now: UInt64, _ options: RaftOptions) {
         guard let leader, leader != self.leader else { return }
         self.leader = leader
-        for (id, write) in waiting where write.leader != leader {
+        shortenWaits(because: .leadershipLost, at: now, options) { $0 != leader }
+    }
+
+    /// Shortens the wait for a member that has just connected to this node. Replies travel on its connection, so those
+    /// that it sent before are lost.
+    mutating func accepted(_ member: MemberID, at now: UInt64, _ options: RaftOptions) {
+        shortenWaits(because: .connectionLost, at: now, options) { $0 == member }
+    }
+
+    /// A reply that is not lost comes within moments. So a write that the gateway can resend waits for two heartbeats,
+    /// and any other for an election timeout, as does one whose read results a replay would omit.
+    private mutating func shortenWaits(
+        because reason: UnknownReason, at now: UInt64, _ options: RaftOptions, forLeader isAffected: (MemberID) -> Bool
+    ) {
+        for (id, write) in waiting where isAffected(write.leader) {
             let isCheap = write.proposal.mayBeResent && write.proposal.reads == nil
             let grace = isCheap ? 2 * options.heartbeatTicks : options.electionTicks.upperBound
             waiting[id]?.deadline = min(write.deadline, now + UInt64(grace))
-            waiting[id]?.reason = .leadershipLost
+            waiting[id]?.reason = reason
         }
     }
 

@@ -112,9 +112,12 @@ final class RequestAccess {
     }
 
     /// Checks the last step again, before its result is shown. The tokens are then at least as new as that result.
-    func confirm() throws(HTTPFailure) {
-        guard generation != authenticator.refresh() else { return }
-        _ = try check(step, nil, mayWait: false)
+    ///
+    /// - Parameter isRepeatable: whether the step can run again after the node has caught up. A node that is replaying
+    ///   its log passes through states in which a valid token does not exist yet.
+    func confirm(isRepeatable: Bool = false) throws(HTTPFailure) -> Verdict {
+        guard generation != authenticator.refresh() else { return .allowed }
+        return try check(step, nil, mayWait: isRepeatable && catchUps == 0)
     }
 
     private func refresh() {

@@ -262,7 +262,7 @@ struct ClientRequest {
     }
 
     /// - Throws: the response if the token no longer allows the step in progress.
-    mutating func confirmAccess() throws(HTTPFailure) { try currentAccess()?.confirm() }
+    mutating func confirmAccess() throws(HTTPFailure) { _ = try currentAccess()?.confirm() }
 
     func noteEnd(with failure: HTTPFailure) { access?.noteEnd(with: failure) }
 
@@ -316,7 +316,9 @@ struct ClientRequest {
         guard case .read(let then) = pending else { throw .unexpectedResult }
         switch outcome {
         case .served(let result, let index):
-            try confirmAccess()
+            if try currentAccess()?.confirm(isRepeatable: true) == .needsCatchUp {
+                return catchUp(body: nil, access?.step)
+            }
             return try begin(then(Served(value: try access?.filter(result) ?? result, index: index), context))
         case .notServed(let refusal): throw failure(ofRead: refusal)
         }

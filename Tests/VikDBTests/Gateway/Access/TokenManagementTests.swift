@@ -81,6 +81,27 @@ import VikWire
         }
     }
 
+    /// A node that replays its log begins to enforce tokens during a read, before it has applied the client's token.
+    @Test(arguments: [true, false]) func readIsDeniedOnlyAfterTheNodeHasCaughtUp(tokenExists: Bool) throws {
+        try EmbeddedGateway.run { gateway in
+            let (service, client) = (gateway.service, try gateway.client())
+            let hashes = TokenSecret(text: "s".utf8).hashes
+            _ = service.registry.apply(.create(name: "a", hashes, Rights([.admin])), at: 2)
+            service.hold()
+            client.send("GET /raw/k?consistency=stale HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer b.s\r\n\r\n")
+            _ = service.registry.apply(.setMode(.enforce), at: 3)
+            service.dictated = .served(.changes(nil), index: 4)
+            service.release()
+            service.hold()
+            #expect(client.response() == nil && service.heldCount == 1)
+
+            if tokenExists { _ = service.registry.apply(.create(name: "b", hashes, Rights([.admin])), at: 4) }
+            service.dictated = nil
+            service.release()
+            #expect(client.response()?.status == (tokenExists ? 404 : 401))
+        }
+    }
+
     @Test func anAdminTokenReplacesTheLoopbackRuleOnlyUnderEnforcement() throws {
         try TokenNode.run(mode: "observe") { node in
             func status(_ path: String, as token: String) throws -> Int {

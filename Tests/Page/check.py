@@ -305,10 +305,17 @@ def tells_of_no_leader(page, cluster):
     page.wait("#verdict", "Healthy")
 
 
+def has_applied_its_log(node):
+    return node.metric("vikdb_applied_index") >= node.metric("vikdb_last_index")
+
+
 def survives_its_node(page, cluster):
     served = cluster.nodes[0]
     if not served.is_leader:
-        cluster.wait_for_leader().request("POST", "/cluster/leader", '{"node_id":"node1"}')
+        leader = cluster.wait_for_leader()
+        # A leader that has just restarted refuses transfers until it has replayed its log.
+        wait_for("the leader's replay", lambda: has_applied_its_log(leader), PATIENCE)
+        leader.request("POST", "/cluster/leader", '{"node_id":"node1"}')
     wait_for("its leadership", lambda: page.text(".member.leads h3") == "node1", PATIENCE)
     served.stop(kill=True)
     page.wait("#verdict", "node1 is not responding")

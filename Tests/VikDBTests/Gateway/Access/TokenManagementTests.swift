@@ -102,6 +102,22 @@ import VikWire
         }
     }
 
+    @Test func watchIsNotDeniedWhileTheNodeCatchesUpForIt() throws {
+        try EmbeddedGateway.run { gateway in
+            let (service, client) = (gateway.service, try gateway.client())
+            let hashes = TokenSecret(text: "s".utf8).hashes
+            _ = service.registry.apply(.create(name: "a", hashes, Rights([.admin])), at: 2)
+            service.dictated = .served(.changes(nil), index: 3)
+            service.hold()
+            client.send("GET /kv/watch HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer b.s\r\n\r\n")
+            _ = service.registry.apply(.setMode(.enforce), at: 3)
+            gateway.advance(by: .milliseconds(500))
+            #expect(client.response() == nil)
+            service.release()
+            #expect(client.response()?.status == 401)
+        }
+    }
+
     @Test func anAdminTokenReplacesTheLoopbackRuleOnlyUnderEnforcement() throws {
         try TokenNode.run(mode: "observe") { node in
             func status(_ path: String, as token: String) throws -> Int {

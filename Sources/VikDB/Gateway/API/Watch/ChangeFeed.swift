@@ -267,6 +267,7 @@ final class ChangeFeed {
         switch job {
         case .start(let subscription, let position):
             guard mayServe(subscription) else { return }
+            subscription.hasStarted = true
             subscription.watcher.node = node
             perform(subscription.watcher.start(at: position, inCluster: service.status.clusterToken), for: subscription)
         case .page(let subscription, let page, let index):
@@ -291,7 +292,7 @@ final class ChangeFeed {
         case .end(let subscription, let reason, let failure): end(subscription, reason, failure)
         case .checkAccess(let subscription):
             work += Cost.accessCheck + subscription.watcher.request.filter.ranges.count * Cost.indexTerm
-            _ = mayServe(subscription)
+            if subscription.hasStarted { _ = mayServe(subscription) }
         case .unindex(let id, let filter):
             index.remove(id: id, filter)
             work += filter.ranges.count * Cost.indexTerm

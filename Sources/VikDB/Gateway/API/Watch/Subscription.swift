@@ -18,6 +18,8 @@ final class Subscription {
     /// The connection's slot.
     let slot: Int
     var wait = Wait.service
+    /// Set once the node has caught up for this watch. Until then it may not know the watch's token.
+    var hasStarted = false
     /// Its id in the ``FilterIndex``, once it is there.
     var indexID: UInt64?
     /// The tick of its last part, or of its start.

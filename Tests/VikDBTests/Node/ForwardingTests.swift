@@ -117,11 +117,17 @@ import VikWire
         let (answered, lost) = (node.propose(Self.put()), node.propose(Self.put()))
         node.run()
         let first = try #require(Self.sent(by: node).first)
-        node.handle(.peerAccepted(node.hello(of: 3)))
+        func accept(_ number: Int, _ channel: PeerChannel) {
+            var hello = node.hello(of: number)
+            hello.channel = channel
+            node.handle(.peerAccepted(hello))
+        }
+        accept(3, .bulk)
+        accept(2, .control)
         follow(for: options.raft.electionTicks.upperBound + 1)
-        #expect(node.outcome(of: lost) == nil, "another member's connection does not matter")
+        #expect(node.outcome(of: lost) == nil, "the replies do not use those connections")
 
-        node.handle(.peerAccepted(node.hello(of: 2)))
+        accept(2, .bulk)
         let later = node.propose(Self.put())
         follow(for: 1)
         node.step(.forwardedReply(ForwardedReply(id: first.id, outcome: .applied(9))), from: 2)

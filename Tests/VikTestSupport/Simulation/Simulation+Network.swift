@@ -106,6 +106,10 @@ extension Simulation {
     private func openAppendLink(of process: SimulatedProcess, to peer: SimulatedNode) {
         process.appendLinks.insert(peer.position)
         arrive(.appendsOpened(peer.member), at: process)
+        guard let target = peer.process, target.number == process.connected[peer.position] else { return }
+        var hello = process.hello(to: peer.member)
+        hello.channel = .bulk
+        arrive(.peerAccepted(hello), at: target)
     }
 
     private func cutAppendLink(of process: SimulatedProcess, to peer: SimulatedNode) {

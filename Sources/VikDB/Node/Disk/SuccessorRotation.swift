@@ -4,18 +4,19 @@ import VikWire
 /// if its own engine lags. So the candidates take turns, or one such member could block every attempt.
 struct SuccessorRotation {
     private var term: Term = 0
-    private var attempts = 0
+    /// The members that have had their turn, the earliest first.
+    private var asked: [MemberID] = []
     /// The tick at which the last attempt began.
     private(set) var lastAttempt: UInt64 = 0
 
-    /// The order in which to try `candidates` now. The first attempt of a term prefers the most complete log.
+    /// The order in which to try `candidates` now. Those not yet asked in this term come first, by how complete their
+    /// logs are.
     mutating func beginAttempt(among candidates: [RaftCore.PeerProgress], in term: Term, at now: UInt64) -> [MemberID] {
-        if term != self.term { (self.term, attempts) = (term, 0) }
+        if term != self.term { (self.term, asked) = (term, []) }
         lastAttempt = now
-        guard !candidates.isEmpty else { return [] }
         let members = candidates.sorted { $0.match > $1.match }.map(\.member)
-        let first = attempts % members.count
-        attempts += 1
-        return Array(members[first...] + members[..<first])
+        let order = members.filter { !asked.contains($0) } + asked.filter(members.contains)
+        if let first = order.first { asked = asked.filter { $0 != first } + [first] }
+        return order
     }
 }

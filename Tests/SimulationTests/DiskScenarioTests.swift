@@ -40,7 +40,8 @@ extension ScenarioTests {
     }
 
     /// Of five nodes, the leader and two followers have stalled engines. Leadership moves to one of the other two.
-    @Test(arguments: 1...10 as ClosedRange<UInt64>) func leadershipMovesToAWorkingEngine(seed: UInt64) throws {
+    @Test(arguments: 1...10 as ClosedRange<UInt64>)
+    func leaderWithAStalledEngineTransfersToAHealthyVoter(seed: UInt64) throws {
         let simulation = cluster(5, seed: seed) { $0.nodeOptions.maxDirectOperations = 0 }
         let old = try #require(simulation.startCluster())
         simulation.run(for: Self.electionTime / 4)
@@ -56,7 +57,7 @@ extension ScenarioTests {
     }
 
     /// One follower has a stalled engine and declines, so a leader that runs out of files must also ask the other.
-    @Test(arguments: [0, 1]) func fullLeaderAsksAnotherVoterIfTheFirstDeclines(follower: Int) throws {
+    @Test(arguments: [0, 1]) func leaderWithAFullDiskAsksAnotherVoterIfTheFirstDeclines(follower: Int) throws {
         let simulation = cluster(3, seed: 1) { $0.nodeOptions.maxDirectOperations = 0 }
         let old = try #require(simulation.startCluster())
         simulation.run(for: Self.electionTime / 4)

@@ -57,6 +57,17 @@ import VikWire
         #expect(node.core.isLeader)
     }
 
+    @Test func successorsTakeTurnsEvenIfAnotherLogCatchesUp() throws {
+        let node = try Self.leader()
+        _ = node.put([1])
+        node.run(.log)
+        node.acknowledge(from: 3)
+        node.handle(.freeSpace(bytes: 0))
+        #expect(Self.successors(of: node, ticks: Self.patience + 3, full: []) == [3])
+        node.acknowledge(from: 2)
+        #expect(Self.successors(of: node, ticks: 2_200, full: []) == [2, 3])
+    }
+
     @Test func brieflyFullDiskDoesNotTransferLeadership() throws {
         let node = try Self.leader()
         for _ in 0..<5 {

@@ -50,7 +50,7 @@ run_tests() {
 "$swift" build -c release "${folder[@]}" --build-tests "$@"
 
 alone="ProcessTests|VikClientTests|GatewaySocketTests|HungLoopTests|Transport[A-Za-z]*Tests|JoinClientTests"
-alone+="|KeyAndLeaseExpiryTests|[.]WatchTests"
+alone+="|KeyAndLeaseExpiryTests|[.]WatchTests|GatewayForwardingTests"
 status=0
 run_tests "tests in one process" --parallel --skip "$alone" || status=$?
 run_tests "tests with a clock or real nodes" --no-parallel --filter "$alone" "${without[@]}" || status=$?

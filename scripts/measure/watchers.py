@@ -28,6 +28,7 @@ PUT = '{"value":"dg=="}'
 
 class Watcher:
     """Counts the changes it receives."""
+    CREATED = b'"type":"created"'
     CHANGE = b'"change"'
 
     def __init__(self, node, query):
@@ -35,7 +36,7 @@ class Watcher:
         self.socket.sendall(self.request(query).encode())
         self.changes = 0
         self.rest = b""
-        while b'"created"' not in self.rest:
+        while self.CREATED not in self.rest:
             self.read()
         self.rest = b""
 
@@ -47,11 +48,12 @@ class Watcher:
         if not data:
             raise SystemExit(f"a node closed a stream: {self.rest.decode()}")
         self.rest += data
-        *lines, self.rest = self.rest.split(b"\n") if b'"created"' not in self.rest else [self.rest]
+        *lines, self.rest = self.rest.split(b"\n") if self.CREATED not in self.rest else [self.rest]
         self.changes += sum(line.count(self.CHANGE) for line in lines)
 
 
 class EtcdWatcher(Watcher):
+    CREATED = b'"created":true'
     CHANGE = b'"mod_revision"'
 
     def request(self, key):

@@ -57,7 +57,8 @@ extension ScenarioTests {
     }
 
     /// One follower has a stalled engine and declines, so a leader that runs out of files must also ask the other.
-    @Test(arguments: [0, 1]) func leaderWithAFullDiskAsksAnotherVoterIfTheFirstDeclines(follower: Int) throws {
+    @Test(arguments: [0, 1])
+    func leaderWithAFullDiskTransfersToAnotherVoterIfTheFirstDeclines(follower: Int) throws {
         let simulation = cluster(3, seed: 1) { $0.nodeOptions.maxDirectOperations = 0 }
         let old = try #require(simulation.startCluster())
         simulation.run(for: Self.electionTime / 4)

@@ -57,7 +57,8 @@ import VikWire
         #expect(node.core.isLeader)
     }
 
-    @Test func successorsTakeTurnsEvenIfAnotherLogCatchesUp() throws {
+    /// The voter with the most complete log goes first, but that ranking changes between attempts.
+    @Test func leadershipIsOfferedToEveryVoterBeforeAnyIsAskedAgain() throws {
         let node = try Self.leader()
         _ = node.put([1])
         node.run(.log)
@@ -65,6 +66,7 @@ import VikWire
         node.handle(.freeSpace(bytes: 0))
         #expect(Self.successors(of: node, ticks: Self.patience + 3, full: []) == [3])
         node.acknowledge(from: 2)
+        // Long enough for two more attempts.
         #expect(Self.successors(of: node, ticks: 2_200, full: []) == [2, 3])
     }
 

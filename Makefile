@@ -79,13 +79,13 @@ install-check: build
 
 # Whether programs written for the last release of VikClient still compile. Needs the git history. The
 # tool also reports declarations with package access, which no other package can use; those are listed in the file.
-RELEASE ?= 0b30795
+RELEASE ?= 354f083
 compat-check:
 	@scripts/prerequisites.sh build
 	$(SWIFT) package diagnose-api-breaking-changes $(RELEASE) --products VikClient \
 		--breakage-allowlist-path scripts/compat-allowlist.txt
 
-# A cluster of an earlier commit, upgraded to this build: make upgrade-check COMMIT=0b30795
+# A cluster of an earlier commit, upgraded to this build: make upgrade-check COMMIT=354f083
 upgrade-check:
 	@scripts/prerequisites.sh test
 	@scripts/upgrade-check.sh $(COMMIT)

@@ -33,6 +33,7 @@ let nioSSL: Target.Dependency = .product(name: "NIOSSL", package: "swift-nio-ssl
 let nioHTTP1: Target.Dependency = .product(name: "NIOHTTP1", package: "swift-nio")
 let logging: Target.Dependency = .product(name: "Logging", package: "swift-log")
 let deque: Target.Dependency = .product(name: "DequeModule", package: "swift-collections")
+let heap: Target.Dependency = .product(name: "HeapModule", package: "swift-collections")
 let atomics: Target.Dependency = .product(name: "Atomics", package: "swift-atomics")
 let arguments: Target.Dependency = .product(name: "ArgumentParser", package: "swift-argument-parser")
 let histogram: Target.Dependency = .product(name: "Histogram", package: "hdrhistogram-swift")
@@ -65,7 +66,7 @@ let package = Package(
             name: "VikDB",
             dependencies: [
                 "CVikDocuments", "CVikLinux", "CVikOpenSSL", "VikWire", nioCore, nioPosix, nioTLS, nioSSL, nioHTTP1,
-                logging, deque, atomics,
+                logging, deque, heap, atomics,
             ],
             swiftSettings: strict),
         .target(

@@ -101,10 +101,30 @@ package struct ForwardedReply: Equatable, Sendable {
 
     package var id: UInt64
     package var outcome: Outcome
+    /// Whether it uses the control channel, where it does not wait behind appends.
+    package internal(set) var isExpedited = false
 
     package init(id: UInt64, outcome: Outcome) {
         self.id = id
         self.outcome = outcome
+    }
+
+    /// A larger body would delay heartbeats.
+    static let maxExpeditedBytes = 256
+
+    /// The same reply on the control channel, if it is short enough. Only for a member that understands
+    /// ``HelloFeatures/expeditedReplies``.
+    package var expeditedIfShort: ForwardedReply {
+        var reply = self
+        switch outcome {
+        case .applied, .token, .notApplied, .unknown: reply.isExpedited = true
+        case .decided(_, _, let reads) where reads.contains(where: \.isLong): break
+        case .decided, .leased:
+            var body = ByteBuffer()
+            writeBody(into: &body)
+            reply.isExpedited = body.readableBytes <= Self.maxExpeditedBytes
+        }
+        return reply
     }
 
     /// The smallest body is a rejection. The largest has the maximum number of ranges and values, all at full size.
@@ -249,6 +269,10 @@ extension ReadAlong {
 
     /// The maximum size of a read result, excluding the value itself.
     fileprivate static let headerBytes = 38
+
+    fileprivate var isLong: Bool {
+        if case .value(let value?) = self { value.bytes.count > ForwardedReply.maxExpeditedBytes } else { false }
+    }
 
     fileprivate func write(into buffer: inout ByteBuffer) {
         switch self {

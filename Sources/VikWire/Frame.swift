@@ -32,7 +32,7 @@ extension MessageType {
         switch self {
         case .append, .forwardedWrite, .forwardedReply, .peerRequest, .peerReply: .bulk
         case .voteRequest, .voteReply, .appendReply, .heartbeat, .heartbeatReply, .readIndexRequest, .readIndexReply,
-            .snapshotReply, .timeoutNow, .storeVerdict:
+            .snapshotReply, .timeoutNow, .storeVerdict, .expeditedReply:
             .control
         case .snapshotOffer, .snapshotChunk, .snapshotEnd: .snapshot
         case .hello, .helloReply, .authenticationChallenge, .authenticationReply, .authenticationProof, .joinRequest,
@@ -50,7 +50,7 @@ extension MessageType {
         case .append: AppendRequest.fixedBytes...WireLimits.maxFrameBodyBytes
         case .appendReply: 17...33
         case .heartbeat: 24...24
-        case .heartbeatReply: 24...25
+        case .heartbeatReply: 24...29
         case .readIndexRequest: 16...16
         case .readIndexReply: 24...24
         case .snapshotOffer: 40...40
@@ -62,6 +62,7 @@ extension MessageType {
         case .storeVerdict: 25...25
         case .forwardedWrite: ForwardedWrite.bodyBytes
         case .forwardedReply: ForwardedReply.bodyBytes
+        case .expeditedReply: ForwardedReply.bodyBytes.lowerBound...ForwardedReply.maxExpeditedBytes
         case .peerRequest: PeerRequest.bodyBytes
         case .peerReply: PeerReply.bodyBytes
         case .authenticationChallenge: AuthenticationChallenge.bodyBytes...AuthenticationChallenge.bodyBytes

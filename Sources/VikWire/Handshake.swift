@@ -39,9 +39,15 @@ package struct HelloFeatures: OptionSet, Sendable {
 
     /// The sender answers a ``PeerRequest``.
     package static let questions = HelloFeatures(rawValue: 1 << 6)
+    /// A heartbeat reply may carry a ``HealthReport``.
+    package static let healthReports = HelloFeatures(rawValue: 1 << 7)
+    /// A short ``ForwardedReply`` may use the control channel.
+    package static let expeditedReplies = HelloFeatures(rawValue: 1 << 8)
 
     /// The features that every node of this build has.
-    package static let own: HelloFeatures = [.storeRefusal, .logEnd, .diskReports, .questions]
+    package static let own: HelloFeatures = [
+        .storeRefusal, .logEnd, .diskReports, .questions, .healthReports, .expeditedReplies,
+    ]
 }
 
 /// Where a node's log ends, and how far the node knows it to be committed.

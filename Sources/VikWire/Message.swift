@@ -92,12 +92,30 @@ package struct HeartbeatReply: Equatable, Sendable {
     package var verified: LogIndex
     /// The sender's disk is full. Only sent to a leader that understands ``HelloFeatures/diskReports``.
     package var isDiskFull: Bool
+    /// Left at its default for a leader that does not understand ``HelloFeatures/healthReports``.
+    package var health: HealthReport
 
-    package init(term: Term, round: UInt64, verified: LogIndex, isDiskFull: Bool = false) {
+    package init(
+        term: Term, round: UInt64, verified: LogIndex, isDiskFull: Bool = false, health: HealthReport = HealthReport()
+    ) {
         self.term = term
         self.round = round
         self.verified = verified
         self.isDiskFull = isDiskFull
+        self.health = health
+    }
+}
+
+/// How well a follower's disks and engine keep up.
+package struct HealthReport: Equatable, Sendable {
+    /// It is stalled, or was a moment ago, and so should not become the leader.
+    package var isUnhealthy: Bool
+    /// The rate of writes that it can sustain, in KiB per second; nil if it has no backlog.
+    package var pace: UInt32?
+
+    package init(isUnhealthy: Bool = false, pace: UInt32? = nil) {
+        self.isUnhealthy = isUnhealthy
+        self.pace = pace
     }
 }
 
@@ -228,4 +246,6 @@ package enum MessageType: UInt8, Sendable, CaseIterable {
     /// Only sent to members that understand ``HelloFeatures/questions``.
     case peerRequest = 66
     case peerReply = 67
+    /// A ``ForwardedReply`` on the control channel.
+    case expeditedReply = 68
 }

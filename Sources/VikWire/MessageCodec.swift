@@ -20,7 +20,7 @@ extension Message {
         case .timeoutNow: .timeoutNow
         case .storeVerdict: .storeVerdict
         case .forwardedWrite: .forwardedWrite
-        case .forwardedReply: .forwardedReply
+        case .forwardedReply(let reply): reply.isExpedited ? .expeditedReply : .forwardedReply
         case .peerRequest: .peerRequest
         case .peerReply: .peerReply
         }
@@ -50,9 +50,7 @@ extension Message {
             }
         case .heartbeat(let message):
             buffer.writeMultipleIntegers(message.term, message.commit, message.round)
-        case .heartbeatReply(let message):
-            buffer.writeMultipleIntegers(message.term, message.round, message.verified)
-            if message.isDiskFull { buffer.writeInteger(HeartbeatReply.diskFullFlag) }
+        case .heartbeatReply(let message): message.writeBody(into: &buffer)
         case .readIndexRequest(let message):
             buffer.writeMultipleIntegers(message.term, message.context)
         case .readIndexReply(let message):
@@ -93,6 +91,10 @@ extension Message {
         case .storeVerdict: self = .storeVerdict(try StoreVerdict(from: &body))
         case .forwardedWrite: self = .forwardedWrite(try ForwardedWrite(from: &body))
         case .forwardedReply: self = .forwardedReply(try ForwardedReply(from: &body))
+        case .expeditedReply:
+            var reply = try ForwardedReply(from: &body)
+            reply.isExpedited = true
+            self = .forwardedReply(reply)
         case .peerRequest: self = .peerRequest(try PeerRequest(from: &body))
         case .peerReply: self = .peerReply(try PeerReply(from: &body))
         case .hello, .helloReply, .authenticationChallenge, .authenticationReply, .authenticationProof, .joinRequest,
@@ -271,8 +273,22 @@ extension Heartbeat {
 }
 
 extension HeartbeatReply {
-    /// The optional last byte of the body.
-    fileprivate static let diskFullFlag: UInt8 = 1
+    /// The byte after the fixed fields, which is left out if it would be 0.
+    private enum Flags {
+        static let diskFull: UInt8 = 1
+        static let unhealthy: UInt8 = 2
+        static let hasPace: UInt8 = 4
+        static let valid: ClosedRange<UInt8> = 1...7
+    }
+
+    fileprivate func writeBody(into buffer: inout ByteBuffer) {
+        buffer.writeMultipleIntegers(term, round, verified)
+        let flags =
+            (isDiskFull ? Flags.diskFull : 0) | (health.isUnhealthy ? Flags.unhealthy : 0)
+            | (health.pace == nil ? 0 : Flags.hasPace)
+        if flags != 0 { buffer.writeInteger(flags) }
+        if let pace = health.pace { buffer.writeInteger(pace) }
+    }
 
     fileprivate init(from body: inout ByteBuffer) throws(WireError) {
         guard let (term, round, verified) = body.readMultipleIntegers(as: (UInt64, UInt64, UInt64).self) else {
@@ -281,11 +297,13 @@ extension HeartbeatReply {
         try checkTerm(term)
         try checkIndex(verified)
         try checkCount("round", round, limit: WireLimits.maxRound)
-        let flags: UInt8? = body.readInteger()
-        guard flags == nil || flags == Self.diskFullFlag else {
-            throw .unknown(field: "heartbeat reply flags", value: UInt64(flags!))
-        }
-        self.init(term: term, round: round, verified: verified, isDiskFull: flags != nil)
+        self.init(term: term, round: round, verified: verified)
+        guard let flags: UInt8 = body.readInteger() else { return }
+        guard Flags.valid ~= flags else { throw .unknown(field: "heartbeat reply flags", value: UInt64(flags)) }
+        (isDiskFull, health.isUnhealthy) = (flags & Flags.diskFull != 0, flags & Flags.unhealthy != 0)
+        guard flags & Flags.hasPace != 0 else { return }
+        guard let pace: UInt32 = body.readInteger() else { throw .truncated("heartbeat reply") }
+        health.pace = pace
     }
 }
 

@@ -46,7 +46,7 @@ extension ScenarioTests {
         let old = try #require(simulation.startCluster())
         simulation.run(for: Self.electionTime / 4)
         let stalled = [old] + others(simulation, than: old).prefix(2)
-        for position in stalled { simulation.stallEngine(of: position, for: 30_000_000) }
+        for position in stalled { simulation.hang(.apply, of: position, for: 30_000_000) }
         let write = simulation.put("k", at: old)
         let new = try #require(simulation.awaitLeader(otherThan: stalled, within: 10_000_000), "seed \(seed)")
         #expect(isWritten(simulation.awaitOutcome(of: simulation.put("k", at: new))))
@@ -63,7 +63,7 @@ extension ScenarioTests {
         let old = try #require(simulation.startCluster())
         simulation.run(for: Self.electionTime / 4)
         let stalled = others(simulation, than: old)[follower]
-        simulation.stallEngine(of: stalled, for: 30_000_000)
+        simulation.hang(.apply, of: stalled, for: 30_000_000)
         #expect(isWritten(simulation.awaitOutcome(of: simulation.put("k", at: old))))
         simulation.run(for: 2_000_000)
         simulation.useUpFiles(of: old)

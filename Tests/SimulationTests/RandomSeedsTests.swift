@@ -5,7 +5,7 @@ import VikTestSupport
 
 /// Runs an independent simulation for each of many seeds. `VIK_SEED=n` replays one with its trace, and
 /// `VIK_HISTORY=path` then saves its client history; `VIK_SIM_SEEDS=n` runs n seeds, and a fifth as many
-/// whose clients speak HTTP.
+/// whose clients speak HTTP, and an eighth as many that check availability.
 @Suite(.serialized) struct RandomSeedsTests {
     private static func number(_ variable: String) -> UInt64? {
         getenv(variable).flatMap { UInt64(String(cString: $0)) }
@@ -33,7 +33,9 @@ import VikTestSupport
         }
         let count = Self.number("VIK_SIM_SEEDS") ?? 400
         var coverage = Coverage()
-        for seed in Array(1...count) + (1...max(1, count / 5)).map({ $0 | Simulation.httpSeeds }) {
+        let http = (1...max(1, count / 5)).map { $0 | Simulation.httpSeeds }
+        let availability = (1...max(1, count / 8)).map { $0 | Simulation.availabilitySeeds }
+        for seed in Array(1...count) + http + availability {
             let simulation = Simulation.run(seed: seed)
             coverage.add(simulation.coverage)
             if let violation = simulation.violation { report(seed, violation) }
@@ -44,9 +46,8 @@ import VikTestSupport
         }
     }
 
-    @Test(arguments: [3, 8, 21, 2 | Simulation.httpSeeds, 7 | Simulation.httpSeeds] as [UInt64]) func aSeedIsOneRun(
-        seed: UInt64
-    ) {
+    @Test(arguments: [3, 8, 21, 2 | Simulation.httpSeeds, 7 | Simulation.httpSeeds, 1 | Simulation.availabilitySeeds])
+    func aSeedIsOneRun(seed: UInt64) {
         let first = Simulation.run(seed: seed)
         let second = Simulation.run(seed: seed)
         #expect(first.traceHash == second.traceHash)

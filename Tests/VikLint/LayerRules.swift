@@ -52,7 +52,7 @@ package struct LayerRules {
             uses: ["Platform", "Sockets", "Security"], avoids: ["FileSystem", "PosixFileSystem", "StoreIdentity"],
             usesEventLoops: true),
         Layer(
-            "Node", imports: ["Logging", "NIOCore", "VikWire", "DequeModule", "Synchronization"],
+            "Node", imports: ["Logging", "NIOCore", "VikWire", "DequeModule", "HeapModule", "Synchronization"],
             uses: ["Raft", "Log", "Engine", "Platform"]),
         Layer(
             "Restoration", imports: ["NIOCore", "VikWire"], uses: ["Platform", "Log", "Engine", "Node"]),

@@ -12,6 +12,7 @@ import VikTestSupport
     @Option(help: "The number of the first seed. Random by default.") var first = UInt64.random(in: 1_000..<1 << 31)
     @Option(help: "How many seeds run at once.") var threads = ProcessInfo.processInfo.activeProcessorCount
     @Flag(help: "Run only seeds whose clients speak HTTP. Otherwise every third seed does.") var http = false
+    @Flag(help: "Run only seeds that check availability. Otherwise every ninth seed does.") var availability = false
     @Option(help: "Replay this seed with its trace instead.") var replay: UInt64?
 
     private struct Progress {
@@ -25,6 +26,7 @@ import VikTestSupport
     private static let reportInterval = Duration.seconds(30)
 
     func validate() throws {
+        guard !http || !availability else { throw ValidationError("--http and --availability exclude each other") }
         guard minutes > 0, minutes < 1_000_000, threads > 0, first < 1 << 31 else {
             throw ValidationError("--minutes and --threads must be positive, and --first below 2147483648")
         }
@@ -63,6 +65,7 @@ import VikTestSupport
         guard progress.failure == nil else { return nil }
         let number = first + progress.started
         progress.started += 1
+        if availability || !http && number % 9 == 1 { return number | Simulation.availabilitySeeds }
         return http || number % 3 == 0 ? number | Simulation.httpSeeds : number
     }
 

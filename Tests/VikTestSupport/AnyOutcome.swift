@@ -24,9 +24,11 @@ package struct AnySink: Sendable {
     private let reports: ReplySink<ReportOutcome>
     private let backups: ReplySink<BackupOutcome>
 
-    package init(_ receive: @escaping @Sendable (Reply<AnyOutcome>) -> Void) {
+    package init(abandoned: AbandonedRequests? = nil, _ receive: @escaping @Sendable (Reply<AnyOutcome>) -> Void) {
         func sink<Outcome>(_ convert: @escaping @Sendable (Outcome) -> AnyOutcome) -> ReplySink<Outcome> {
-            ReplySink { for reply in $0 { receive(Reply(token: reply.token, outcome: convert(reply.outcome))) } }
+            ReplySink(abandoned: abandoned) { replies in
+                for reply in replies { receive(Reply(token: reply.token, outcome: convert(reply.outcome))) }
+            }
         }
         writes = sink {
             switch $0 {

@@ -59,10 +59,10 @@ import VikWire
             (.hello, 12...1_024), (.helloReply, 12...1_024), (.authenticationChallenge, 44...44),
             (.authenticationReply, 64...64), (.authenticationProof, 32...32), (.voteRequest, 25...25),
             (.voteReply, 9...9), (.append, 36...9_444_468), (.appendReply, 17...33), (.heartbeat, 24...24),
-            (.heartbeatReply, 24...25), (.readIndexRequest, 16...16), (.readIndexReply, 24...24),
+            (.heartbeatReply, 24...29), (.readIndexRequest, 16...16), (.readIndexReply, 24...24),
             (.snapshotOffer, 40...40), (.snapshotChunk, 37...2_097_188), (.snapshotReply, 25...25),
             (.snapshotEnd, 44...44), (.joinRequest, 12...1_024), (.joinReply, 1...8_192), (.timeoutNow, 8...8),
-            (.storeVerdict, 25...25),
+            (.storeVerdict, 25...25), (.expeditedReply, 10...256),
         ] as [(MessageType, ClosedRange<UInt32>)])
     func bodiesHaveTheSizesOfTheDocument(type: MessageType, sizes: ClosedRange<UInt32>) {
         func error(_ length: UInt32) -> WireError? {
@@ -119,7 +119,8 @@ import VikWire
                     case .authenticationProof: known == .authenticationProof
                     case .helloReply: known == .helloReply
                     case .messages(.control):
-                        known != nil && ((16...23).contains(type) && known != .append || [34, 50, 56].contains(type))
+                        known != nil
+                            && ((16...23).contains(type) && known != .append || [34, 50, 56, 68].contains(type))
                     case .messages(.snapshot): [32, 33, 35].contains(type)
                     case .messages(.bulk): known == .append || (64...67).contains(type)
                     case .nothing: false

@@ -252,9 +252,9 @@ import VikWire
     func everyShorterBodyIsRefused(_ name: String) throws {
         let example = SpecExamples[name]
         let channel = try #require(Samples.messages.first { $0.name == name }).message.channel
-        // The last byte is optional.
-        let optional = name == "heartbeat-reply-full" ? 1 : 0
-        for missing in 1 + optional...example.readableBytes - Frame.headerBytes {
+        // The flags, and what they announce, may be left out together.
+        let optional = ["heartbeat-reply-full": 1, "heartbeat-reply-health": 5][name]
+        for missing in 1...example.readableBytes - Frame.headerBytes where missing != optional {
             let bytes = example.reframed { $0.moveWriterIndex(to: $0.writerIndex - missing) }
             #expect(Self.refusal(of: bytes, on: channel) != nil, "without its last \(missing) bytes")
         }

@@ -95,6 +95,16 @@ enum Samples {
             "heartbeat-reply-full",
             .heartbeatReply(HeartbeatReply(term: 7, round: 42, verified: 1002, isDiskFull: true))
         ),
+        (
+            "heartbeat-reply-health",
+            .heartbeatReply(
+                HeartbeatReply(term: 7, round: 42, verified: 1002, health: HealthReport(isUnhealthy: true, pace: 2_048))
+            )
+        ),
+        (
+            "expedited-reply",
+            .forwardedReply(ForwardedReply(id: 0x1122_3344_5566_7788, outcome: .applied(1002)).expeditedIfShort)
+        ),
         ("read-index-request", .readIndexRequest(ReadIndexRequest(term: 7, context: 0x1122_3344_5566_7788))),
         (
             "read-index-reply",

@@ -363,10 +363,16 @@ tests:
         values: 0+10x20
       - series: vikdb_write_stall_seconds_total{instance="f"}
         values: 0+2x20
+      - series: vikdb_lane_stall_seconds{instance="a",lane="log"}
+        values: 0+60x20
+      - series: vikdb_lane_stall_seconds{instance="g",lane="background"}
+        values: 0+60x20
     promql_expr_test:
       - expr: sum by (alertname, instance, severity) (ALERTS{alertstate="firing"})
         eval_time: 18m
         exp_samples:
+          - labels: '{alertname="VikDBNodeStalled",instance="g",severity="page"}'
+            value: 1
           - labels: '{alertname="VikDBDiskHangs",instance="a",severity="page"}'
             value: 1
           - labels: '{alertname="VikDBApplyBehind",instance="b",severity="warning"}'

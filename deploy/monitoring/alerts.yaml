@@ -93,6 +93,18 @@ groups:
             follow the procedure for a lost disk.
           runbook: 'docs/operations.md, "A slow or failed disk"'
 
+      - alert: VikDBNodeStalled
+        expr: max without (lane) (vikdb_lane_stall_seconds{lane!="log"}) > 5
+        for: 2m
+        labels:
+          severity: page
+        annotations:
+          summary: "A job of {{ $labels.instance }} has made no progress for {{ $value | humanizeDuration }}"
+          description: >-
+            The node is not ready, and does not lead if another can. Check the -sstable-dir disk. If it does not
+            recover, replace it and follow the procedure for a lost disk.
+          runbook: 'docs/operations.md, "A slow or failed disk"'
+
       - alert: VikDBNodeCutOff
         expr: |
           vikdb_has_leader == 0

@@ -95,14 +95,18 @@ extension Engine {
         }
     }
 
-    /// Requests a sweep because the disk is nearly full. Does nothing if no entry was applied since the last sweep.
-    /// Safe on any thread.
-    package func requestSpace() {
+    /// Requests a sweep because the disk is nearly full. Safe on any thread.
+    ///
+    /// - Parameter onlyIfKeysChanged: whether to do nothing unless a key was written or removed since the last sweep.
+    /// - Returns: false if it did nothing, or another sweep is under way.
+    @discardableResult
+    package func requestSpace(onlyIfKeysChanged: Bool = true) -> Bool {
         published.withLock { published in
             guard !published.maintenance.isSweeping, published.requestedSweep == nil,
-                published.sweptIndex != appliedIndex
-            else { return }
+                !onlyIfKeysChanged || published.sweptChanges != keyChanges
+            else { return false }
             published.requestedSweep = .space
+            return true
         }
     }
 
@@ -115,10 +119,10 @@ extension Engine {
     fileprivate func run(_ kind: BackgroundJob.Kind) throws(StorageError) -> Bool {
         switch kind {
         case .sealTombstones:
-            sealTombstones()
+            try sealTombstones()
             return true
         case .beginSweep(let cause):
-            beginSweep(cause)
+            try beginSweep(cause)
             return true
         case .flush, .merge, .removeFiles, .probe: break
         }
@@ -147,7 +151,15 @@ extension Engine {
         }
     }
 
-    private func sealTombstones() {
+    /// If not, it must stay active: deletes can then shrink it until it fits.
+    private func canFlushActiveMemtable() throws(StorageError) -> Bool {
+        let active = published.withLock { $0.state.active }
+        return try FlushJob(memtable: active, storage: storage, trimsEffects: trimsEffects.load(ordering: .relaxed))
+            .fits()
+    }
+
+    private func sealTombstones() throws(StorageError) {
+        guard try canFlushActiveMemtable() else { return }
         writer.withLock { writer in
             // The memtable may have been sealed since the job was taken, and the new one may have few tombstones.
             guard writer.failure == nil, isWorthFlushing(writer.memtable),
@@ -157,14 +169,17 @@ extension Engine {
         }
     }
 
-    private func beginSweep(_ cause: MergeCause) {
-        let isFlushWaiting = published.withLock { published in
-            let isFlushWaiting = !published.state.sealed.isEmpty
-            published.sweptIndex = isFlushWaiting ? nil : appliedIndex
-            published.operatorSweptIndex = cause == .request ? published.sweptIndex : nil
-            return isFlushWaiting
+    private func beginSweep(_ cause: MergeCause) throws(StorageError) {
+        let canFlush = try canFlushActiveMemtable()
+        let flushes = published.withLock { published in
+            // A flush must not cause a write stall that only a merge which does not fit would end.
+            let isLevel0Full = published.state.version.metadata.levels[0].count + 1 >= options.level0StallTables
+            let flushes = canFlush && published.state.sealed.isEmpty && !(cause == .space && isLevel0Full)
+            published.sweptChanges = flushes ? keyChanges : nil
+            published.operatorSweptIndex = flushes && cause == .request ? appliedIndex : nil
+            return flushes
         }
-        if !isFlushWaiting { requestFlush() }
+        if flushes { requestFlush() }
         maintenance.withLock { maintenance in
             maintenance.beginSweep(cause)
             publish(maintenance)

@@ -57,9 +57,9 @@ package final class Engine: Sendable {
         var maintenance: TableMaintenance.Status
         /// A sweep that was requested and has not begun.
         var requestedSweep: MergeCause?
-        /// The applied index at which the last sweep began; nil if that did not cover everything applied by then.
-        var sweptIndex: LogIndex?
-        /// Equal to `sweptIndex` if an operator requested that sweep; nil otherwise.
+        /// ``Engine/keyChanges`` when the last sweep began; nil if that did not cover everything applied by then.
+        var sweptChanges: UInt64?
+        /// Likewise the applied index, if an operator requested that sweep.
         var operatorSweptIndex: LogIndex?
     }
 
@@ -251,6 +251,11 @@ package final class Engine: Sendable {
 
     /// How many keys clients have put or deleted since the engine was opened. Each may have left a stale record.
     package var clientWriteCount: UInt64 { clientWrites.load(ordering: .acquiring) }
+
+    /// How many keys and expiry records were written or removed since the engine was opened. Renewals do not count.
+    var keyChanges: UInt64 {
+        clientWriteCount + endedKeys.load(ordering: .relaxed) + staleRecords.load(ordering: .relaxed)
+    }
 
     /// The last entry that the tables fully contain. A restart replays the log from there.
     package var flushed: FlushedPosition { published.withLock { $0.state.version.metadata.flushed } }

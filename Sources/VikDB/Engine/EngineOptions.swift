@@ -20,7 +20,7 @@ package struct EngineOptions: Sendable {
     package var compression = BlockCompression.none
     /// Size in bytes at which a merge begins its next table.
     package var maxTableBytes: UInt64 = 64 << 20
-    /// The number of level 0 tables at which a merge is due, writes are slowed down, and writes are stalled.
+    /// The number of level 0 tables at which a merge is due, a slowdown is reported, and writes are stalled.
     package var level0MergeTables = 4
     package var level0SlowdownTables = 12
     package var level0StallTables = 20
@@ -29,8 +29,7 @@ package struct EngineOptions: Sendable {
     package var levelRatio: UInt64 = 10
     /// The minimum number of bytes that a flush or merge must be expected to free to run just for its tombstones.
     package var minReclaimedBytes: UInt64 = 4 << 20
-    /// Disk space that merges leave free, unless they are expected to free much more.
-    package var reservedBytes: UInt64 = 0
+    package var space = SpaceBudget(reserve: 0)
     /// A batch of applied entries ends once its transactions have looked up this many keys.
     package var maxReadsPerRun = 1_000
     /// The number of consecutive deleted keys needed for a gap to be recorded.

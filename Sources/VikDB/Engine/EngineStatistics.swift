@@ -48,10 +48,10 @@ package struct EngineCounters: Equatable, Sendable {
     package init() {}
 }
 
-/// How far flushes and merges have fallen behind. Callers use this to pace how fast they apply entries.
+/// How far flushes and merges have fallen behind.
 package enum WritePressure: Int, Comparable, Sendable {
     case none
-    /// Level 0 is growing. Entries should be applied slowly, so that merges catch up before writes have to stop.
+    /// Level 0 is more than halfway to a stall.
     case slowdown
     /// Too many tables on level 0, or too many sealed memtables. Nothing should be applied.
     case stall

@@ -63,6 +63,7 @@ struct TableMaintenance {
                 flushed: sealed.last, nextFileNumber: storage.nextNumber,
                 removed: outdatedEffects(except: merge.map { $0.plan.upper + $0.plan.lower } ?? []),
                 added: table.map { [VersionEdit.AddedTable(level: 0, table: $0)] } ?? []))
+        scheduler.noteFlush()
         counters.flushes += 1
         counters.flushWrittenBytes += table?.fileBytes ?? 0
     }
@@ -76,13 +77,12 @@ struct TableMaintenance {
 
     /// Runs one slice of the merge in progress, or of the next one that fits on the disk.
     ///
-    /// - Returns: false if a merge is due but does not fit.
+    /// - Returns: false if a merge is due but does not fit, or has run out of space.
     /// - Throws: ``StorageError/full(path:)`` if the disk fills up; ``StorageError`` if a table or the manifest cannot
     ///   be read or written. The merge is abandoned.
     mutating func runMergeSlice() throws(StorageError) -> Bool {
         try versions.renewManifestIfNeeded()
         let available = try storage.availableBytes()
-        if let merge, scheduler.room(for: merge.plan, available) == 0 { abandonMerge(isDiskFull: true) }
         if merge == nil {
             guard let plan = scheduler.next(available: available, effectsFloor: effectsFloor) else {
                 return !scheduler.isDue
@@ -91,19 +91,34 @@ struct TableMaintenance {
                 try move(plan)
                 return true
             }
-            merge = MergeJob(
-                plan, in: version, storage, options, effectsFloor: effectsFloor, trimsEffects: scheduler.trimsEffects)
+            begin(plan, isDryRun: plan.cause == .space)
         }
         guard let merge else { preconditionFailure("a merge was in progress or has begun") }
+        let spare = scheduler.spareBytes(for: merge.plan, available)
+        guard spare > 0 || merge.isDryRun else {
+            abandonMerge()
+            return false
+        }
         do throws(StorageError) {
-            guard let outputs = try merge.runSlice() else { return true }
+            guard let outputs = try merge.runSlice(writingAtMost: spare) else { return true }
             self.merge = nil
-            try finish(merge.plan, outputs)
+            if !merge.isDryRun {
+                try finish(merge.plan, outputs)
+            } else if scheduler.accepts(merge, available) {
+                // A table of nothing but garbage is dropped even if no space is left at all.
+                if merge.keptBytes == 0 { try finish(merge.plan, []) } else { begin(merge.plan, isDryRun: false) }
+            }
             return true
         } catch {
-            if case .full = error { abandonMerge(isDiskFull: true) } else { abandonMerge(isDiskFull: false) }
+            abandonMerge()
             throw error
         }
+    }
+
+    private mutating func begin(_ plan: MergePlan, isDryRun: Bool) {
+        merge = MergeJob(
+            plan, in: version, storage, options, effectsFloor: effectsFloor, trimsEffects: scheduler.trimsEffects,
+            isDryRun: isDryRun)
     }
 
     /// Runs a whole merge, if there is one that fits on the disk.
@@ -118,9 +133,9 @@ struct TableMaintenance {
     }
 
     private mutating func finish(_ plan: MergePlan, _ outputs: [TableMetadata]) throws(StorageError) {
-        let removed = Set(plan.upper + plan.lower)
-        let inputBytes = version.metadata.levels.joined().filter { removed.contains($0.number) }.fileBytes
+        let inputBytes = scheduler.inputBytes(of: plan)
         try replace(plan, by: outputs)
+        scheduler.noteFinished(plan)
         counters.merges += 1
         counters.mergesByCause[plan.cause, default: 0] += 1
         counters.mergeReadBytes += inputBytes
@@ -148,11 +163,10 @@ struct TableMaintenance {
         }.map(\.number)
     }
 
-    private mutating func abandonMerge(isDiskFull: Bool) {
-        guard let merge else { return }
-        if isDiskFull { scheduler.noteAbandoned(merge.plan, writtenBytes: merge.writtenBytes) }
+    private mutating func abandonMerge() {
+        guard let merge = merge.take() else { return }
         merge.abandon()
-        self.merge = nil
+        scheduler.noteAbandoned(merge.plan)
     }
 
     // MARK: Snapshots
@@ -163,8 +177,8 @@ struct TableMaintenance {
     mutating func install(_ snapshot: SnapshotWriter, at position: FlushedPosition) throws(StorageError) {
         try versions.renewManifestIfNeeded()
         // If the merge continued, it would bring back the data that is about to be replaced.
-        abandonMerge(isDiskFull: false)
-        scheduler.endSweep()
+        abandonMerge()
+        scheduler.reset()
         let tables = try snapshot.finish()
         // On the lowest level, the tables never trigger a merge by size, and tombstones merged into them can be
         // dropped.

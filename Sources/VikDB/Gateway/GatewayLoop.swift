@@ -19,6 +19,16 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
         var renewedGeneration: UInt64 = 0
         /// Sends a large read that waits in the page queue.
         var sendPage: (() -> Void)?
+        var request = Request.none
+    }
+
+    /// The state of a slot's read or write, as far as the node can drop it.
+    private enum Request {
+        case none
+        /// The node has had it since this tick.
+        case submitted(at: UInt64)
+        /// It is among the ``AbandonedRequests``, although its reply is still sent.
+        case abandoned
     }
 
     private struct Sinks {
@@ -65,6 +75,10 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     private var answers: Quota<Int>
     private var pages: PageQueue
     private var catchUps = CatchUpQueue()
+    private let abandoned = AbandonedRequests()
+    /// Some clients close their side right after a request and still wait for the response. One that does so at least
+    /// this many ticks later has given up.
+    private static let halfCloseTicks: UInt64 = 3
     let feed: ChangeFeed
     /// Connections with pipelined requests, in the order of their turns.
     private var turns = CircularBuffer<HTTPConnection>()
@@ -173,7 +187,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
 
     /// - Parameter handle: called on this loop. Returns whether the reply was for a successful write.
     private func sink<Outcome>(_ handle: @escaping @Sendable (Reply<Outcome>) -> Bool) -> ReplySink<Outcome> {
-        ReplySink { [self] replies in
+        ReplySink(abandoned: abandoned) { [self] replies in
             let delivery = nanoseconds
             eventLoop.execute { [self] in complete(replies[...], since: delivery, handle) }
         }
@@ -204,7 +218,11 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     /// Uses up a token. Returns nil if its request is no longer in progress.
     private func connection(awaiting token: UInt64) -> HTTPConnection? {
         pages.end(token)
-        guard let slot = slot(of: token) else { return nil }
+        guard let slot = slot(of: token) else {
+            abandoned.remove(token)
+            return nil
+        }
+        if case .abandoned = exchange(&slots[slot].request, with: .none) { abandoned.remove(token) }
         slots[slot].generation += 1
         return slots[slot].connection
     }
@@ -218,9 +236,9 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     /// The node's status as reported to clients (invariant 36).
     var status: NodeStatus { service.status.told }
 
-    /// What the loop holds for its clients.
+    /// What the loop holds for its clients. An abandoned request counts as a connection until the node replies.
     package var usage: (connections: Int, bytes: Int, feed: FeedUsage) {
-        (connectionCount, bodies.total + answers.total, feed.usage)
+        (connectionCount + abandoned.count, bodies.total + answers.total, feed.usage)
     }
 
     /// Adds the handlers of a client's connection.
@@ -283,11 +301,19 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     func submit(_ step: RequestStep, slot: Int) throws(HTTPFailure) {
         switch step {
         case .respond: break
-        case .write(let proposal, _): service.write(proposal, for: Caller(sinks.writes, token: nextToken(slot: slot)))
-        case .query(let query, let options, isLarge: false, _):
+        case .write(let proposal, _):
+            slots[slot].request = .submitted(at: now)
+            service.write(proposal, for: Caller(sinks.writes, token: nextToken(slot: slot)))
+        case .query(let query, var options, isLarge: false, _):
+            (options.token, slots[slot].request) = (token(of: slot), .submitted(at: now))
             service.read(query, options, for: Caller(sinks.reads, token: nextToken(slot: slot)))
-        case .query(let query, let options, isLarge: true, _):
-            sendInTurn(sinks.reads, slot: slot) { [service] in service.read(query, options, for: $0) }
+        case .query(let query, var options, isLarge: true, _):
+            options.token = token(of: slot)
+            sendInTurn(sinks.reads, slot: slot) { [self, options, now] in
+                slots[slot].request = .submitted(at: now)
+                if self.now > now, slots[slot].connection?.hasGivenUp == true { noteInputClosed(slot: slot) }
+                service.read(query, options, for: $0)
+            }
         case .administer(let request, let forwards, let stamp, _):
             service.administer(
                 request, forwards: forwards, stamp: stamp, for: Caller(sinks.changes, token: nextToken(slot: slot)))
@@ -336,6 +362,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
             guard let slot = self.slot(of: token) else { return }
             releaseBody(slot: slot)
             if slots[slot].connection?.hasGivenUp == false {
+                slots[slot].request = .submitted(at: retry.firstSentAt)
                 service.write(proposal, for: Caller(sinks.writes, token: token))
                 eventLoop.assumeIsolated().scheduleTask(in: left - retry.pause) { [self] in
                     connection(awaiting: token)?.complete(Reply(token: token, outcome: .unknown(.timedOut)))
@@ -368,12 +395,22 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     /// Returns the token for the next request on `slot`, and invalidates the slot's earlier tokens.
     private func nextToken(slot: Int) -> UInt64 {
         slots[slot].generation += 1
-        return slots[slot].generation << Self.slotBits | UInt64(slot)
+        return currentToken(slot: slot)
+    }
+
+    private func currentToken(slot: Int) -> UInt64 { slots[slot].generation << Self.slotBits | UInt64(slot) }
+
+    /// The client at `slot` has closed its side of the connection.
+    func noteInputClosed(slot: Int) {
+        guard case .submitted(let tick) = slots[slot].request, now >= tick + Self.halfCloseTicks else { return }
+        abandoned.insert(currentToken(slot: slot))
+        slots[slot].request = .abandoned
     }
 
     /// Drops any future reply to the request in progress on `slot`, and cancels its pending retry or watch.
     func voidToken(slot: Int) {
         feed.remove(slot)
+        if case .submitted = exchange(&slots[slot].request, with: .none) { abandoned.insert(currentToken(slot: slot)) }
         slots[slot].generation += 1
         slots[slot].sendPage = nil
         releaseBody(slot: slot)
@@ -381,8 +418,12 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
 
     // MARK: Shared resources
 
+    private func token(of slot: Int) -> TokenID { slots[slot].connection?.tokenID ?? 0 }
+
     private func source(of slot: Int) -> SourceAddress {
-        slots[slot].seat?.source ?? SourceAddress(nil)
+        var source = slots[slot].seat?.source ?? SourceAddress(nil)
+        source.token = token(of: slot)
+        return source
     }
 
     /// Reserves `count` more bytes for the body arriving at `slot`. Returns false if there is no room.

@@ -145,16 +145,20 @@ package final class GatewayServer: Sendable {
             ])
     }
 
-    /// Stops accepting, lets each connection finish its request in progress, and returns once all are closed. Those
+    /// Stops accepting, lets each connection finish its request in progress, and completes once all are closed. Those
     /// still open after `limit` are cut off.
-    package func stop(within limit: TimeAmount) async {
-        try? await listener.close().get()
+    ///
+    /// This is not `async`, because a task may need a new thread, which the process may not be allowed to start.
+    package func stop(within limit: TimeAmount) -> EventLoopFuture<Void> {
         let loops = table.loops.withLock { Array($0.values) }
-        let stopping = loops.map { loop in
-            let cutOff = loop.eventLoop.scheduleTask(in: limit) { loop.closeAll() }
-            return loop.eventLoop.flatSubmit { loop.stop() }.always { _ in cutOff.cancel() }
+        let closed = listener.close().recover { _ in }
+        return closed.flatMap {
+            let stopping = loops.map { loop in
+                let cutOff = loop.eventLoop.scheduleTask(in: limit) { loop.closeAll() }
+                return loop.eventLoop.flatSubmit { loop.stop() }.always { _ in cutOff.cancel() }
+            }
+            return EventLoopFuture.andAllComplete(stopping, on: closed.eventLoop)
         }
-        for drained in stopping { try? await drained.get() }
     }
 }
 

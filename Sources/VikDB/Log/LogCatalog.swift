@@ -126,6 +126,9 @@ final class LogCatalog: Sendable {
         state.withLock { $0.segments.newestStart(through: limit) }
     }
 
+    /// The size of the live segments before this one.
+    func bytes(before segment: UInt32) -> UInt64 { state.withLock { $0.segments.bytes(before: segment) } }
+
     func firstIndex(keepingBytes bytes: Int) -> LogIndex {
         state.withLock { $0.segments.firstIndex(keepingBytes: bytes, lastIndex: $0.last.index) }
     }

@@ -103,6 +103,10 @@ struct LiveSegments {
 
     var bytesOnDisk: UInt64 { segments.reduce(0) { $0 + UInt64($1.size) } }
 
+    func bytes(before number: UInt32) -> UInt64 {
+        segments.prefix { $0.number < number }.reduce(0) { $0 + UInt64($1.size) }
+    }
+
     func contains(_ number: UInt32) -> Bool {
         guard let oldest = segments.first?.number else { return false }
         return number >= oldest && number - oldest < segments.count

@@ -98,6 +98,19 @@ package final class LogStore: Sendable {
         writer.withLock { $0.allowDiscard(through: index) }
     }
 
+    /// Discards what ``allowDiscard(through:)`` permits without waiting for the current segment to fill up, which on a
+    /// full disk may never happen. Does nothing if there is no room even for that.
+    package func discardEarly() throws(StorageError) {
+        try writer.withLock { writer throws(StorageError) in try writer.discardEarly() }
+    }
+
+    /// Limits the size of new segments, so that the log of a full disk shrinks as it advances. Does no I/O.
+    ///
+    /// - Parameter bytes: nil for the configured size.
+    package func limitSegments(to bytes: Int?) {
+        writer.withLock { $0.maxSegmentBytes = max(bytes ?? .max, LogOptions.minSegmentBytes) }
+    }
+
     /// The index from which entries must be kept so that the log retains at least `bytes` bytes of records for slow
     /// followers: the first entry of the newest segments that hold that much, or of the whole log if it is smaller.
     /// Safe on any thread.
@@ -105,7 +118,7 @@ package final class LogStore: Sendable {
         catalog.firstIndex(keepingBytes: bytes)
     }
 
-    /// The entry just before the log. It advances when an append discards entries (``allowDiscard(through:)``) and on
+    /// The entry just before the log. It advances when entries are discarded (``allowDiscard(through:)``) and on
     /// ``reset(toFollow:term:)``, and never goes back, not even after a crash. Safe on any thread.
     package var base: LogBase { catalog.base }
 

@@ -42,6 +42,8 @@ struct LogWriter: Sendable {
     private var remnant: ByteBuffer?
     /// Entries through this one may be discarded.
     private var discardable: LogIndex = 0
+    /// Makes new segments smaller than ``LogOptions/segmentBytes``.
+    var maxSegmentBytes = Int.max
     /// Records that the next write will contain; reused for its capacity.
     private var buffer = ByteBuffer()
     /// The same records, for the catalog.
@@ -116,6 +118,21 @@ struct LogWriter: Sendable {
 
     mutating func allowDiscard(through index: LogIndex) {
         discardable = max(discardable, index)
+    }
+
+    /// Starts a segment ahead of time if that frees more than it takes, and there is room for one of the smallest size.
+    mutating func discardEarly() throws(StorageError) {
+        try checkUsable()
+        var next = successor(for: 0, first: catalog.lastIndex + 1)
+        next.size = UInt32(LogOptions.minSegmentBytes)
+        // The rest of the current segment is lost until that is discarded too, and another will soon be needed.
+        let cost = UInt64(segment.size - end) + UInt64(min(options.segmentBytes, maxSegmentBytes))
+        guard catalog.bytes(before: next.oldest) > cost, remnant == nil else { return }
+        do throws(StorageError) {
+            try latchingFailure { [next] writer throws(StorageError) in try writer.adopt(try writer.prepare(next)) }
+        } catch {
+            guard case .full = error else { throw error }
+        }
     }
 
     /// Continues the log after `index`, in a new segment that does not need the earlier ones.
@@ -301,7 +318,7 @@ struct LogWriter: Sendable {
         let needed = Int(LogSegment.headerBytes) + recordBytes + LogRecord.headerBytes
         var next = segment
         next.number += 1
-        next.size = UInt32(max(options.segmentBytes, needed))
+        next.size = UInt32(max(min(options.segmentBytes, maxSegmentBytes), needed))
         next.predecessorEnd = end
         if let start = catalog.newestStart(through: min(discardable, first - 1)) {
             next.oldest = start.segment
@@ -415,9 +432,10 @@ struct LogWriter: Sendable {
 package struct LogOptions: Sendable {
     /// The size of a segment file, in bytes; an entry that needs more gets a larger segment.
     package let segmentBytes: Int
+    static let minSegmentBytes = 4_096
 
     package init(segmentBytes: Int = 64 << 20) {
-        precondition(segmentBytes >= 4096 && segmentBytes <= 1 << 30, "segments are 4 KiB to 1 GiB in size")
+        precondition(Self.minSegmentBytes...1 << 30 ~= segmentBytes, "segments are 4 KiB to 1 GiB in size")
         self.segmentBytes = segmentBytes
     }
 }

@@ -76,15 +76,11 @@ package struct AppliedRun: Sendable {
     package let through: LogIndex
     /// One for each entry of the run, in order; nil for entries that are not commands.
     package let results: [CommandResult?]
-    /// The size of the entries.
-    package let bytes: Int
 
     /// - Parameter results: one result per applied entry. Possibly only a prefix of `entries` was applied.
     init(_ entries: [Entry], _ results: [CommandResult?]) {
-        let applied = entries.prefix(results.count)
-        through = applied.last!.index
+        through = entries[results.count - 1].index
         self.results = results
-        bytes = applied.reduce(0) { $0 + $1.bytes.readableBytes }
     }
 }
 
@@ -122,10 +118,12 @@ package enum BackgroundOutcome: Equatable, Sendable {
 
 /// Runs the blocking work of the log and the engine on the executor's lanes, and posts the results as inputs.
 ///
-/// A disk error in any job stops the node. Every job goes through here, so one place handles that.
+/// A disk error in any job stops the node. Every job goes through here, so one place handles that,
+/// and notices a job that hangs.
 struct NodeLanes: Sendable {
     let log: LogStore
     let engine: Engine
+    let monitor = LaneMonitor()
     private let executor: any Executor
     private let inbox: any NodeInbox
 
@@ -138,9 +136,10 @@ struct NodeLanes: Sendable {
 
     /// Runs `job`, and posts the input that it returns, if any.
     func run(_ lane: Lane, _ job: @escaping @Sendable () throws(StorageError) -> NodeInput?) {
-        executor.submit(lane) { [inbox] in
+        monitor.noteSubmission(on: lane)
+        executor.submit(lane) { [inbox, monitor] in
             do throws(StorageError) {
-                if let input = try job() { inbox.post(input) }
+                if let input = try monitor.run(on: lane, job) { inbox.post(input) }
             } catch {
                 inbox.post(.failed(error))
             }

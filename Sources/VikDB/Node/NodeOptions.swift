@@ -14,12 +14,12 @@ package struct NodeOptions: Sendable {
     /// The maximum number of waiting writes, and of waiting reads. More are refused as overloaded.
     package var maxWaitingWrites = 65_536
     package var maxWaitingReads = 65_536
-    /// Writes are refused while this many committed entries wait for the engine.
-    package var maxUnappliedEntries: UInt64 = 65_536
-    /// Transactions are rejected while the apply lag is at least this long, because they delay all other writes. Every
-    /// write is rejected once the lag reaches half of `requestWaitTicks`.
-    package var transactionLagTicks: UInt64 = 100
-    /// A node with this much apply lag stands for election later than the others and declines leadership transfers.
+    /// How long a write may wait for admission. The same apply lag closes admission to all but reserved writes.
+    package var queueTicks: UInt64 { UInt64(requestWaitTicks / 2) }
+    /// The bounds of the ``WriteWindow``. The smallest has room for one large value while another is applied.
+    package var windowBytes = 3 << 19...16 << 20
+    /// A node with this much apply lag, or a write to the log pending for this long, stands for election later
+    /// than the others and declines leadership transfers.
     package var successorLagTicks: UInt64 = 100
     /// The maximum number of entries, and approximately of bytes, that one job applies.
     package var maxApplyEntries = 1_024
@@ -28,8 +28,6 @@ package struct NodeOptions: Sendable {
     /// longer than a round trip to the apply lane.
     package var maxDirectOperations = 16
     package var maxDirectBytes = 8 << 10
-    /// Bytes of entries applied per second while the engine asks for a slowdown.
-    package var slowedBytesPerSecond = 16 << 20
     /// The maximum number of deadlines that one entry expires, or of records that it cleans up. Other writes wait while
     /// it is applied.
     package var maxRecordsPerEntry = WireLimits.maxOperationsPerCommand
@@ -43,10 +41,8 @@ package struct NodeOptions: Sendable {
     package var backupTicks = 60_000
     /// Ticks between two rounds of housekeeping, which saves the commit index and measures free space.
     package var housekeepingTicks = 100
-    /// Writes are rejected below this much free space, so that those already accepted can still be stored. Deletes
-    /// eventually free space, so they are accepted down to `minFreeBytes / reservePart`.
+    /// The reserve of the ``SpaceBudget``: writes are rejected below this much free space.
     package var minFreeBytes: UInt64 = 64 << 20
-    package static let reservePart: UInt64 = 4
     /// The same limit for the number of files that can still be created.
     package var minFreeFiles: UInt64 = 16
     /// Ticks between two requests to the engine to reclaim space while the disk is full.
@@ -56,6 +52,8 @@ package struct NodeOptions: Sendable {
     /// A write to the log that has been pending for this long makes the node not ready. So do committed entries that
     /// have waited for the engine this long, or for `requestWaitTicks` if that is longer.
     package var writeStallTicks: UInt64 = 200
+    /// So does a job of any other lane that has made no progress for this long.
+    package var laneStallTicks: UInt64 = 500
     /// The stall-free time after which a stall counts as over.
     package var stallCalmTicks: UInt64 = 1_000
     /// The first and the longest interval between reminders of what the node is waiting for: a minute and an hour.

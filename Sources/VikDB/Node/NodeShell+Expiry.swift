@@ -4,13 +4,16 @@ import VikWire
 extension NodeShell {
     private static let renewal = Proposal(LeaseCommand.renew([1]))
 
-    /// Called at each tick and whenever a scan or its entry has finished, after all renewals received so far have been
+    /// Called at each tick and whenever a scan or its entry has finished, after all renewals released so far have been
     /// proposed.
     func keepTime() {
         guard core.isLeader, level >= .lifetimes else { return cleanup.interrupt() }
-        // A renewal may be waiting for a revocation to be applied.
-        let isHolding = writes.queue.mayHoldRenewal
-        let acceptsRenewals = !core.isTransferringLeadership && !isHolding && refusalOfWrite(Self.renewal) == nil
+        // A renewal may be waiting for a revocation to be applied, or for admission. In the second case it goes first
+        // only if it arrived before the deadlines were found due, so a stream of renewals cannot prevent expiry.
+        let isHolding = writes.mayHoldRenewal || time.hasDueDeadlines && admission.oldestRenewalTick <= scannedAt
+        let acceptsRenewals =
+            !core.isTransferringLeadership && !isHolding && refusalOfWrite(Self.renewal, .reserved) == nil
+            && applier.stage.ticksBehind < options.successorLagTicks
         countTime(isServing: core.leadsMajority && acceptsRenewals)
         // Earlier leaders' clock entries must be applied first.
         guard phase == .running, core.termOfEntry(at: applied) == core.term, !isHolding else { return }
@@ -34,6 +37,8 @@ extension NodeShell {
 
     func finish(_ scan: DeadlineScan, in term: Term) {
         guard time.finish(scan, in: term) else { return }
+        scannedAt = now
+        admission.setExpiry(isOverdue: time.isOverdue && core.isLeader)
         if !scan.due.isEmpty { status.metrics.endsLateMilliseconds = scan.lateness }
         isTimeDue = true
     }
@@ -43,14 +48,14 @@ extension NodeShell {
         countTime(isServing: nil)
         guard let (index, _) = core.propose([Proposal(ClockEntry(served: time.served, due: due))]) else { return }
         time.proposed(at: index, expires: !due.isEmpty)
-        if !due.isEmpty { writes.noteExpiry(of: due.count) }
+        if !due.isEmpty { admission.noteExpiry(of: due.count) }
     }
 
     /// Begins a leadership transfer. The successor continues from the last clock entry, so one is proposed first.
     ///
     /// - Returns: false if the core refuses the transfer.
     func beginTransfer(to target: MemberID? = nil) -> Bool {
-        let hasSpace = disk.hasRoomForDeletes(isEngineStalled: false)
+        let hasSpace = disk.refusedSegment == nil
         if core.isLeader, hasSpace, time.hasUnloggedTime(in: core.term) { proposeClockEntry() }
         guard core.transferLeadership(to: target) else { return false }
         elections?.noteTransfer()

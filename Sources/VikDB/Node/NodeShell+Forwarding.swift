@@ -23,24 +23,18 @@ extension NodeShell {
     /// The leader may run an earlier build than this node.
     private func mayForward(_ proposal: Proposal) -> Bool { level >= .transactions && level.allows(proposal) }
 
-    func refusalOfForwarding(_ proposal: Proposal) -> Refusal? {
-        if phase != .running { return .stopping }
-        return forwarded.count < options.maxWaitingWrites && forwarded.hasRoom(for: proposal) ? nil : .overloaded
-    }
-
-    func forward(_ proposal: Proposal, to leader: MemberID, _ caller: Caller<WriteOutcome>) {
-        if let refusal = refusalOfForwarding(proposal) {
-            return replies.append(.notApplied(refusal), to: caller)
-        }
+    func forward(_ write: ClientWrite, to leader: MemberID) {
+        guard phase == .running else { return replies.append(.notApplied(.stopping), to: write.caller) }
         status.metrics.forwardedWrites += 1
-        let proposal = proposal.lowered(to: level)
+        var write = write
+        write.proposal = write.proposal.lowered(to: level)
+        let proposal = write.proposal
         var reads = proposal.reads
         if let wanted = reads?.maxBytes { reads?.maxBytes = min(wanted, forwarded.readAlongBytes) }
-        let deadline = now + UInt64(options.requestWaitTicks)
-        let id = forwarded.add(proposal, to: leader, deadline: deadline, caller)
-        let write = ForwardedWrite(
+        let id = forwarded.add(write, to: leader, now: now, deadline: now + UInt64(options.requestWaitTicks))
+        let message = ForwardedWrite(
             id: id, kind: proposal.kind, payload: proposal.payload, reads: reads, stamp: proposal.stamp)
-        peers.send(.forwardedWrite(write), to: leader)
+        peers.send(.forwardedWrite(message), to: leader)
     }
 
     func receive(_ reply: ForwardedReply, from member: MemberID) {
@@ -54,7 +48,9 @@ extension NodeShell {
             case .notApplied(let refusal): .notApplied(self.refusal(refusal))
             case .unknown: .unknown(.leadershipLost)
             }
-        if let violation = forwarded.finish(reply, from: member, outcome, &replies) { refuse(member, violation) }
+        if let violation = forwarded.finish(reply, from: member, outcome, now: now, &admission.window, &replies) {
+            refuse(member, violation)
+        }
     }
 
     private func refusal(_ refusal: ForwardedReply.Refusal) -> Refusal {
@@ -84,6 +80,7 @@ extension NodeShell {
     }
 
     func reply(_ replies: [Reply<WriteOutcome>], toForwardedBy member: MemberID) {
+        let expedites = members.understands(.expeditedReplies, member)
         for reply in replies {
             let outcome: ForwardedReply.Outcome =
                 switch reply.outcome {
@@ -95,7 +92,8 @@ extension NodeShell {
                 case .notApplied(let refusal): .notApplied(ForwardedReply.Refusal(refusal))
                 case .unknown: .unknown
                 }
-            peers.send(.forwardedReply(ForwardedReply(id: reply.token, outcome: outcome)), to: member)
+            let message = ForwardedReply(id: reply.token, outcome: outcome)
+            peers.send(.forwardedReply(expedites ? message.expeditedIfShort : message), to: member)
         }
     }
 }

@@ -191,7 +191,7 @@ extension NodeShell {
     func accepted(_ hello: Hello) {
         members.noteVersion(hello)
         core.heard(hello.member, store: hello.store)
-        if hello.channel == .bulk { forwarded.accepted(hello.member, at: now, options.raft) }
+        if hello.channel != .snapshot { forwarded.accepted(hello.member, at: now, options.raft) }
         bootstrap.noteCaller(hello)
         bootstrapIfPossible()
     }

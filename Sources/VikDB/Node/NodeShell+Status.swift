@@ -43,18 +43,20 @@ extension NodeShell {
             status.incomingSnapshotPercent = installation.percent
             status.isDiskFull = disk.isFull
             status.refusedFile = disk.refusedFile
-            status.diskStall =
-                stalls.log.isStalled ? "a write to the log has been pending for \(seconds(stalls.log)) s" : nil
+            status.diskStall = diskStall
             status.applyStall =
-                stalls.apply.isStalled
-                ? "entries committed \(seconds(stalls.apply)) s ago are not applied yet" : nil
+                health.apply.isStalled ? "entries committed \(seconds(health.apply)) s ago are not applied yet" : nil
             status.trouble = trouble
             status.failure = failure.map { "\($0)" }
         }
         status.metrics.note(engine)
         applier.prefetch.note(misses: engine.blockCache.misses)
         status.metrics.pinnedStates = reads.pinnedViews
-        status.metrics.waitingWrites = writes.count
+        status.metrics.waitingWrites = admission.count + writes.count
+        status.metrics.queuedWrites = admission.count
+        status.metrics.logWriteOutMilliseconds = milliseconds(health.log.ticksOut)
+        status.metrics.applyBehindMilliseconds = milliseconds(health.apply.ticksOut)
+        status.metrics.laneIdleMilliseconds = health.idleTicks.map(milliseconds)
         status.metrics.waitingReads = reads.queue.count
         status.metrics.unappliedEntries = core.commit - min(core.commit, applied)
         status.metrics.logWrittenBytes = lanes.log.writtenBytes
@@ -65,6 +67,12 @@ extension NodeShell {
         }
         status.metrics.freeBytes = disk.freeBytes
         status.board.publish(status.metrics)
+    }
+
+    private var diskStall: String? {
+        if health.log.isStalled { return "a write to the log has been pending for \(seconds(health.log)) s" }
+        guard health.lanes.isStalled else { return nil }
+        return "a job of the \(health.slowestLane) lane has made no progress for \(seconds(health.lanes)) s"
     }
 
     private func seconds(_ watch: StallWatch) -> UInt64 { milliseconds(watch.ticksOut) / 1_000 }

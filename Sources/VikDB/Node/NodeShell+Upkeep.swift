@@ -21,7 +21,7 @@ extension NodeShell {
             if !disk.isFull { events.pressure(status.metrics.pressure) }
             flushTokens()
         }
-        upkeep.run(saving: core.hardState, on: lanes, now: now)
+        upkeep.run(saving: core.hardState, segmentLimit: disk.segmentLimit, on: lanes)
         catchingUp.needsReadIndex = core.leader != nil && !core.isLeader
     }
 
@@ -43,9 +43,13 @@ extension NodeShell {
         let progress = core.progressOfPeers
         let resumable = resumable
         let hasRoom = disk.hasPlenty(times: Self.freeBytesForMore)
+        // A follower with a full disk has no room for a snapshot, so its entries are among the last things to go.
+        let isShort = disk.freeBytes < disk.budget.mergeFloor
+        let tailBytes = min(options.logTailBytes, isShort ? disk.budget.segmentBytes : .max)
         let retention = LogRetention(
             flushed: lanes.engine.flushed.index, last: core.lastIndex, tailEntries: options.logTailEntries,
-            tailStart: log.firstIndex(keepingBytes: Int(options.logTailBytes)), neededByPeers: needed(by: progress),
+            tailStart: log.firstIndex(keepingBytes: Int(tailBytes)),
+            neededByPeers: isShort ? nil : needed(by: progress),
             neededAgain: hasRoom ? outgoing.neededAgain(by: progress, baseIndex: core.baseIndex) : nil,
             resumable: hasRoom ? resumable : nil, logBytes: log.bytesOnDisk, maxLogBytes: options.logRetentionMaxBytes)
         upkeep.discard(retention, on: lanes)
@@ -87,6 +91,7 @@ extension NodeShell {
         case .refused(let path): disk.setRefusedTable(path)
         }
         diskChanged()
+        updatePace()
     }
 
     /// A snapshot has replaced the tables and the log. Continues after its last entry.
@@ -95,7 +100,7 @@ extension NodeShell {
         applier.stage.jump(to: offer.index)
         upkeep.begin(after: offer.index)
         // There is no way to tell which of this node's proposals the snapshot includes.
-        writes.queue.abandonProposed(through: applied, .leadershipLost, &replies)
+        writes.abandonProposed(through: applied, .leadershipLost, &replies)
         status.board.count { $0.snapshotsInstalled += 1 }
         events.installed(offer)
         core.replyToSnapshot(offer.transfer, .installed(offer.index))
@@ -108,11 +113,32 @@ extension NodeShell {
         disk.measured(bytes: bytes, files: files)
         installation.measured(disk, core: &core)
         diskChanged()
-        if core.isLogFull, bytes >= options.minFreeBytes { probeLog() }
+        if core.isLogFull, bytes >= 2 * disk.budget.segmentBytes { probeLog() }
         // Earlier builds cannot read trimmed effects, so the level must rule out a downgrade.
         let isUpgraded = core.committedConfiguration?.configuration.level ?? .first >= .cleanup
         lanes.engine.trimEffects(disk.isFull && isUpgraded)
-        if disk.takeRequestForSpace(at: now) { lanes.engine.requestSpace() }
+    }
+
+    /// Called once per tick. A flush of nothing but renewals frees little, so it waits until there are many.
+    func reclaimSpace() {
+        let engine = lanes.engine
+        guard disk.isFull else { return }
+        let backlog = engine.backlog
+        let needsFlush = disk.needsFlush(logBytes: lanes.log.writtenBytes)
+        if !backlog.isSweeping {
+            guard disk.takeRequestForSpace(at: now) || needsFlush, engine.requestSpace(onlyIfKeysChanged: !needsFlush)
+            else { return }
+            disk.noteSweep()
+        } else if needsFlush, backlog.flush == nil, engine.pressure == .none, 2 * backlog.activeBytes < disk.freeBytes {
+            // A sweep may take many minutes, and the log cannot wait for that.
+            lanes.run(.apply) {
+                engine.requestFlush()
+                return nil
+            }
+        } else {
+            return
+        }
+        disk.noteFlush(logBytes: lanes.log.writtenBytes)
     }
 
     func diskChanged() {
@@ -125,8 +151,9 @@ extension NodeShell {
     private func probeLog() {
         // No job may follow the one that closes the log.
         guard phase == .running || phase == .draining else { return }
-        lanes.run(.log) { [log = lanes.log] () throws(StorageError) in
-            try log.hasRoomForSegment() ? .logHasRoom : nil
+        lanes.run(.log) { [log = lanes.log, limit = disk.segmentLimit] () throws(StorageError) in
+            log.limitSegments(to: limit)
+            return try log.hasRoomForSegment() ? .logHasRoom : nil
         }
     }
 
@@ -146,36 +173,48 @@ extension NodeShell {
         events.leavesLeadership(to: target)
     }
 
-    /// Begins a transfer to a responsive voter that satisfies `condition`, and returns it; nil if there is none.
+    /// Begins a transfer to a responsive voter that satisfies `condition` and has not reported that it is unhealthy,
+    /// and returns it; nil if there is none.
     private func transferLeadership(toOneWhere condition: (RaftCore.PeerProgress) -> Bool) -> MemberID? {
-        let candidates = core.progressOfPeers.filter { peer in
-            condition(peer) && !peer.isInstalling && peer.silence < UInt64(options.raft.electionTicks.upperBound)
+        var candidates = core.progressOfPeers.filter { peer in
+            condition(peer) && !peer.health.isUnhealthy && !peer.isInstalling
+                && peer.silence < UInt64(options.raft.electionTicks.upperBound)
                 && core.configuration?.member(peer.member)?.role == .voter
         }
+        let knownHealthy = candidates.filter { members.understands(.healthReports, $0.member) }
+        if !knownHealthy.isEmpty { candidates = knownHealthy }
+        guard !candidates.isEmpty else { return nil }
         return successors.beginAttempt(among: candidates, in: core.term, at: now).first { beginTransfer(to: $0) }
     }
 
     // MARK: Stalled disks
 
     /// Called once per tick.
-    func watchForStalls() {
-        // Groups and housekeeping both wait for the log's disk.
-        let logTicksOut = max(core.ticksOfWriteOut ?? 0, upkeep.outSince.map { now - $0 } ?? 0)
+    func checkHealth() {
         let committed = max(core.commit, catchingUp.confirmed ?? 0)
-        let turns = stalls.observe(logTicksOut: logTicksOut, committed: committed, applied: applied, now: now)
-        events.logStall(turns.log, ticksOut: logTicksOut)
-        events.applyStall(turns.apply, ticksOut: stalls.apply.ticksOut, applied: applied, committed: committed)
-        status.metrics.logWriteOutMilliseconds = milliseconds(logTicksOut)
-        status.metrics.applyBehindMilliseconds = milliseconds(stalls.apply.ticksOut)
+        // A full disk also stalls the engine, and is reported on its own.
+        let turns = health.tick(
+            lanes.monitor, groupTicks: core.ticksOfWriteOut ?? 0,
+            isWriteStalled: !disk.isFull && lanes.engine.isStalled, committed: committed, applied: applied, now: now)
+        // Followers flush at about the same time, so a slow flush must not make them all decline a transfer.
+        let lag = max(applier.stage.ticksBehind, health.log.ticksOut)
+        core.isBehind = lag >= options.successorLagTicks || health.lanes.isStalled
+        core.health.isUnhealthy =
+            max(lag, health.lanes.ticksOut) >= options.successorLagTicks || health.wasRecentlyStalled
+        events.logStall(turns.log, ticksOut: health.log.ticksOut)
+        events.laneStall(turns.lanes, health.slowestLane, ticksOut: health.lanes.ticksOut)
+        events.applyStall(turns.apply, ticksOut: health.apply.ticksOut, applied: applied, committed: committed)
     }
 
-    /// A leader answers a write only after applying it, so one hung table read can stop all writes in the cluster.
-    func transferLeadershipIfEngineIsStalled() {
-        // A full disk also stalls the engine, and has its own rule.
-        guard stalls.apply.isStalled, core.isLeader, !core.isTransferringLeadership, !disk.isFull else { return }
-        // A declined transfer holds up proposals for the shortest election timeout, and all engines may be lagging.
+    /// Every write and every expiry depends on the leader's disks, so one job that hangs there can stop the cluster.
+    func transferLeadershipIfStalled() {
+        guard health.isStalled, core.isLeader, !core.isTransferringLeadership else { return }
+        // The engine of a full disk stalls although nothing hangs, and has its own rule.
+        guard !disk.isFull || health.log.isStalled || health.lanes.isStalled else { return }
+        // A declined transfer holds up proposals for the shortest election timeout.
         let pause = UInt64(4 * options.raft.electionTicks.lowerBound)
-        guard now - successors.lastAttempt >= pause, transferLeadership(toOneWhere: { $0.isDiskFull != true }) != nil
+        guard now - successors.lastAttempt >= pause,
+            transferLeadership(toOneWhere: { $0.isDiskFull != true || disk.isFull }) != nil
         else { return }
         events.transfersLeadershipAfterStall(in: core.term)
     }

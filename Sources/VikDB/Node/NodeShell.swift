@@ -31,7 +31,9 @@ package final class NodeShell {
     var phase = Phase.running
 
     // Requests.
-    var writes: WriteAdmission
+    var admission: WriteAdmission
+    var pace = WritePace()
+    var writes = WriteQueue()
     var barrier = RevocationBarrier()
     var applier: Applier
     var reads: ReadService
@@ -48,6 +50,8 @@ package final class NodeShell {
     var cleanup = CleanupSchedule()
     /// Whether ``keepTime()`` may have something to do.
     var isTimeDue = false
+    /// The tick at which the last scan for deadlines finished.
+    var scannedAt: UInt64 = 0
 
     // The cluster.
     var bootstrap: BootstrapAttempt
@@ -64,7 +68,7 @@ package final class NodeShell {
     var disk: DiskSpace
     var upkeep: LogUpkeep
     var background = BackgroundWork()
-    var stalls: StallMonitor
+    var health: HealthMonitor
     var successors = SuccessorRotation()
 
     var status: StatusReporter
@@ -107,14 +111,14 @@ package final class NodeShell {
         let firstReadContext = random.next()
         forwarded = ForwardedWrites(firstID: random.next())
         peerRequests = PeerRequests(firstID: random.next())
-        writes = WriteAdmission(options: options, engine: recovered.engine)
+        admission = WriteAdmission(options)
         applier = Applier(options: options, lanes: lanes)
         outgoing = OutgoingSnapshots(
             options: options, lanes: lanes, events: events, board: board, peers: peers, seed: random.next())
         installation = SnapshotInstallation(options: options, lanes: lanes, events: events)
         disk = DiskSpace(options)
         upkeep = LogUpkeep(recovered)
-        stalls = StallMonitor(options)
+        health = HealthMonitor(options)
         status = StatusReporter(board)
         if identity.isReplicated { elections = ElectionLog(logger, members: members, options: options) }
         backups = BackupService(options: options, lanes: lanes, events: events, seed: random.next())
@@ -133,7 +137,7 @@ package final class NodeShell {
 
     /// How many ticks may be delivered at once if no input comes first. More than one only while the node is idle.
     package var ticksUntilDue: Int {
-        guard now > activeAt + 1, phase == .running, writes.count == 0, forwarded.count == 0,
+        guard now > activeAt + 1, phase == .running, writes.count == 0, admission.isEmpty, forwarded.count == 0,
             applied == core.lastIndex, outgoing.isEmpty, !(core.isLeader && time.awaitsExpiry)
         else { return 1 }
         return min(core.ticksUntilTimeout, options.maxIdleTicks)
@@ -217,7 +221,9 @@ package final class NodeShell {
         case .forwardedChangesEnded(let member, let replies): reply(replies, toForwardedBy: member)
         case .transferLeadership: _ = beginTransfer()
         case .failed(let error): fail(error)
-        case .stop: if phase == .running { phase = .draining }
+        case .stop:
+            if phase == .running { phase = .draining }
+            reads.queue.refuseWatchers(&replies)
         case .closed: phase = .closed
         }
     }
@@ -228,10 +234,6 @@ package final class NodeShell {
         stopIfStoreIsLost()
         switch phase {
         case .running, .draining:
-            if writes.hasDelayedWrites {
-                let isOverdue = time.isOverdue && core.isLeader && phase == .running
-                writes.releaseDelayedWrites(isOverdue: isOverdue, now: now, &replies)
-            }
             propose()
             if isTimeDue { keepTime() }
             isTimeDue = false
@@ -271,19 +273,21 @@ package final class NodeShell {
         now += 1
         core.tick()
         applier.stage.tick(applicable: core.applicable, at: now)
-        core.isBehind = applier.stage.ticksBehind >= options.successorLagTicks
+        checkHealth()
         isTimeDue = true
-        status.metrics.pressure.tick(lanes.engine.pressure, milliseconds: UInt64(options.tickMilliseconds))
+        let pressure = max(lanes.engine.pressure, admission.isPaced ? .slowdown : .none)
+        status.metrics.pressure.tick(pressure, milliseconds: UInt64(options.tickMilliseconds))
         outgoing.tick(&core, now: now)
         installation.tick(now: now)
         transferLeadershipIfDiskIsFull()
-        writes.queue.expire(at: now, &replies)
-        reads.queue.expire(at: now, &replies)
+        tickAdmission()
+        reclaimSpace()
+        writes.expire(at: now, &replies)
+        reads.expire(at: now, &replies)
         forwarded.follow(core.leader, at: now, options.raft)
         forwarded.expire(at: now, &replies)
         peerRequests.expire(at: now, &replies)
-        watchForStalls()
-        transferLeadershipIfEngineIsStalled()
+        transferLeadershipIfStalled()
         hasTicked = true
         // No job may follow the one that closes the log.
         if now % UInt64(options.housekeepingTicks) == 0, phase == .running || phase == .draining { runHousekeeping() }
@@ -353,7 +357,8 @@ package final class NodeShell {
         }
         if ready.lostLeadership {
             // The next leader may or may not commit the rest.
-            writes.queue.abandonProposed(after: core.commit, .leadershipLost, &replies)
+            writes.abandonProposed(after: core.commit, .leadershipLost, &replies)
+            writes.forgetUnapplied()
             applier.stages.removeAll()
             abandonRequests()
         }
@@ -431,9 +436,8 @@ package final class NodeShell {
     }
 
     private func closeWhenDrained() {
-        guard writes.queue.count == 0, reads.queue.count == 0, forwarded.count == 0, !applier.stage.isRunning,
-            !background.isBusy,
-            !installation.isReplacingTables
+        guard admission.isEmpty, writes.count == 0, reads.queue.count == 0, forwarded.count == 0,
+            !applier.stage.isRunning, !background.isBusy, !installation.isReplacingTables
         else { return }
         phase = .closing
         let state = core.hardState

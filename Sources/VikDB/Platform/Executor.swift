@@ -13,21 +13,39 @@ package enum Lane: Int, Sendable, CaseIterable {
     case read
     /// Client reads that may wait for the disk.
     case disk
-    /// The node's own reads, which must not queue behind those: log entries for followers and watchers, snapshots, and
-    /// expiry scans.
+    /// The node's own work, which must not queue behind clients': log entries for followers, snapshots, expiry scans,
+    /// and the release of views.
     case fetch
     /// Receives snapshots, and reads backups.
     case snapshot
     /// Compresses the chunks of snapshots and backups.
     case compress
+    /// Reads the log for watchers.
+    case watch
 
     /// Whether jobs run one at a time, in the order of submission. Those of other lanes run in any order.
     package var isOrdered: Bool {
         switch self {
         case .log, .apply, .background, .snapshot: true
-        case .read, .disk, .fetch, .compress: false
+        case .read, .disk, .fetch, .compress, .watch: false
         }
     }
+
+    /// How many of its jobs run at once.
+    package func maxThreads(cores: Int) -> Int {
+        switch self {
+        case .log, .apply, .background, .snapshot: 1
+        // With at least two, a get need not wait for a long range.
+        case .read: min(max(2, cores / 2), 8)
+        case .disk: Self.maxClientDiskJobs + Self.maxPrefetchJobs
+        case .fetch, .watch: 8
+        case .compress: min(cores, 4)
+        }
+    }
+
+    /// The disk lane has a thread for each of these, so prefetching never waits behind clients' reads.
+    package static let maxClientDiskJobs = 64
+    package static let maxPrefetchJobs = 8
 }
 
 /// The port to the threads behind the lanes.

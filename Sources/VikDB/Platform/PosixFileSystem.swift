@@ -61,6 +61,7 @@ package struct PosixFileSystem: FileSystem {
     }
 
     package func remove(_ path: String) throws(StorageError) {
+        defer { JobProgress.noteStep() }
         guard unlink(path) == 0 else { throw failure("remove", path) }
     }
 
@@ -176,6 +177,7 @@ private final class PosixFile: File {
     }
 
     func read(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(StorageError) -> Int {
+        defer { JobProgress.noteStep() }
         var done = 0
         while done < buffer.count {
             let rest = UnsafeMutableRawBufferPointer(rebasing: buffer[done...])
@@ -192,6 +194,7 @@ private final class PosixFile: File {
     }
 
     func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(StorageError) {
+        defer { JobProgress.noteStep() }
         var done = 0
         while done < bytes.count {
             let rest = UnsafeRawBufferPointer(rebasing: bytes[done...])
@@ -232,6 +235,7 @@ private final class PosixFile: File {
     }
 
     func sync() throws(StorageError) {
+        defer { JobProgress.noteStep() }
         // Never retried, not even after EINTR: only the first call is certain to report an error from earlier writes.
         guard fdatasync(descriptor) == 0 else { throw failure("sync", path) }
     }

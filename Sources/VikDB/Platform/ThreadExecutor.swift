@@ -4,9 +4,6 @@ import Glibc
 /// The production executor. Each lane starts with one thread, which runs until ``shutdown()``. Lanes that run jobs in
 /// any order add threads while jobs wait, up to a limit.
 package final class ThreadExecutor: Executor {
-    /// The most reads in flight at the disk.
-    package static let maxDiskThreads = 64
-
     /// Indexed by the raw value of the lane.
     private let lanes: [LaneThreads]
 
@@ -158,19 +155,8 @@ extension Lane {
     /// Merges and snapshots run for milliseconds at a time; on a machine with few cores, writes must not wait for them.
     fileprivate var niceness: Int32 {
         switch self {
-        case .log, .apply, .read, .disk, .fetch: 0
+        case .log, .apply, .read, .disk, .fetch, .watch: 0
         case .background, .snapshot, .compress: 10
-        }
-    }
-
-    fileprivate func maxThreads(cores: Int) -> Int {
-        switch self {
-        case .log, .apply, .background, .snapshot: 1
-        // With at least two, a get need not wait for a long range.
-        case .read: min(max(2, cores / 2), 8)
-        case .disk: ThreadExecutor.maxDiskThreads
-        case .fetch: 8
-        case .compress: min(cores, 4)
         }
     }
 }

@@ -37,6 +37,8 @@ struct Progress {
     private(set) var wasHeard = false
     /// Whether its last reply to a heartbeat reported a full disk; nil if there was none.
     private(set) var isDiskFull: Bool?
+    /// From the same reply.
+    private(set) var health = HealthReport()
     /// The newest read-index round that it confirmed.
     private(set) var confirmedRound: UInt64 = 0
     /// `match` when the last heartbeat was answered. If it has not changed since, and appends are in flight, one may be
@@ -219,7 +221,7 @@ struct Progress {
     /// - Returns: whether to send an append without entries, to find out where the logs agree.
     mutating func answered(_ reply: HeartbeatReply, lastIndex: LogIndex, commit: LogIndex) -> Bool {
         isPaused = false
-        isDiskFull = reply.isDiskFull
+        (isDiskFull, health) = (reply.isDiskFull, reply.health)
         defer { matchAtHeartbeat = match }
         switch mode {
         case .installing:

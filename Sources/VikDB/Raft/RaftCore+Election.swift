@@ -214,13 +214,14 @@ extension RaftCore {
         return true
     }
 
-    /// The responsive voter with the most complete log, or only `wanted` if that is given; nil if there is none, or if
-    /// this node does not lead.
+    /// The responsive voter with the most complete log, a healthy one if possible, or only `wanted` if that is given;
+    /// nil if there is none, or if this node does not lead.
     private func successor(_ wanted: MemberID? = nil, besides others: [MemberID] = []) -> MemberID? {
-        leadership?.peers
+        func rank(_ peer: Progress) -> Int { peer.health.isUnhealthy ? 0 : 1 }
+        return leadership?.peers
             .filter { counts($0.member) && isResponsive($0) && (wanted == nil || $0.member == wanted) }
             .filter { !others.contains($0.member) }
-            .max { ($0.match, $1.member) < ($1.match, $0.member) }?.member
+            .max { (rank($0), $0.match, $1.member) < (rank($1), $1.match, $0.member) }?.member
     }
 
     /// Whether something arrived from the member within the longest election timeout.

@@ -251,13 +251,14 @@ extension RaftCore {
         package let wasHeard: Bool
         /// The member's last report; nil if it has not sent one yet.
         package let isDiskFull: Bool?
+        package let health: HealthReport
     }
 
     package var progressOfPeers: [PeerProgress] {
         (leadership?.peers ?? []).map {
             PeerProgress(
                 member: $0.member, match: $0.match, isInstalling: $0.mode == .installing, silence: now - $0.heardAt,
-                wasHeard: $0.wasHeard, isDiskFull: $0.isDiskFull)
+                wasHeard: $0.wasHeard, isDiskFull: $0.isDiskFull, health: $0.health)
         }
     }
 }

@@ -108,6 +108,15 @@ extension RaftCore {
         return voters.count { $0.id == id || canSend(to: $0.id) } >= quorum
     }
 
+    /// The highest ``HealthReport/pace`` that enough followers sustain to form a majority with this leader; nil if
+    /// they have no backlog. So a slow minority sets no limit.
+    package var paceOfMajority: UInt32? {
+        guard let peers = leadership?.peers, peers.contains(where: { $0.health.pace != nil }) else { return nil }
+        let paces = peers.filter { counts($0.member) && isResponsive($0) }.map { $0.health.pace ?? .max }
+        let slowest = paces.sorted(by: >).prefix(quorum - (isVoter(id) ? 1 : 0)).last
+        return slowest == .max ? nil : slowest
+    }
+
     mutating func broadcastHeartbeat() {
         guard let leadership else { return }
         for peer in leadership.peers {
@@ -149,7 +158,8 @@ extension RaftCore {
         // A snapshot must still be ahead of the commit index when its installation completes.
         if !isInstalling { commit = max(commit, min(heartbeat.commit, verified)) }
         let reply = HeartbeatReply(
-            term: term, round: heartbeat.round, verified: min(verified, log.lastIndex), isDiskFull: isDiskFull)
+            term: term, round: heartbeat.round, verified: min(verified, log.lastIndex), isDiskFull: isDiskFull,
+            health: health)
         sendOnceTermIsDurable(.heartbeatReply(reply), to: from)
         askAgainIfUnanswered()
     }

@@ -63,9 +63,11 @@ package struct RaftCore {
     var logIsFullSince: UInt64?
     /// Reported to the leader. It does not affect votes, because similar nodes fill up together.
     package var isDiskFull = false
+    /// Reported to the leader too.
+    package var health = HealthReport()
 
-    /// Whether the shell has a large backlog of committed entries to apply before it could serve clients. If so, this
-    /// node stands for election later than the others and declines leadership transfers.
+    /// Whether the shell could not serve clients yet, because of a large backlog of committed entries or a job that
+    /// hangs. If so, this node stands for election later than the others and declines leadership transfers.
     package var isBehind = false
 
     // MARK: Output

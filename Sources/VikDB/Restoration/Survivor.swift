@@ -104,7 +104,7 @@ package final class Survivor {
             }
             _ = try engine.apply(entries)
             // Run background jobs as a node would, so that memtables do not pile up.
-            while engine.pressure != .none, let job = engine.takeBackgroundJob() {
+            while engine.pressure != .none, let job = engine.takeBackgroundJob(reclaims: false) {
                 // A merge that does not fit can wait.
                 guard try job.runIfThereIsRoom() else { break }
             }

@@ -81,6 +81,6 @@ package struct ClientAPI: Sendable {
 
     /// Stops accepting. Each future succeeds once a listener's connections are closed, after `limit` at the latest.
     func drain(within limit: TimeAmount) -> [EventLoopFuture<Void>] {
-        servers.map { server in group.next().makeFutureWithTask { await server.stop(within: limit) } }
+        servers.map { $0.stop(within: limit) }
     }
 }

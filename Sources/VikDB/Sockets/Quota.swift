@@ -96,7 +96,8 @@ package struct Quota<Holder: Hashable> {
 
     private mutating func add(_ amount: Int, for holder: Holder, of source: SourceAddress) {
         if holdings[holder] == nil { link(holder, of: source, amount: 0) }
-        change(holder, of: source, by: amount)
+        // A connection may have changed its token since it began to hold something.
+        change(holder, of: holdings[holder]!.source, by: amount)
     }
 
     private mutating func change(_ holder: Holder, of source: SourceAddress, by amount: Int) {
@@ -159,6 +160,8 @@ package struct SourceAddress: Hashable, Sendable {
     private let bits: UInt64
     /// The lower 64 bits of an IPv6 address, if they are significant.
     private let host: UInt64
+    /// The id of a client's valid token, or 0. Clients at one address have separate shares if their tokens differ.
+    package var token: UInt64 = 0
 
     /// - Parameters:
     ///   - address: nil if unknown; all such connections count as one source.

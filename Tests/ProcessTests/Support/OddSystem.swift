@@ -2,14 +2,17 @@ import Glibc
 import Testing
 import VikTestSupport
 
-/// A preloaded library that simulates a system that lacks IPv6, refuses some connections or has its clock set back.
+/// A preloaded library that simulates a system that lacks IPv6, refuses some connections, limits threads or has its
+/// clock set back.
 final class OddSystem: Sendable {
     private static let source = """
         #define _GNU_SOURCE
         #include <dlfcn.h>
         #include <errno.h>
+        #include <pthread.h>
         #include <stdlib.h>
         #include <sys/socket.h>
+        #include <sys/stat.h>
         #include <time.h>
         #include <unistd.h>
 
@@ -31,6 +34,16 @@ final class OddSystem: Sendable {
             close(connection);
             errno = atoi(getenv("VIK_ACCEPT_ERROR"));
             return -1;
+        }
+
+        /* Like RLIMIT_NPROC, which does not apply to root. The limit is the size of the file, once it exists. */
+        int pthread_create(pthread_t *thread, const pthread_attr_t *attributes, void *(*run)(void *), void *value) {
+            struct stat limit, tasks;
+            const char *path = getenv("VIK_THREAD_LIMIT");
+            if (path && !stat(path, &limit) && !stat("/proc/self/task", &tasks) && tasks.st_nlink - 2 >= limit.st_size)
+                return EAGAIN;
+            return ((int (*)(pthread_t *, const pthread_attr_t *, void *(*)(void *), void *))dlsym(
+                RTLD_NEXT, "pthread_create"))(thread, attributes, run, value);
         }
 
         /* Reports a time one hour ahead of the clock that the kernel uses for waits, as if the clock were set back

@@ -76,7 +76,7 @@ struct ModelRun {
         case .work(let jobs): for _ in 0..<jobs where try runJob(engine) {}
         case .mergeAll: try mergeAll(engine)
         case .sweep(let isRequested, let jobs):
-            isRequested ? engine.requestMerge() : engine.requestSpace()
+            if isRequested { engine.requestMerge() } else { engine.requestSpace() }
             for _ in 0..<jobs where try runJob(engine) {}
             if engine.statistics.isSweeping { covered[.sweepsCutShort] += 1 }
         case .fullDisk(let room): try fillDisk(room, engine)

@@ -233,7 +233,7 @@ struct ReclaimTests {
         let full = engine.statistics.tableBytes
         try Self.fill(&log, engine, bytes: 10)
         try #require(engine.statistics.tableBytes >= full)
-        isRequested ? engine.requestMerge() : engine.requestSpace()
+        if isRequested { engine.requestMerge() } else { engine.requestSpace() }
         #expect(engine.statistics.isSweeping)
         try engine.runJobs()
         #expect(engine.statistics.tableBytes < full / 10 && !engine.statistics.isSweeping)
@@ -241,7 +241,7 @@ struct ReclaimTests {
         #expect(merges[isRequested ? .request : .space] ?? 0 > (isRequested ? 1 : 0))
         try expectEqual(engine, log.model)
         // Another request finds nothing left to do.
-        isRequested ? engine.requestMerge() : engine.requestSpace()
+        if isRequested { engine.requestMerge() } else { engine.requestSpace() }
         try engine.runJobs()
         #expect(engine.statistics.counters.mergesByCause == merges)
     }
@@ -280,7 +280,7 @@ struct ReclaimTests {
     @Test func whereAlmostNoRoomIsLeft() throws {
         let fileSystem = MemoryFileSystem()
         var options = Self.options()
-        options.reservedBytes = 4_000
+        options.space = SpaceBudget(reserve: 16_000)
         let engine = try Engine.open(directory: "/db", fileSystem: fileSystem, options: options)
         var log = TestLog()
         try Self.fill(&log, engine)
@@ -292,11 +292,10 @@ struct ReclaimTests {
         try Self.expectEmptied(engine, log, from: full)
     }
 
-    /// Deletes are accepted until only the reserve is left.
-    @Test func aMergeThatFreesMostOfItsInputMayUseTheReserve() throws {
+    @Test func rewritesMayUseTheSpaceThatMergesMustLeave() throws {
         let fileSystem = MemoryFileSystem()
         var options = Self.options()
-        (options.reservedBytes, options.mergeSliceBytes) = (40_000, 1_000)
+        (options.space, options.mergeSliceBytes) = (SpaceBudget(reserve: 160_000), 1_000)
         let engine = try Engine.open(directory: "/db", fileSystem: fileSystem, options: options)
         var log = TestLog()
         try Self.fill(&log, engine)
@@ -331,39 +330,88 @@ struct ReclaimTests {
         #expect(try TableBytes(in: "/db", fileSystem).version == 6)
     }
 
-    /// A merge that does not fit is not begun, and one that is under way never uses the reserve.
-    @Test func theReserveIsLeftAlone() throws {
+    @Test func mergeStartsOnlyIfACopyOfItsInputFits() throws {
         let fileSystem = MemoryFileSystem()
         var options = Self.options()
-        options.reservedBytes = 10_000
+        options.space = SpaceBudget(reserve: 160_000)
         options.level0MergeTables = 2
         options.mergeSliceBytes = 1_000
         let engine = try Engine.open(directory: "/db", fileSystem: fileSystem, options: options)
         var log = TestLog()
         var random = SplitMix64(seed: 3)
-        func flushTable() throws {
-            for number in 0..<40 { try log.put(Self.name(number), Self.value(&random)) }
+        func flushTable(from first: Int) throws {
+            for number in stride(from: first, to: 80, by: 2) { try log.put(Self.name(number), Self.value(&random)) }
             try log.bringUp(engine)
             engine.requestFlush()
             try #require(engine.takeBackgroundJob()).run()
         }
-        try flushTable()
-        try flushTable()
-        // Both tables have the same keys. The merge may write only half of what it reads, so it is tried.
-        let table = Int(engine.statistics.tableBytes) / 2
-        for (room, isMerged) in [(table / 2, false), (table + 5_000, false), (table + 20_000, true)] {
+        try flushTable(from: 0)
+        try flushTable(from: 1)
+        // The tables have different keys, so nothing can be dropped.
+        let input = Int(engine.statistics.tableBytes)
+        for (room, isMerged) in [(input / 2, false), (input + 5_000, false), (input + 45_000, true)] {
             fileSystem.capacity = fileSystem.usedBytes + room
             let used = fileSystem.usedBytes
             var isPostponed = false
             while !isPostponed, let job = engine.takeBackgroundJob() {
                 isPostponed = try !job.runIfThereIsRoom()
-                let free = fileSystem.capacity - fileSystem.usedBytes
-                #expect(free >= min(room, 10_000) - 2_000, "\(free) of \(room) bytes are left")
+                #expect(isMerged || fileSystem.usedBytes == used)
             }
             #expect(isPostponed != isMerged, "room for \(room) bytes")
-            #expect(isMerged || fileSystem.usedBytes == used)
         }
         try expectEqual(engine, log.model)
+    }
+
+    /// No merge fits, because the tombstones are spread over all tables.
+    @Test func tablesAreRewrittenOneAtATimeIfNoMergeFits() throws {
+        let fileSystem = MemoryFileSystem()
+        var options = Self.options()
+        (options.space, options.mergeSliceBytes) = (SpaceBudget(reserve: 160_000), 1_000)
+        let engine = try Engine.open(directory: "/db", fileSystem: fileSystem, options: options)
+        var log = TestLog()
+        try Self.fill(&log, engine)
+        engine.requestMerge()
+        try engine.runJobs()
+        let full = engine.statistics.tableBytes
+        fileSystem.capacity = fileSystem.usedBytes + 40_000
+        for number in stride(from: 0, to: Self.keys, by: 2) { try log.delete(Self.name(number)) }
+        try log.bringUp(engine)
+        engine.requestSpace()
+        var merges = engine.statistics.counters.merges
+        while let job = engine.takeBackgroundJob() {
+            try job.run()
+            #expect(fileSystem.capacity - fileSystem.usedBytes >= 9_000)
+            // A restart at this point would find the same keys.
+            guard engine.statistics.counters.merges > merges else { continue }
+            merges += 1
+            let disk = fileSystem.durableCopy()
+            disk.capacity = .max
+            let copy = try Engine.open(directory: "/db", fileSystem: disk, options: options)
+            try log.bringUp(copy)
+            try expectEqual(copy, log.model)
+        }
+        #expect(engine.statistics.tableBytes < full * 6 / 10)
+    }
+
+    @Test func smallFlushesAreCombinedIfLevel0CannotBeMergedDown() throws {
+        let fileSystem = MemoryFileSystem()
+        var options = Self.options()
+        options.space = SpaceBudget(reserve: 160_000)
+        let engine = try Engine.open(directory: "/db", fileSystem: fileSystem, options: options)
+        var log = TestLog()
+        try Self.fill(&log, engine)
+        engine.requestMerge()
+        try engine.runJobs()
+        fileSystem.capacity = fileSystem.usedBytes + 40_000
+        for round in 0..<100 {
+            for number in [round % 9, Self.keys - 1] { try log.put(Self.name(number) + "+", "\(round)") }
+            if round % 3 == 0 { try log.delete(Self.name(round % 7) + "+") }
+            try log.bringUp(engine)
+            engine.requestFlush()
+            while let job = engine.takeBackgroundJob(), try job.runIfThereIsRoom() {}
+            #expect(engine.statistics.levels[0].tables <= 8)
+            try expectEqual(engine, log.model)
+        }
     }
 
     /// If a flush does not fit, a merge makes room for it.

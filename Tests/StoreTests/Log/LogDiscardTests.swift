@@ -36,6 +36,27 @@ import VikWire
         }
     }
 
+    @Test func earlyDiscardStartsASegmentOnlyIfThatFreesOthers() throws {
+        let fileSystem = MemoryFileSystem()
+        let (log, _) = try openLog(fileSystem)
+        try append(1...90, to: log)
+        log.allowDiscard(through: 40)
+        try log.discardEarly()
+        #expect(try files(fileSystem).count == 3)
+
+        log.allowDiscard(through: 85)
+        fileSystem.capacity = fileSystem.usedBytes
+        try log.discardEarly()
+        #expect(log.base.index == 0)
+        fileSystem.capacity = .max
+        try log.discardEarly()
+        try log.removeDiscarded()
+        #expect(try files(fileSystem).count == 2 && log.base.index == 82)
+        try append(91...95, to: log)
+        let (reopened, _) = try openLog(fileSystem.durableCopy())
+        try expectLog(reopened, from: 83, through: 95, terms: [TermRun(firstIndex: 83, term: 1)])
+    }
+
     @Test func theLogStartsLaterOnceItGoesOnInANewSegment() throws {
         let fileSystem = MemoryFileSystem()
         let (log, _) = try openLog(fileSystem)

@@ -75,7 +75,7 @@ import VikDB
         let release = OneTimeEvent()
         let started = Atomic(0)
         let finished = Atomic(0)
-        let limit = ThreadExecutor.maxDiskThreads
+        let limit = Lane.disk.maxThreads(cores: 2)
         for _ in 0..<3 * limit {
             executor.submit(.disk) {
                 started.add(1, ordering: .relaxed)

@@ -94,7 +94,7 @@ import VikWire
             let busy = gateway.client()
             busy.send(GatewayFramingTests.put + GatewayFramingTests.put)
             try await eventually(within: 5) { gateway.service.heldCount == 1 }
-            async let stopped: Void = gateway.server.stop(within: .seconds(20))
+            let stopped = gateway.server.stop(within: .seconds(20))
             #expect(idle.seesEnd())
             gateway.service.release()
             let answer = busy.response()
@@ -102,7 +102,7 @@ import VikWire
             #expect(answer?.headers["connection"] == "close")
             #expect(busy.seesEnd())
             let start = ContinuousClock.now
-            await stopped
+            try await stopped.get()
             #expect(ContinuousClock.now - start < .seconds(5))
             #expect(gateway.service.writes == 1)
         }
@@ -115,7 +115,7 @@ import VikWire
         try await GatewayHarness.run(options) { gateway in
             let clients = (0..<3).map { _ in gateway.client() }
             for client in clients { #expect(client.request("GET", "/health")?.headers["connection"] == nil) }
-            async let stopped: Void = gateway.server.stop(within: .seconds(20))
+            let stopped = gateway.server.stop(within: .seconds(20))
             try await eventually(within: 5) {
                 TestClient(host: "127.0.0.1", port: gateway.port, timeout: 1) == nil
             }
@@ -127,7 +127,7 @@ import VikWire
                 }
                 #expect(client.seesEnd())
             }
-            await stopped
+            try await stopped.get()
         }
     }
 
@@ -138,7 +138,7 @@ import VikWire
             let client = gateway.client()
             client.send(GatewayFramingTests.put)
             try await eventually(within: 5) { gateway.service.heldCount == 1 }
-            await gateway.server.stop(within: .milliseconds(50))
+            try await gateway.server.stop(within: .milliseconds(50)).get()
             #expect(client.seesEnd())
         }
     }

@@ -117,11 +117,10 @@ import VikWire
     @Test func writesResumeOnceSpaceIsAvailable() throws {
         let fileSystem = MemoryFileSystem()
         let (node, waiting) = try Self.fullNode(fileSystem)
-        // Less than a node needs to guarantee its next segment.
-        fileSystem.capacity = fileSystem.usedBytes + 2 * Self.segmentBytes - 1
+        fileSystem.capacity = fileSystem.usedBytes + Self.segmentBytes - 1
         node.tick(100)
         #expect(node.core.isLogFull && node.outcome(of: waiting) == nil)
-        fileSystem.capacity += 1
+        fileSystem.capacity += Self.segmentBytes + 1
         node.tick(100)
         #expect(!node.core.isLogFull && node.isWritten(waiting))
         fileSystem.capacity = .max
@@ -142,10 +141,10 @@ import VikWire
     // MARK: A disk that is almost full
 
     /// Accepted writes must still fit, so writes are rejected before the disk is completely full. Deletes, which free
-    /// space, are accepted down to a quarter of the reserve.
+    /// space, are accepted down to their floor.
     @Test func onlySingleDeletesMayUseTheReservedSpace() throws {
         var options = ShellHarness.impatient
-        options.minFreeBytes = 4_000
+        options.minFreeBytes = 4_000_000
         let node = try ShellHarness(options: options)
         func isTaken(_ write: UInt64) -> Bool {
             node.run(.log, .apply)
@@ -154,8 +153,8 @@ import VikWire
             return true
         }
         for (free, takesPuts, takesDeletes) in [
-            (4_000, true, true), (3_999, false, true), (1_000, false, true), (999, false, false), (0, false, false),
-            (4_000, true, true),
+            (4_000_000, true, true), (3_999_999, false, true), (125_000, false, true), (124_999, false, false),
+            (0, false, false), (4_000_000, true, true),
         ] as [(UInt64, Bool, Bool)] {
             node.handle(.freeSpace(bytes: UInt64(free)))
             node.tick()
@@ -320,7 +319,7 @@ import VikWire
         engineOptions.memtableMaxBytes = EngineOptions.minMemtableBytes
         engineOptions.maxTableBytes = 64 << 10
         engineOptions.minReclaimedBytes = 16 << 10
-        engineOptions.reservedBytes = options.minFreeBytes / NodeOptions.reservePart
+        engineOptions.space = SpaceBudget(reserve: options.minFreeBytes)
         let node = try ShellHarness(
             options: options, logOptions: LogOptions(segmentBytes: 16 << 10), engineOptions: engineOptions,
             fileSystem: fileSystem)

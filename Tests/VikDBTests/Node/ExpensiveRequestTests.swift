@@ -28,25 +28,34 @@ import VikWire
         }
     }
 
-    /// Transactions, which may be the cause, are rejected long before other writes.
-    @Test func applyBacklogRejectsTransactionsBeforePlainWrites() throws {
+    @Test func applyBacklogRejectsWritesUntilItIsWorkedOff() throws {
         let node = try Self.busyNode()
         Self.wait(40, node)
         let early = [node.propose(Self.transaction), node.put([2])]
-        Self.wait(70, node)
-        let refused = node.propose(Self.transaction)
-        let plain = node.put([3])
-        Self.wait(200, node)
-        let late = node.put([4])
+        Self.wait(Int(NodeOptions().queueTicks), node)
+        let late = [node.propose(Self.transaction), node.put([4])]
         node.run(.log)
-        #expect(node.refusal(of: refused) == .overloaded && node.refusal(of: late) == .overloaded)
+        #expect(late.allSatisfy { node.refusal(of: $0) == .overloaded })
         node.acknowledge(from: 2)
-        #expect((early + [plain]).allSatisfy { node.isWritten($0) })
+        #expect(early.allSatisfy { node.isWritten($0) })
         // At once, not after the next tick.
         let next = [node.propose(Self.transaction), node.put([5])]
         node.run(.log)
         node.acknowledge(from: 2)
         #expect(next.allSatisfy { node.isWritten($0) })
+    }
+
+    @Test func oneTokenCannotTakeAllPinnedStates() throws {
+        let node = try ShellHarness()
+        _ = [node.put([1], key: "a"), node.put([1], key: "b")]
+        node.run(.log, .apply)
+        func pins(as token: TokenID) -> Bool {
+            let read = node.read(.pinned(.new, RangeQuery(start: [], end: [], limit: 1, maxBytes: 1 << 20)), as: token)
+            node.run(.log, .read)
+            return if case .served? = node.outcome(of: read) { true } else { false }
+        }
+        #expect([1, 1, 1, 1, 1].map(pins) == [true, true, true, true, false])
+        #expect([2, 2, 2, 1, 3].map(pins) == [true, true, false, false, true])
     }
 
     /// The memtables of pinned states count the same as the engine's own.

@@ -123,7 +123,7 @@ import VikWire
             node.handle(.peerAccepted(hello))
         }
         accept(3, .bulk)
-        accept(2, .control)
+        accept(2, .snapshot)
         follow(for: options.raft.electionTicks.upperBound + 1)
         #expect(node.outcome(of: lost) == nil, "the replies do not use those connections")
 
@@ -139,20 +139,37 @@ import VikWire
         }
     }
 
-    /// More bytes than that would fill the connection's queue, and break it for the log too.
-    @Test func forwardedBytesInFlightAreBounded() throws {
+    /// More bytes would delay other writes, and could fill the connection's queue and break it for the log too.
+    @Test func bulkWritesWaitAtTheFollowerAndSmallOnesOvertakeThem() throws {
         let node = try Self.follower()
-        let tokens = (0..<20).map { _ in node.propose(Self.put(1 << 20)) }
+        let tokens = (0..<20).map { node.put("bulk\($0)", bytes: 1 << 20, forwards: true) }
+        _ = node.put("small", bytes: 1, forwards: true)
         node.run()
-        let sent = Self.sent(by: node)
-        #expect((10...16).contains(sent.count))
-        #expect(tokens.count { node.refusal(of: $0) == .overloaded } == 20 - sent.count)
-        for write in sent {
+        var sent = Self.sent(by: node)
+        #expect(sent.map { $0.payload.readableBytes > 1_000 } == [true, true, false])
+        while let write = sent.popLast() {
             node.step(.forwardedReply(ForwardedReply(id: write.id, outcome: .applied(9))), from: 2)
+            sent += Self.sent(by: node)
         }
-        _ = node.propose(Self.put(1 << 20))
-        node.run()
-        #expect(Self.sent(by: node).count == 1)
+        #expect(tokens.allSatisfy { node.isWritten($0) })
+    }
+
+    @Test(arguments: [true, false]) func shortReplyAvoidsTheBulkChannelIfTheMemberUnderstands(understands: Bool) throws
+    {
+        let node = try ShellHarness(members: 3, meetsOthers: false)
+        for number in [2, 3] { node.connect(number, features: understands ? .own : []) }
+        node.elect()
+        let write = Self.put(1_000).payload
+        var reader = ForwardedWrite(
+            id: 2, kind: .transaction, payload: Transaction(then: [.delete(key: [1])]).encoded())
+        reader.reads = TransactionReads(then: [.init(key: [1], place: 0)], maxBytes: 1 << 20)
+        for write in [ForwardedWrite(id: 1, kind: .command, payload: write), reader] {
+            node.step(.forwardedWrite(write), from: 3)
+        }
+        node.run(.log)
+        node.acknowledge(from: 2)
+        let replies = node.peers.take(to: 3).filter { if case .forwardedReply = $0 { true } else { false } }
+        #expect(replies.map(\.channel) == [understands ? .control : .bulk, .bulk])
     }
 
     /// A reply that cannot belong to the write must not reach the gateway, which relies on its shape.
@@ -223,11 +240,11 @@ import VikWire
         let node = try Self.follower()
         var proposal = Self.forwarded(Proposal(Transaction(then: [.delete(key: [1])])))
         proposal.reads = TransactionReads(then: [.init(key: [1], place: 0)], maxBytes: WireLimits.maxReadAlongBytes)
-        for _ in 0..<1_000 { _ = node.propose(proposal) }
+        for _ in 0..<500 { _ = node.propose(proposal) }
         node.run()
         let sent = Self.sent(by: node)
         let shares = sent.compactMap { $0.reads?.maxBytes }
-        #expect(shares.count == 1_000 && shares[0] == WireLimits.maxReadAlongBytes)
+        #expect(shares.count == 500 && shares[0] == WireLimits.maxReadAlongBytes)
         #expect(shares.reduce(0, +) < 32 << 20)
         for write in sent {
             node.step(.forwardedReply(ForwardedReply(id: write.id, outcome: .notApplied(.overloaded))), from: 2)

@@ -37,7 +37,7 @@ import VikWire
                     term: node.core.term, round: 0, verified: node.core.lastIndex, isDiskFull: full.contains(number))
                 node.step(.heartbeatReply(reply), from: number)
             }
-            node.tick()
+            node.tick(running: Lane.allCases)
             for number in 2...3 {
                 successors += node.peers.take(to: number).filter { $0 == .timeoutNow(node.core.term) }.map { _ in number
                 }

@@ -5,7 +5,7 @@ import VikWire
 
 /// How the shell responds while one of its stages lags.
 @Suite struct NodeShellTests {
-    /// While flushes are behind, writes are rejected up front; heartbeats and reads continue.
+    /// While flushes are behind, no write is admitted; heartbeats and reads continue.
     @Test func stalledEngineRejectsWritesButServesReads() throws {
         var options = EngineOptions()
         options.memtableMaxBytes = EngineOptions.minMemtableBytes
@@ -22,11 +22,12 @@ import VikWire
             writes += 1
         }
         try #require(node.engine.isStalled)
+        node.tick()
         let refused = node.put(value)
         let read = node.get()
-        node.tick(3)
+        node.tick(29)
         #expect(node.metrics.pressure.current == .stall)
-        #expect(node.metrics.pressure.stalls.count == 1 && node.metrics.pressure.stalls.milliseconds == 30)
+        #expect(node.metrics.pressure.stalls.count == 1 && node.metrics.pressure.stalls.milliseconds == 300)
         guard case .notApplied(.engineBehind)? = node.outcome(of: refused) else {
             Issue.record("a write at a stalled engine ended as \(String(describing: node.outcome(of: refused)))")
             return
@@ -43,7 +44,7 @@ import VikWire
             return
         }
         node.tick()
-        #expect(node.metrics.pressure.current == .none && node.metrics.pressure.stalls.milliseconds == 30)
+        #expect(node.metrics.pressure.current == .none && node.metrics.pressure.stalls.milliseconds == 300)
         #expect(node.metrics.pressure.slowdowns.count == 0)
     }
 

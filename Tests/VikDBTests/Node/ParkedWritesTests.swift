@@ -70,25 +70,18 @@ import VikWire
     @Test func parkedWritesAreBoundedInBytes() throws {
         let node = try Self.node {
             $0.leaderWaitTicks = 20
-            $0.raft.maxUncommittedBytes = 1_000
+            $0.raft.maxUncommittedBytes = 100_000
         }
-        // Each is 514 bytes. While the total is under the limit, a write is accepted whole.
-        let value = [UInt8](repeating: 7, count: 500)
-        let early = node.put(value)
-        node.tick(10)
-        let late = node.put(value)
-        #expect(node.refusal(of: node.putAndRun(value)) == .overloaded)
-        #expect(node.refusal(of: node.putAndRun([])) == .overloaded)
-        node.tick(10)
-        #expect(node.refusal(of: early) == .noQuorum)
-        let third = node.putAndRun(value)
-        #expect(node.outcome(of: third) == nil)
-        #expect(node.refusal(of: node.putAndRun(value)) == .overloaded)
-        // Writes that have timed out no longer count.
-        node.tick(20)
-        #expect(node.refusal(of: late) == .noQuorum && node.refusal(of: third) == .noQuorum)
-        #expect((0..<2).allSatisfy { _ in node.outcome(of: node.putAndRun(value)) == nil })
-        #expect(node.refusal(of: node.putAndRun(value)) == .overloaded)
+        // While the total is under the limit, a write is accepted whole.
+        let value = [UInt8](repeating: 7, count: 60_000)
+        for _ in 0..<2 {
+            let parked = [node.put(value), node.put(value)]
+            #expect(node.refusal(of: node.putAndRun(value)) == .overloaded)
+            #expect(parked.allSatisfy { node.outcome(of: $0) == nil })
+            // Writes that have timed out no longer count.
+            node.tick(20)
+            #expect(parked.allSatisfy { node.refusal(of: $0) == .noQuorum })
+        }
     }
 
     @Test func parkedWritesAreRejectedWhenTheNodeStops() throws {

@@ -19,6 +19,9 @@ import VikWire
         private var last: LogIndex = 0
         private var connections = 0
         private var now = 0
+        /// While set, nothing reaches member 2; it all arrives later.
+        var isLinkPaused = false
+        private(set) var chunks = 0
 
         /// - Parameters:
         ///   - rate: in bytes per second; nil means unlimited.
@@ -72,6 +75,7 @@ import VikWire
                 connections = node.peers.snapshotConnections
                 node.handle(.snapshotConnected(ShellHarness.member(2)))
             }
+            guard !isLinkPaused else { return }
             for message in node.peers.take(to: 2) { take(message) }
             while let chunk = taken.first, chunk.due <= now {
                 taken.removeFirst()
@@ -92,12 +96,16 @@ import VikWire
         private func take(_ message: Message) {
             switch message {
             case .snapshotOffer(let offer):
-                if offer != self.offer { snapshots += 1 }
+                guard offer != self.offer else {
+                    // Chunks that are being written are acknowledged afterwards.
+                    return taken.isEmpty ? reply(.wants(sequence: lastChunk + 1)) : ()
+                }
+                snapshots += 1
                 (self.offer, lastChunk) = (offer, 0)
                 reply(.wants(sequence: 1))
             case .snapshotChunk(let chunk):
                 #expect(chunk.sequence == lastChunk + 1)
-                lastChunk = chunk.sequence
+                (lastChunk, chunks) = (chunk.sequence, chunks + 1)
                 taken.append((max(now, taken.last?.due ?? 0) + ticksOfChunk, chunk.sequence))
             case .snapshotEnd(let end):
                 #expect(end.chunks == lastChunk)
@@ -137,6 +145,17 @@ import VikWire
         // The log shrinks again.
         for _ in 0..<50 { world.tick() }
         #expect(world.node.status.logBytes < 100 << 10, "\(world.node.status.logBytes)")
+    }
+
+    /// The receiver expects every chunk exactly once.
+    @Test func pausedLinkDoesNotMakeTheSenderRepeatChunks() throws {
+        let world = try World(ticksOfChunk: 1)
+        for _ in 0..<500 where world.chunks == 0 { world.tick() }
+        try #require(world.chunks > 0 && world.node.core.isInstalling(ShellHarness.member(2)))
+        world.isLinkPaused = true
+        for _ in 0..<350 { world.tick() }
+        world.isLinkPaused = false
+        #expect(world.catchesUp(within: 3_000))
     }
 
     /// A snapshot that is fast enough is not a repetition, and neither is the next one after a member has caught up.

@@ -21,6 +21,8 @@ final class ShellHarness {
     private let options: NodeOptions
     private let memberCount: Int
     private var lastToken: UInt64 = 0
+    /// In nanoseconds. Only ticks advance it.
+    private let clock = Shared<UInt64>(1)
 
     /// A standalone node starts out elected, with its first entries applied. A cluster founder knows the others.
     ///
@@ -51,7 +53,7 @@ final class ShellHarness {
         board = StatusBoard(NodeStatus(isReplicated: members > 1, nodeID: "node1"))
         shell = NodeShell(
             identity: identity, options: options, recovered: recovered, executor: executor, inbox: inbox, peers: peers,
-            board: board, logger: Logger(label: "shell") { [log] _ in log }, seed: 1)
+            board: board, logger: Logger(label: "shell") { [log] _ in log }, seed: 1, clock: { [clock] in clock.value })
         if members == 1 {
             for _ in 0..<200 where !core.isLeader || shell.applied < core.lastIndex { tick() }
             guard core.isLeader else { throw TimedOut(description: "a standalone node must elect itself") }
@@ -84,6 +86,7 @@ final class ShellHarness {
     var metrics: NodeMetrics { board.metrics }
     var counters: NodeCounters { board.counters }
     var failure: StorageError? { shell.failure }
+    var isClosed: Bool { shell.isClosed }
     /// - Returns: the reply to a node with this name, which arrives later.
     func ask(_ nodeName: String) -> JoinAnswer {
         let answer = JoinAnswer()
@@ -133,8 +136,9 @@ final class ShellHarness {
         run([])
     }
 
-    func tick(_ count: Int = 1, running lanes: [Lane] = [.log, .apply, .read, .disk, .fetch]) {
+    func tick(_ count: Int = 1, running lanes: [Lane] = [.log, .apply, .read, .disk, .fetch, .watch]) {
         for _ in 0..<count {
+            clock.change { $0 += 10_000_000 }
             shell.handle(.tick)
             run(lanes)
         }
@@ -175,9 +179,11 @@ final class ShellHarness {
         read(.get(key: Array(key.utf8)))
     }
 
-    func read(_ query: Query) -> UInt64 {
+    func read(_ query: Query, as token: TokenID = 0) -> UInt64 {
         lastToken += 1
-        shell.handle(.read(query, .linearizable, replies.sink.caller(lastToken)))
+        var options = ReadOptions.linearizable
+        options.token = token
+        shell.handle(.read(query, options, replies.sink.caller(lastToken)))
         return lastToken
     }
 
@@ -197,6 +203,13 @@ final class ShellHarness {
         lastToken += 1
         handle(.report(subject, of: nodeName, replies.sink.caller(lastToken)))
         return lastToken
+    }
+
+    /// The request's client no longer waits for the reply.
+    func abandon(_ token: UInt64) { replies.abandoned.insert(token) }
+
+    func version(of token: UInt64) -> LogIndex? {
+        if case .written(let version, _)? = outcome(of: token) { version } else { nil }
     }
 
     func outcome(of token: UInt64) -> AnyOutcome? {
@@ -357,10 +370,11 @@ final class RecordedPeers: PeerSender {
 /// The reply to each request.
 struct ReplyRecorder: Sendable {
     private let replies = Shared<[UInt64: AnyOutcome]>([:])
+    let abandoned = AbandonedRequests()
     let sink: AnySink
 
     init() {
-        sink = AnySink { [replies] reply in
+        sink = AnySink(abandoned: abandoned) { [replies] reply in
             replies.change { precondition($0.updateValue(reply.outcome, forKey: reply.token) == nil, "a second reply") }
         }
     }

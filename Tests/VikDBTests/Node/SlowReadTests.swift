@@ -89,12 +89,59 @@ import VikWire
         try #require(node.waitingJobs(.disk) == 1)
         let changes = node.read(.changes(after: node.core.lastIndex - 1, maxBytes: 1 << 20))
         _ = node.propose(Proposal(LeaseCommand.grant(milliseconds: 600_000)))
-        node.tick(50, running: [.log, .apply, .read, .fetch])
+        node.tick(40, running: [.log, .apply, .read, .fetch, .watch])
         guard case .served(.changes, _)? = node.outcome(of: changes) else {
             Issue.record("no changes")
             return
         }
         #expect(node.outcome(of: cold) == nil && node.waitingJobs(.disk) == 1)
+    }
+
+    private func get(_ count: Int, as token: TokenID = 0, _ node: ShellHarness) -> [UInt64] {
+        defer { node.run(.read) }
+        return (0..<count).map { _ in node.read(.get(key: Array("cold1".utf8)), as: token) }
+    }
+
+    @Test func readsOfClientsThatHaveLeftNeverReachTheDisk() throws {
+        let node = try node()
+        let reads = get(60, node)
+        #expect(node.waitingJobs(.disk) == 16)
+        for read in reads.dropLast() { node.abandon(read) }
+        node.runOnce(.disk)
+        #expect(reads.allSatisfy { node.outcome(of: $0) != nil })
+        #expect(reads.filter { hasValue(node.outcome(of: $0)) } == [reads[59]])
+    }
+
+    @Test func readsAreRejectedAtTheirDeadlineEvenIfTheDiskHangs() throws {
+        let node = try node()
+        let reads = get(60, node)
+        node.tick(ShellHarness.impatient.requestWaitTicks + 1, running: [.log, .read])
+        #expect(reads.allSatisfy { if case .notServed? = node.outcome(of: $0) { true } else { false } })
+    }
+
+    @Test(arguments: [0, 30]) func overloadedDiskServesTheNewestReadFirst(waitedTicks: Int) throws {
+        let node = try node()
+        let reads = get(60, node)
+        node.tick(waitedTicks, running: [.log])
+        node.runNewest(.disk)
+        #expect(reads.filter { node.outcome(of: $0) != nil } == [reads[waitedTicks == 0 ? 0 : 59]])
+    }
+
+    @Test func tokensTakeTurnsAtTheDiskAndShareItsQueue() throws {
+        let node = try node()
+        let (flood, other) = (get(120, as: 1, node), get(1, as: 2, node))
+        #expect(flood.count { node.outcome(of: $0) != nil } == 21)
+        for _ in 0..<2 { node.runNewest(.disk) }
+        #expect(hasValue(node.outcome(of: other[0])))
+    }
+
+    @Test func stopDoesNotWaitForAChangeThatAWatcherAskedFor() throws {
+        let node = try node()
+        node.handle(
+            .read(.changes(after: 99, maxBytes: 1), ReadOptions(.stale, minIndex: 100), AnySink { _ in }.caller(1)))
+        node.handle(.stop)
+        node.tick(2, running: Lane.allCases)
+        #expect(node.isClosed)
     }
 
     @Test func readsBeyondTheDiskLimitAreRejectedUntilItCatchesUp() throws {

@@ -48,6 +48,15 @@ import VikWire
         #expect(node.peers.take(to: 2).contains(.matched(51, term: 1)))
     }
 
+    /// A reply would name the chunk that is being written, and the sender would repeat all from there.
+    @Test func repeatedOfferIsNotAnsweredWhileChunksAreBeingWritten() throws {
+        let node = try Self.follower()
+        let sent = Self.snapshot(7, for: node)
+        #expect(node.answers(to: .snapshotOffer(sent.offer)) == [.wants(sequence: 1)])
+        node.step(.snapshotChunk(sent.chunks[0]), from: 2)
+        #expect(node.answers(to: .snapshotOffer(sent.offer)) == [.wants(sequence: 2)])
+    }
+
     /// A chunk is dropped if it is a duplicate, is early, belongs to another transfer or precedes any offer. So is a
     /// premature end.
     @Test func duplicateEarlyAndForeignChunksAreDropped() throws {

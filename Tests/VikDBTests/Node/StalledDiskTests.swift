@@ -25,7 +25,7 @@ import VikWire
         #expect(node.status.diskStall == "a write to the log has been pending for 2 s")
         #expect(Self.warnings(node).count == 1 && Self.warnings(node)[0].contains("log write is stalled"))
         // However long it lasts, one line is logged and no work piles up.
-        node.tick(5_000, running: [.apply, .read])
+        node.tick(5_000, running: [.apply, .read, .fetch])
         #expect(Self.warnings(node).count == 1)
         #expect(node.waitingJobs(.log) <= 2)
         #expect(node.status.diskStall == "a write to the log has been pending for 52 s")
@@ -106,7 +106,7 @@ import VikWire
     private func countTransfers(of node: ShellHarness, ticks: Int) -> Int {
         (0..<ticks).count { _ in
             let wasTransferring = node.core.isTransferringLeadership
-            node.tick(1, running: [.log])
+            node.tick(1, running: [.log, .fetch])
             let reply = AppendReply(term: node.core.term, outcome: .matched(node.core.lastIndex))
             for number in [2, 3] { node.step(.appendReply(reply), from: number) }
             return !wasTransferring && node.core.isTransferringLeadership

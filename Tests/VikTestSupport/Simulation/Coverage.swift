@@ -19,6 +19,16 @@ package struct Coverage: Sendable {
         case diskErrors = "node stopped by a disk error"
         case pauses
         case slowDisks = "slow disks"
+        case jobsHung = "jobs that hung"
+        case jobsSlowed = "jobs of a slow lane"
+        case jobsQueued = "jobs that waited for one of several threads"
+        case abandonedReads = "reads rejected after their client had left"
+        case abandonedWrites = "writes rejected after their client had left"
+        case bulkWrites = "bulk writes acknowledged"
+        case probesBesideBulk = "renewals, small writes and reads checked beside bulk writes"
+        case probesBesideFault = "of them, while a lane hung or was slow"
+        case leasesOfDeadHolders = "leases of dead holders that expired in time"
+        case stalledLeaders = "stalled leaders that handed over"
         case partitions
         case oneWayLinks = "one-way links"
         case messagesLost = "messages lost"

@@ -41,7 +41,14 @@ struct SimulatedRequest {
 
 /// The clients' state and pending requests. A plain value.
 struct ClientState {
-    let sinks = (0..<3).map { _ in SimulatedSink() }
+    let sinks: [SimulatedSink]
+    /// The requests whose clients have given up, as the nodes see them and as a set.
+    let abandoned = AbandonedRequests()
+    var givenUp: Set<UInt64> = []
+    /// What a client that is not part of the mixed load does with the outcome of its request.
+    var continuations: [UInt64: (AnyOutcome?) -> Void] = [:]
+    /// Where and in which order the writes arrived whose order must be kept.
+    var arrivals: [UInt64: (process: Int, position: Int)] = [:]
     var pending: [UInt64: SimulatedRequest] = [:]
     /// The process that holds each request still awaiting a response.
     var unanswered: [UInt64: Int] = [:]
@@ -61,6 +68,7 @@ struct ClientState {
     let keys: [String]
 
     init(_ profile: SimulationProfile) {
+        sinks = (0..<3).map { [abandoned] _ in SimulatedSink(abandoned: abandoned) }
         keys = (0..<profile.keyCount).map { "k\($0)" }
     }
 

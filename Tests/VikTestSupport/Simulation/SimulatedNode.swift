@@ -126,10 +126,8 @@ final class SimulatedProcess {
     var inputs: [NodeInput] = []
     var isTurnDue = false
     var isStopping = false
-    /// Jobs by lane, in order of submission.
-    var jobs: [[SimulatedExecutor.Job]] = Array(repeating: [], count: Lane.allCases.count)
-    var laneIsFreeAt: [UInt64] = Array(repeating: 0, count: Lane.allCases.count)
-    var lastPostOfLane: [UInt64] = Array(repeating: 0, count: Lane.allCases.count)
+    /// Indexed by the raw value of the lane.
+    let lanes = Lane.allCases.map(SimulatedLane.init)
     /// For each peer, the process that this one believes it is connected to.
     var connected: [Int: Int] = [:]
     /// The peers to which this process believes it has an open connection for entries.

@@ -94,7 +94,7 @@ struct SimulatedSink {
     let replies = Mailbox<Reply<AnyOutcome>>()
     let sink: AnySink
 
-    init() {
-        sink = AnySink { [replies] in replies.append($0) }
+    init(abandoned: AbandonedRequests? = nil) {
+        sink = AnySink(abandoned: abandoned) { [replies] in replies.append($0) }
     }
 }

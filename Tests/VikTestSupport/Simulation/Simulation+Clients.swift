@@ -42,7 +42,8 @@ extension Simulation {
         case 48..<55: issueWrite([key], deletes: true, client: client, at: node)
         case 55: issue(.backup(.begin(.linearizable), [], index: nil), client: client, at: node)
         case 56..<60: issueWatch(client: client, at: node)
-        case 60..<88: issue(.get(key: key, consistency), client: client, at: node)
+        case 60..<63: issue(.get(key: key, consistency), client: client, at: node, timeout: draw(100...50_000))
+        case 63..<88: issue(.get(key: key, consistency), client: client, at: node)
         default:
             let end = chance(40) ? "" : clients.keys.randomElement(using: &random)!
             let limit = [1, 3, 1_000].randomElement(using: &random)!
@@ -80,9 +81,13 @@ extension Simulation {
         return token
     }
 
+    /// - Parameters:
+    ///   - forwards: whether a follower may forward a write; nil to leave that to chance.
+    ///   - timeout: when the client gives up; nil for well after the node does.
     @discardableResult
     func issue(
-        _ kind: SimulatedRequest.Kind, client: Int, at node: SimulatedNode, token given: UInt64? = nil
+        _ kind: SimulatedRequest.Kind, client: Int, at node: SimulatedNode, token given: UInt64? = nil,
+        forwards: Bool? = nil, timeout: UInt64? = nil
     ) -> UInt64 {
         let token = given ?? clients.makeToken()
         guard let process = node.process else { preconditionFailure("requests go to a running node") }
@@ -91,7 +96,7 @@ extension Simulation {
                 client: client, kind: kind, call: now, floor: oracle.heardIndex, node: node, process: process.number)
         }
         let sink = clients.sinks[client % clients.sinks.count].sink
-        let mayBeForwarded = chance(30)
+        let mayBeForwarded = forwards ?? chance(30)
         func write(_ proposal: Proposal) -> NodeInput {
             var proposal = proposal
             proposal.mayBeForwarded = mayBeForwarded
@@ -122,12 +127,18 @@ extension Simulation {
             }
         at(process, after: draw(20...400)) { [unowned self] in
             clients.unanswered[token] = process.number
+            // Unlike TCP, some simulated links reorder messages.
+            if case .write = kind, profile.isOrdered || !mayBeForwarded {
+                clients.arrivals[token] = (process.number, clients.arrivals.count)
+            }
             arrive(input, at: process)
         }
         // The client's timeout is longer than the node's, but finite, because a node may be paused.
-        let patience = UInt64(profile.nodeOptions.requestWaitTicks) * 10_000 * 2
-        schedule(after: patience) { [unowned self] in
-            if clients.pending[token] != nil { conclude(token, nil) }
+        schedule(after: timeout ?? UInt64(profile.nodeOptions.requestWaitTicks) * 10_000 * 2) { [unowned self] in
+            guard clients.pending[token] != nil else { return }
+            clients.abandoned.insert(token)
+            clients.givenUp.insert(token)
+            conclude(token, nil)
         }
         return token
     }
@@ -141,12 +152,14 @@ extension Simulation {
 
     // MARK: Responses
 
-    func takeReplies() {
+    /// - Parameter fromDisk: whether a job of the disk lane has just sent them.
+    func takeReplies(fromDisk: Bool = false) {
         for sink in clients.sinks {
             for reply in sink.replies.takeAll() {
                 guard clients.unanswered.removeValue(forKey: reply.token) != nil else {
                     return fail("request \(reply.token) was answered twice")
                 }
+                if clients.givenUp.contains(reply.token) { checkAbandoned(reply, fromDisk: fromDisk) }
                 if let request = clients.pending[reply.token] {
                     judging(request.node) { judge(reply, to: request) }
                 }
@@ -156,6 +169,17 @@ extension Simulation {
                     if clients.pending[reply.token] != nil { conclude(reply.token, reply.outcome) }
                 }
             }
+        }
+    }
+
+    private func checkAbandoned(_ reply: Reply<AnyOutcome>, fromDisk: Bool) {
+        switch reply.outcome {
+        case .served where fromDisk: fail("the disk serves read \(reply.token), whose client has left")
+        case .notServed: coverage[.abandonedReads] += 1
+        case .notApplied:
+            coverage[.abandonedWrites] += 1
+            clients.refused.insert(reply.token)
+        default: break
         }
     }
 
@@ -251,6 +275,7 @@ extension Simulation {
         let request = clients.pending.removeValue(forKey: token)!
         clients.outcomes[token] = outcome
         judging(request.node) { record(token, request, outcome) }
+        if let next = clients.continuations.removeValue(forKey: token) { return next(outcome) }
         if readNextPage(after: request, outcome) || readNextPart(after: request, outcome) { return }
         if request.client < profile.clientCount { scheduleClient(request.client) }
     }

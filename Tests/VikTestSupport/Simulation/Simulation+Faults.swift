@@ -49,6 +49,11 @@ extension Simulation {
             coverage[.slowDisks] += 1
             node.slowness = draw(10...100)
             schedule(after: draw(100_000...1_500_000)) { node.slowness = 1 }
+        case .hungLane:
+            hang(Lane.allCases.randomElement(using: &random)!, of: node.position, for: draw(100_000...4_000_000))
+        case .slowLane:
+            let lane = Lane.allCases.randomElement(using: &random)!
+            slowDown(lane, of: node.position, by: draw(10...100), for: draw(100_000...3_000_000))
         case .diskError:
             guard node.process != nil else { return }
             node.expectsFailure = true
@@ -124,6 +129,7 @@ extension Simulation {
         hostility.syncTime = 100...2_000
         for node in nodes {
             node.slowness = 1
+            for lane in node.process?.lanes ?? [] { (lane.hangsUntil, lane.slowdown) = (0, (1, 0)) }
             node.disk.failCall(after: 1 << 40, code: 0)
             node.disk.capacity = .max
             resume(node)

@@ -1,7 +1,7 @@
 import VikDB
 import VikWire
 
-/// The node lifecycle: start, turns of the loop, jobs, pause, stop, crash.
+/// The node lifecycle: start, turns of the loop, pause, stop, crash.
 extension Simulation {
     private static let tick: UInt64 = 10_000
 
@@ -179,7 +179,11 @@ extension Simulation {
         followSnapshotWishes(of: process)
         dropFormerPeers(of: process)
         if !process.node.isFormer { staff() }
-        for job in process.executor.submitted.takeAll() { scheduleJob(job, of: process) }
+        queueJobs(of: process)
+        // The loop posts to itself too.
+        for input in process.inbox.posted.takeAll() {
+            at(process, after: draw(0...200)) { [unowned self] in arrive(input, at: process) }
+        }
         takeReplies()
         process.gateway?.wake()
         if let failure = process.shell.failure {
@@ -200,60 +204,6 @@ extension Simulation {
         }
     }
 
-    // MARK: Jobs
-
-    private func scheduleJob(_ job: SimulatedExecutor.Job, of process: SimulatedProcess) {
-        let lane = job.lane.rawValue
-        process.jobs[lane].append(job)
-        let duration: UInt64 =
-            switch job.lane {
-            case .log: draw(hostility.syncTime) * process.node.slowness
-            case .apply: draw(20...1_000)
-            case .background: draw(500...10_000) * process.node.slowness
-            case .read, .fetch: draw(10...1_000)
-            case .disk, .snapshot, .compress: draw(10...5_000)
-            }
-        let longer = isFaulty && profile.hasSlowJobs && chance(1) ? draw(10_000...200_000) : 0
-        var end = now + duration + longer
-        if job.lane.isOrdered {
-            end = max(now, process.laneIsFreeAt[lane]) + duration + longer
-            process.laneIsFreeAt[lane] = end
-        }
-        at(process, after: end - now) { [unowned self] in
-            let next = job.lane.isOrdered ? 0 : Int.random(in: 0..<process.jobs[lane].count, using: &random)
-            runJob(process.jobs[lane].remove(at: next), of: process)
-        }
-    }
-
-    private func runJob(_ job: SimulatedExecutor.Job, of process: SimulatedProcess) {
-        trace.note(
-            4, UInt64(process.node.position), UInt64(job.lane.rawValue),
-            text: "\(process.node.nodeName) \(job.lane) job")
-        job.run()
-        noteEngine(process)
-        // A job may have submitted a follow-up job.
-        for job in process.executor.submitted.takeAll() { scheduleJob(job, of: process) }
-        takeReplies()
-        process.gateway?.wake()
-        for input in process.inbox.posted.takeAll() {
-            var delay = draw(0...200)
-            if job.lane.isOrdered {
-                let lane = job.lane.rawValue
-                process.lastPostOfLane[lane] = max(now + delay, process.lastPostOfLane[lane])
-                delay = process.lastPostOfLane[lane] - now
-            }
-            at(process, after: delay) { [unowned self] in arrive(input, at: process) }
-        }
-    }
-
-    private func noteEngine(_ process: SimulatedProcess) {
-        let statistics = process.engine.statistics
-        if statistics.flushed.index > 0 { coverage[.memtablesFlushed] = 1 }
-        if statistics.levels.dropFirst().contains(where: { $0.tables > 0 }) { coverage[.merges] = 1 }
-        if process.engine.pressure == .slowdown { coverage[.slowdowns] = 1 }
-        if process.log.bytesOnDisk >= UInt64(2 * profile.logOptions.segmentBytes) { coverage[.segmentsRotated] = 1 }
-    }
-
     // MARK: Stops and crashes
 
     func drawKeep() -> MemoryFileSystem.Keep {
@@ -265,11 +215,11 @@ extension Simulation {
         guard let process = node.process else { return }
         coverage[.crashes] += 1
         if process.shell.core.isInstalling { coverage[.crashInInstall] += 1 }
-        let busy = process.jobs.indices.filter { !process.jobs[$0].isEmpty }
+        let busy = process.lanes.filter { !$0.running.isEmpty }
         if let lane = busy.randomElement(using: &random), chance(60) {
             coverage[.crashInsideJob] += 1
             node.disk.crashAfter(calls: Int.random(in: 0..<6, using: &random))
-            process.jobs[lane].removeFirst().run()
+            lane.running.removeFirst().run()
         }
         end(process, keep: keep ?? drawKeep(), restartAfter: delay)
     }

@@ -8,11 +8,18 @@ extension Simulation {
     static let livenessBound: UInt64 = 15_000_000
     /// The clients of seeds with this bit speak HTTP.
     package static let httpSeeds: UInt64 = 1 << 32
+    /// Seeds with this bit run the ``AvailabilityWorkload``.
+    package static let availabilitySeeds: UInt64 = 1 << 33
 
     /// Runs the simulation for a seed. The results are in ``violation``, ``coverage`` and ``history``.
     package static func run(seed: UInt64, isPrinted: Bool = false) -> Simulation {
         CrashNote.running(seed)
         defer { CrashNote.running(nil) }
+        if seed & availabilitySeeds != 0 {
+            let simulation = Simulation(SimulationProfile(availabilitySeed: seed), isPrinted: isPrinted)
+            AvailabilityWorkload(in: simulation).run()
+            return simulation
+        }
         let speaksHTTP = seed & httpSeeds != 0
         let simulation = Simulation(
             speaksHTTP ? SimulationProfile(httpSeed: seed) : SimulationProfile(seed: seed), isPrinted: isPrinted)
@@ -197,7 +204,8 @@ extension Simulation {
 
     /// Whether the process has cleared the backlog caused by a slow disk.
     private func isIdle(_ process: SimulatedProcess) -> Bool {
-        process.laneIsFreeAt.allSatisfy { $0 <= now + 20_000 } && !process.engine.isStalled
+        process.lanes.allSatisfy { $0.busyUntil <= now + 20_000 && $0.queued.count < 3 } && !process.engine.isStalled
+            && !process.shell.core.isBehind
     }
 
     /// The leader with the highest term.
@@ -245,12 +253,19 @@ extension Simulation {
     }
 
     private func judgeHistory(of oracle: SafetyOracle) {
+        // The write that arrived last among those in the log so far, by process, term and key (invariant 45).
+        var latest: [String: (token: UInt64, position: Int)] = [:]
         for entry in oracle.committed where entry.kind == .command {
-            _ = try? Command.forEachOperation(in: entry.payload) { _, _, value in
-                guard let value else { return }
-                let name = SimulatedValue.name(Array(value)).prefix { $0 != "-" }
-                if let token = UInt64(name), clients.refused.contains(token) {
-                    fail("write \(token) was refused, and is entry \(entry.index)")
+            _ = try? Command.forEachOperation(in: entry.payload) { _, key, value in
+                let name = value.map { SimulatedValue.name(Array($0.prefix(30))).prefix { $0 != "-" } }
+                guard let token = name.flatMap({ UInt64($0) }) else { return }
+                if clients.refused.contains(token) { fail("write \(token) was refused, and is entry \(entry.index)") }
+                guard let (process, position) = clients.arrivals[token] else { return }
+                let queue = "\(process) \(entry.term) \(String(decoding: key, as: UTF8.self))"
+                if let other = latest.updateValue((token, position), forKey: queue), other.position > position {
+                    fail(
+                        "write \(other.token) has overtaken write \(token) to the same key, which is entry \(entry.index)"
+                    )
                 }
             }
         }

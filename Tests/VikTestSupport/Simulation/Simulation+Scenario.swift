@@ -102,11 +102,6 @@ extension Simulation {
         nodes[position].slowness = factor
     }
 
-    /// The node's engine starts no job for this long, as if one were waiting for a hung table read.
-    package func stallEngine(of position: Int, for time: UInt64) {
-        nodes[position].process?.laneIsFreeAt[Lane.apply.rawValue] = now + time
-    }
-
     /// Limits a node's disk to the space it already uses.
     package func fillDisk(of position: Int) {
         nodes[position].disk.capacity = nodes[position].disk.usedBytes

@@ -82,7 +82,8 @@ extension Simulation {
         guard case .written(let version, .leased(let result)) = outcome else { return }
         clients.leaderHint = request.node.position
         switch result {
-        case .granted: clients.leases.append(version)
+        // Other clients' leases must not be revoked by chance.
+        case .granted: if request.client < profile.clientCount { clients.leases.append(version) }
         case .renewed(_, let gone):
             guard case .renew(let leases) = command else { return }
             coverage[.leasesRenewed] += leases.count - gone.count

@@ -51,6 +51,8 @@ package struct SimulationProfile: Sendable {
     package var engineOptions = EngineOptions()
     package var nodeOptions = NodeOptions()
     package var syncTime: ClosedRange<UInt64> = 100...2_000
+    /// How much longer a lane's job takes for each byte that it writes.
+    var nanosecondsPerByte: [Lane: UInt64] = [:]
 
     /// The possible faults, injected in seeded order.
     package enum Fault: CaseIterable, Sendable {
@@ -61,6 +63,8 @@ package struct SimulationProfile: Sendable {
         case stop
         case pause
         case slowDisk
+        case hungLane
+        case slowLane
         case diskError
         case isolate
         case split
@@ -172,7 +176,7 @@ package struct SimulationProfile: Sendable {
         nodeOptions.raft.maxUncommittedBytes = [8 << 10, 1 << 20].randomElement(using: &random)!
         nodeOptions.maxApplyEntries = [1, 4, 64].randomElement(using: &random)!
         nodeOptions.maxReadsPerJob = [1, 4, 64].randomElement(using: &random)!
-        nodeOptions.maxUnappliedEntries = [8, 1_000].randomElement(using: &random)!
+        nodeOptions.windowBytes = [1...2_000, 4_000...40_000, 1 << 20...1 << 22].randomElement(using: &random)!
         nodeOptions.requestWaitTicks = [30, 80, 200].randomElement(using: &random)!
         nodeOptions.logTailEntries = [0, 5, 50, 1_000].randomElement(using: &random)!
         nodeOptions.historyTicks = [0, 0, 500].randomElement(using: &random)!
@@ -184,7 +188,7 @@ package struct SimulationProfile: Sendable {
         engineOptions.maxUnflushedLogBytes = [4 << 10, 64 << 10].randomElement(using: &random)!
         nodeOptions.leaderWaitTicks = min(40, nodeOptions.requestWaitTicks)
         syncTime = [10...100, 100...2_000, 1_000...20_000].randomElement(using: &random)!
-        nodeOptions.slowedBytesPerSecond = [20 << 10, 200 << 10, 16 << 20].randomElement(using: &random)!
+        nodeOptions.laneStallTicks = [30, 500].randomElement(using: &random)!
         // There must be a majority without the store that is rolled back.
         restoresBackups = nodeCount > 2 && chance(50)
         losesMajority = nodeCount > 2 && chance(25)

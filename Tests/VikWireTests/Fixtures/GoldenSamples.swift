@@ -152,6 +152,7 @@ enum GoldenSamples {
             ("configuration-alone", .configuration(alone)),
             ("configuration-fifteen", .configuration(fifteen)),
         ] + messages + ofVersion2 + questions + ofVersion3 + ofVersion4 + ofVersion5 + ofVersion6 + ofVersion7
+        + health
 
     private static let ofVersion2: [(name: String, value: GoldenValue)] = {
         let key = Array("key1".utf8)
@@ -337,6 +338,19 @@ enum GoldenSamples {
             ("forwarded-reply-key-missing", reply(Decision(.keyMissing))),
             ("forwarded-reply-key-leased", reply(Decision(.keyLeased, found: 7, lease: 5))),
             ("forwarded-reply-version-differs", reply(Decision(.versionDiffers, found: 7))),
+        ]
+    }()
+
+    private static let health: [(name: String, value: GoldenValue)] = {
+        func reply(isDiskFull: Bool, _ health: HealthReport) -> GoldenValue {
+            let reply = HeartbeatReply(term: 7, round: 42, verified: 1002, isDiskFull: isDiskFull, health: health)
+            return .message(.heartbeatReply(reply))
+        }
+        let applied = ForwardedReply(id: transfer, outcome: .applied(1_003))
+        return [
+            ("heartbeat-reply-unhealthy", reply(isDiskFull: false, HealthReport(isUnhealthy: true))),
+            ("heartbeat-reply-pace", reply(isDiskFull: true, HealthReport(pace: 2_048))),
+            ("expedited-reply", .message(.forwardedReply(applied.expeditedIfShort))),
         ]
     }()
 

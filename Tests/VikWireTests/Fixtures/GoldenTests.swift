@@ -18,7 +18,7 @@ struct GoldenTests {
     /// Each version's file holds the values added in that version.
     private static let golden = [
         "protocol-1", "protocol-2", "protocol-2-questions", "protocol-3", "protocol-4", "protocol-5", "protocol-6",
-        "protocol-7",
+        "protocol-7", "protocol-7-health",
     ].flatMap(GoldenFile.read)
 
     @Test func theFileHasAllOfThem() {
@@ -48,7 +48,7 @@ struct GoldenTests {
     private static func withoutLaterFields(_ description: String) -> String {
         let fields = [
             "lease: 0", "ending: nil", "firstRun: 0", "idempotencyKey: nil", "isBlind: false", "isExactReplay: false",
-            "numbers: []",
+            "numbers: []", "isExpedited: false",
         ]
         return fields.reduce(description) { $0.replacing(", " + $1, with: "") }
     }

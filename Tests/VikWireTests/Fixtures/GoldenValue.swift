@@ -152,7 +152,9 @@ private func describe(_ message: Message) -> String {
             return type + ", rejected \(previous), hint \(hint) of term \(hintTerm)"
         }
     case .heartbeat(let heartbeat): return type + ", commit \(heartbeat.commit), round \(heartbeat.round)"
-    case .heartbeatReply(let reply): return type + ", round \(reply.round), verified \(reply.verified)"
+    case .heartbeatReply(let reply):
+        return type + ", round \(reply.round), verified \(reply.verified)" + (reply.isDiskFull ? ", disk full" : "")
+            + (reply.health.isUnhealthy ? ", unhealthy" : "") + (reply.health.pace.map { ", pace \($0)" } ?? "")
     case .readIndexRequest(let request): return type + ", context \(request.context)"
     case .readIndexReply(let reply): return type + ", context \(reply.context), index \(reply.index)"
     case .snapshotOffer(let offer):

@@ -12,7 +12,7 @@ struct FlushJob {
     /// - Throws: ``StorageError/full(path:)`` if the table does not fit on the disk, before anything is written if
     ///   possible; ``StorageError`` if it cannot be written. No file is left behind.
     func run() throws(StorageError) -> TableMetadata? {
-        try checkRoom()
+        guard try fits() else { throw .full(path: storage.directory) }
         let cursor = try firstEntry()
         guard cursor.isValid else { return nil }
         let new = try storage.create()
@@ -38,10 +38,10 @@ struct FlushJob {
 
     /// A flush may use all remaining space, because the log can be compacted afterwards. However, it does not start
     /// unless it can finish.
-    private func checkRoom() throws(StorageError) {
+    func fits() throws(StorageError) -> Bool {
         let available = try storage.availableBytes()
         // A table is smaller than its memtable. A closer estimate is needed only if the disk is nearly full.
-        guard UInt64(memtable.bytes) > available else { return }
+        guard UInt64(memtable.bytes) > available else { return true }
         let cursor = try firstEntry()
         var bytes: UInt64 = 0
         while cursor.isValid {
@@ -50,7 +50,7 @@ struct FlushJob {
             bytes += UInt64(counted.count + (isTrimmed ? 1 : cursor.value.count)) + Self.overheadPerEntry
             try Self.skipVersions(of: counted, cursor)
         }
-        if bytes > available { throw .full(path: storage.directory) }
+        return bytes <= available
     }
 
     private func firstEntry() throws(StorageError) -> MemtableCursor {

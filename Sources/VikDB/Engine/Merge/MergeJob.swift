@@ -3,12 +3,22 @@ import VikWire
 
 /// A merge in progress: reads the tables of a plan, and writes the newest version of each key into new tables. Runs in
 /// slices, so that flushes can run in between. Used only by the background lane.
+///
+/// A *rewrite* stays on its level, and also looks up each key in the tables outside its plan. So it drops what they
+/// hide without writing any of them, and its output holds only newest versions, which are correct on any level.
 final class MergeJob {
     let plan: MergePlan
+    /// A dry run writes nothing. It only counts ``readBytes`` and ``keptBytes``.
+    let isDryRun: Bool
+    /// The entries so far, and those of them that are still needed, before compression.
+    private(set) var readBytes: UInt64 = 0
+    private(set) var keptBytes: UInt64 = 0
     private let cursor: MergeCursor
-    /// The tables below the output level. A tombstone must stay while one of them may have its key.
-    private let below: [[Table]]
-    private let sliceBytes: Int
+    /// The sorted runs that may have other versions of a key, newest first: for a rewrite all others, and otherwise the
+    /// levels below the output.
+    private let others: [[Table]]
+    private let isRewrite: Bool
+    private let sliceBytes: UInt64
     /// The effects of transactions up to this log index are no longer needed.
     private let effectsFloor: LogIndex
     private let trimsEffects: Bool
@@ -20,9 +30,11 @@ final class MergeJob {
 
     init(
         _ plan: MergePlan, in version: Version, _ storage: TableStorage, _ options: EngineOptions,
-        effectsFloor: LogIndex, trimsEffects: Bool
+        effectsFloor: LogIndex, trimsEffects: Bool, isDryRun: Bool
     ) {
         self.plan = plan
+        self.isDryRun = isDryRun
+        isRewrite = plan.isRewrite
         let (upper, lower) = (Set(plan.upper), Set(plan.lower))
         let lowerTables = version.levels[plan.outputLevel].filter { lower.contains($0.metadata.number) }
         var cursors: [Cursor] = version.levels[plan.level]
@@ -30,9 +42,16 @@ final class MergeJob {
             .map { TableCursor($0, .once) }
         if !lowerTables.isEmpty { cursors.append(LevelCursor(lowerTables, .once)) }
         cursor = MergeCursor(cursors)
-        below = Array(version.levels.dropFirst(plan.outputLevel + 1))
-        output = MultiTableWriter(storage, maxTableBytes: options.maxTableBytes)
-        sliceBytes = options.mergeSliceBytes
+        if plan.isRewrite {
+            let rest = version.levels.map { $0.filter { !upper.contains($0.metadata.number) } }
+            others = rest[0].map { [$0] } + rest.dropFirst().filter { !$0.isEmpty }
+        } else {
+            others = Array(version.levels.dropFirst(plan.outputLevel + 1))
+        }
+        output =
+            plan.outputLevel == 0 && !isDryRun
+            ? MultiTableWriter(forLevel0: storage) : MultiTableWriter(storage, maxTableBytes: options.maxTableBytes)
+        sliceBytes = UInt64(options.mergeSliceBytes)
         self.effectsFloor = effectsFloor
         self.trimsEffects = trimsEffects
         seen = UnsafeRawBufferPointer(start: stemStorage, count: 0)
@@ -44,49 +63,69 @@ final class MergeJob {
 
     /// Merges the next slice.
     ///
+    /// - Parameter maxBytes: the slice ends early once it has written about this much.
     /// - Returns: the new tables after the last slice, and nil until then. Their contents are durable, but their
     ///   directory entries are not yet.
     /// - Throws: ``StorageError`` if a table cannot be read or written. The caller must then call ``abandon()``.
-    func runSlice() throws(StorageError) -> [TableMetadata]? {
+    func runSlice(writingAtMost maxBytes: UInt64) throws(StorageError) -> [TableMetadata]? {
         if !isStarted {
             let first = SearchKey.first()
             try cursor.seek(first.bytes)
             isStarted = true
         }
-        var bytes = 0
-        while cursor.isValid && bytes < sliceBytes {
-            bytes += cursor.key.count + cursor.value.count
-            if isNeeded(cursor.key) { try write(cursor.key, cursor.value) }
+        var (read, kept): (UInt64, UInt64) = (0, 0)
+        while cursor.isValid && read < sliceBytes && (kept < maxBytes || isDryRun) {
+            let (key, value) = (cursor.key, cursor.value)
+            let overhead = UInt64(key.count) + TableProperties.entryBytes
+            read += overhead + UInt64(value.count)
+            if try isNeeded(key) { kept += overhead + UInt64(try write(key, value)) }
             try cursor.next()
         }
+        (readBytes, keptBytes) = (readBytes + read, keptBytes + kept)
         return try cursor.isValid ? nil : output.finish()
     }
-
-    /// Size of the new tables so far, in bytes.
-    var writtenBytes: UInt64 { output.bytes }
 
     /// Removes the new tables.
     func abandon() {
         output.abandon()
     }
 
-    private func write(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) throws(StorageError) {
-        guard trimsEffects, TransactionEffects.isLarge(key, value) else { return try output.add(key, value) }
+    /// - Returns: the size of the value as written.
+    private func write(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) throws(StorageError) -> Int {
+        guard trimsEffects, TransactionEffects.isLarge(key, value) else {
+            if !isDryRun { try output.add(key, value) }
+            return value.count
+        }
         let trimmed = TransactionEffects.trimmed
-        try trimmed.span.withUnsafeBytes { mark throws(StorageError) in try output.add(key, mark) }
+        if !isDryRun { try trimmed.span.withUnsafeBytes { mark throws(StorageError) in try output.add(key, mark) } }
+        return trimmed.count
     }
 
-    private func isNeeded(_ key: UnsafeRawBufferPointer) -> Bool {
+    private func isNeeded(_ key: UnsafeRawBufferPointer) throws(StorageError) -> Bool {
         let stem = InternalKey.stem(key)
         if !seen.isEmpty, InternalKey.compareStems(stem, seen) == 0 { return false }
         memcpy(stemStorage, stem.baseAddress!, stem.count)
         seen = UnsafeRawBufferPointer(start: stemStorage, count: stem.count)
         if key[0] == KeySpace.effects.rawValue { return InternalKey.index(key) > effectsFloor }
-        return !InternalKey.isDelete(key) || mayExistBelow(key, stem)
+        guard isRewrite else { return !InternalKey.isDelete(key) || mayExistBelow(key, stem) }
+        guard let other = try newestOtherVersion(of: stem) else { return !InternalKey.isDelete(key) }
+        return other < InternalKey.index(key)
+    }
+
+    private func newestOtherVersion(of stem: UnsafeRawBufferPointer) throws(StorageError) -> LogIndex? {
+        // With a higher bound it could equal an index block's separator, and lead to the block before the key.
+        let target = SearchKey(stem: stem, bound: WireLimits.maxIndex)
+        let hash = Hash64.hash(stem)
+        for run in others {
+            let position = run.firstTable(endingNotBefore: target.bytes)
+            guard position < run.count, run[position].covers(stem) else { continue }
+            if let index = try run[position].reader(.waiting).index(of: target, hash: hash) { return index }
+        }
+        return nil
     }
 
     private func mayExistBelow(_ key: UnsafeRawBufferPointer, _ stem: UnsafeRawBufferPointer) -> Bool {
-        below.contains { level in
+        others.contains { level in
             // Older versions sort after `key`, so a table that ends with one of them is found too.
             let position = level.firstTable(endingNotBefore: key)
             return position < level.count && level[position].covers(stem)

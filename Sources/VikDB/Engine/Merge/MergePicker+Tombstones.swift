@@ -4,9 +4,10 @@ import VikWire
 ///
 /// The amount of hidden data is estimated by assuming that each tombstone hides one entry of mean size on every level
 /// below it. If only one level has the key, this overestimates by a factor of at most the number of non-empty levels.
+/// The estimate only decides whether a merge is worth trying, never whether it fits on the disk.
 ///
 /// The amount of overwritten data cannot be known without reading the keys. When all levels are in use, their size
-/// limits keep it to about one extra copy of the data. A sweep (``sweepStep(_:level:after:_:effectsFloor:)``) removes
+/// limits keep it to about one extra copy of the data. A sweep (``sweepStep(_:level:after:effectsFloor:)``) removes
 /// all of it.
 extension MergePicker {
     /// A merge pays off if it frees at least this fraction of the bytes it processes.
@@ -56,52 +57,30 @@ extension MergePicker {
     ///
     /// - Parameters:
     ///   - after: the last key of the previous step on this level; nil for the first step.
-    ///   - effectsFloor: an operator's sweep also drops the effects up to this index. A sweep for space does not look
-    ///     for them, since it would rewrite the same table again and again while the disk is full.
+    ///   - effectsFloor: the effects up to this index are dropped too.
     /// - Returns: nil if the level is done.
     func sweepStep(
-        _ levels: [[TableMetadata]], level: Int, after: [UInt8]?, _ cause: MergeCause, effectsFloor: LogIndex
+        _ levels: [[TableMetadata]], level: Int, after: [UInt8]?, effectsFloor: LogIndex
     ) -> (plan: MergePlan, last: [UInt8])? {
         for upper in units(of: levels[level], on: level) {
             if let after, !InternalKey.stemPrecedes(after, upper[0].smallest) { continue }
             let reclaim = reclaim(of: upper, on: level, levels)
-            let mustGoDown =
-                reclaim.hasTablesBelow || upper.count > 1 || upper.contains { $0.tombstones > 0 || isTrimmed($0) }
-            guard mustGoDown || cause == .request && upper[0].mayHaveEffects(through: effectsFloor) else { continue }
+            let mustGoDown = reclaim.hasTablesBelow || upper.count > 1 || upper.contains { $0.tombstones > 0 }
+            guard mustGoDown || mayDropEffects(of: upper[0], through: effectsFloor) else { continue }
             let last = upper.map(\.largest).max(by: InternalKey.precedes)!
-            if mustGoDown || level == 0 { return (reclaimingPlan(from: level, upper, levels, reclaim, cause), last) }
+            if mustGoDown || level == 0 { return (reclaimingPlan(from: level, upper, levels, reclaim, .request), last) }
             // In place, or the sweep would meet the table again on every level.
-            return (
-                MergePlan(level: level, outputLevel: level, upper: [upper[0].number], lower: [], cause: cause), last
-            )
+            return (MergePlan(rewriting: upper, on: level, .request), last)
         }
         return nil
     }
 
-    /// Estimates how many bytes a merge will write: `least` if every upper value hides a lower one, `most` if none
-    /// does.
-    func outputBytes(of plan: MergePlan, _ levels: [[TableMetadata]]) -> (least: UInt64, most: UInt64) {
-        guard !plan.isMove else { return (0, 0) }
-        let upper = levels[plan.level].filter { plan.upper.contains($0.number) }
-        let lower = levels[plan.outputLevel].filter { plan.lower.contains($0.number) }
-        let hasTablesBelow = levels[(plan.outputLevel + 1)...]
-            .contains { !overlap(of: upper + lower, with: $0).isEmpty }
-        func kept(_ table: TableMetadata) -> Double {
-            isTrimmed(table) ? 0 : Double(table.fileBytes) - (hasTablesBelow ? 0 : Double(table.tombstoneBytes))
-        }
-        let tombstones = Double(upper.reduce(0) { $0 + $1.tombstones })
-        let hidden = upper.count > 1 ? upper.bytesHidden(by: tombstones) : 0
-        let below = max(0, lower.reduce(0) { $0 + kept($1) } - lower.bytesHidden(by: tombstones))
-        // Level 0 tables may all have the same keys; on other levels each key is in one table.
-        let least = max(below, (upper.map(kept).max() ?? 0) - hidden)
-        let most = below + max(0, upper.reduce(0) { $0 + kept($1) } - hidden)
-        return (UInt64(max(0, least)), UInt64(max(0, most)))
-    }
-
-    /// Whether a table seems to consist mostly of effects that a merge would trim.
-    private func isTrimmed(_ table: TableMetadata) -> Bool {
-        trimsEffects && table.largest[0] == KeySpace.effects.rawValue
-            && table.fileBytes >= table.entries * UInt64(TransactionEffects.largeBytes)
+    /// Whether a merge may find effects in `table` to drop or to trim. They sort last, so if the table also has other
+    /// keys, its oldest effects are unknown.
+    func mayDropEffects(of table: TableMetadata, through floor: LogIndex) -> Bool {
+        guard table.largest[0] == KeySpace.effects.rawValue, trimsEffects || floor > 0 else { return false }
+        return trimsEffects || table.smallest[0] != KeySpace.effects.rawValue
+            || table.smallest.withUnsafeBytes { InternalKey.index($0) } <= floor
     }
 
     /// The smallest sets of tables that can go down on their own: groups on level 0, single tables elsewhere.
@@ -114,7 +93,7 @@ extension MergePicker {
     ) -> MergePlan {
         guard level + 1 < levels.count else {
             // Nothing lies below the last level: its tables are rewritten in place, without their tombstones.
-            return MergePlan(level: level, outputLevel: level, upper: upper.map(\.number), lower: [], cause: cause)
+            return MergePlan(rewriting: upper, on: level, cause)
         }
         var plan = plan(from: level, upper, levels, cause)
         // If nothing lies below, moving the tables would keep their tombstones.
@@ -132,14 +111,6 @@ extension VersionMetadata {
         guard hiddenByEach > 0, bytes >= options.minReclaimedBytes else { return .max }
         let wanted = max(options.minReclaimedBytes, min(bytes / 8, UInt64(options.memtableMaxBytes)))
         return max(1, Int((Double(wanted) / hiddenByEach).rounded(.up)))
-    }
-}
-
-extension TableMetadata {
-    /// Effects sort last. If the table also has other keys, its oldest effects are unknown.
-    fileprivate func mayHaveEffects(through index: LogIndex) -> Bool {
-        guard index > 0, largest[0] == KeySpace.effects.rawValue else { return false }
-        return smallest[0] != KeySpace.effects.rawValue || smallest.withUnsafeBytes { InternalKey.index($0) } <= index
     }
 }
 

@@ -147,7 +147,7 @@ package struct MergePicker: Sendable {
 package struct MergePlan: Equatable, Sendable {
     /// The upper level.
     package var level: Int
-    /// Where the new tables go: the next level, or the same one if a table is rewritten in place.
+    /// Where the new tables go: the next level, or the same one if the tables are rewritten in place.
     package var outputLevel: Int
     /// Numbers of the tables on `level`.
     package var upper: [UInt64]
@@ -156,6 +156,9 @@ package struct MergePlan: Equatable, Sendable {
     /// The upper tables overlap nothing, so they move down without being rewritten.
     package var isMove: Bool
     package var cause: MergeCause
+
+    /// Whether the tables stay on their level: see ``MergeJob``.
+    var isRewrite: Bool { level == outputLevel }
 
     /// - Parameter outputLevel: nil for the level after `level`.
     package init(

@@ -49,6 +49,23 @@ final class TableReader: Sendable {
         return .found(value)
     }
 
+    /// The log index of this table's version of `target`'s key, which may be a tombstone; nil if it has none.
+    ///
+    /// - Throws: ``StorageError`` if the data block cannot be read or is damaged.
+    func index(of target: borrowing SearchKey, hash: UInt64) throws(StorageError) -> LogIndex? {
+        guard BloomFilter.mayContain(hash, in: filter.bytes) else { return nil }
+        var index = BlockCursor()
+        index.open(self.index)
+        index.seek(target.bytes)
+        guard index.isValid else { return nil }
+        var data = BlockCursor()
+        data.open(try dataBlock(index.value, valueBytes: 0, .waiting))
+        data.seek(target.bytes)
+        guard data.isValid, InternalKey.compareStems(InternalKey.stem(data.key), InternalKey.stem(target.bytes)) == 0
+        else { return nil }
+        return InternalKey.index(data.key)
+    }
+
     /// The data block that an index entry points to, from the cache or from the file.
     ///
     /// - Parameter encodedHandle: the value of that entry.

@@ -33,8 +33,10 @@ struct TableStorage: Sendable {
     // MARK: Tables
 
     /// Creates the file of a new table.
-    func create() throws(StorageError) -> NewTable {
-        let number = takeNumber()
+    ///
+    /// - Parameter reserved: a number from ``takeNumber()``; nil for the next one.
+    func create(number reserved: UInt64? = nil) throws(StorageError) -> NewTable {
+        let number = reserved ?? takeNumber()
         let file = try fileSystem.open(path(number), .create)
         return NewTable(number: number, writer: TableWriter(file: file, number: number, options: options))
     }
@@ -161,10 +163,18 @@ struct MultiTableWriter {
     /// Whether the current table holds transaction effects. They get tables of their own, which can be dropped as a
     /// whole.
     private var isAtEffects = false
+    /// Set if everything goes into one table, which has this number.
+    private var singleNumber: UInt64?
 
     init(_ storage: TableStorage, maxTableBytes: UInt64) {
         self.storage = storage
         self.maxTableBytes = maxTableBytes
+    }
+
+    /// Writes a single table. Level 0 is ordered by number, so the number is taken now, before that of any later flush.
+    init(forLevel0 storage: TableStorage) {
+        self.init(storage, maxTableBytes: .max)
+        (singleNumber, isAtEffects) = (storage.takeNumber(), true)
     }
 
     /// Adds an internal key, whose stem must be greater than the previous key's.
@@ -178,7 +188,7 @@ struct MultiTableWriter {
         if let current {
             table = current
         } else {
-            table = try storage.create()
+            table = try storage.create(number: singleNumber)
             current = table
         }
         try table.writer.add(key, value)

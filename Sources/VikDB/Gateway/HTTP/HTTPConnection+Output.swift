@@ -19,11 +19,23 @@ extension HTTPConnection {
     }
 
     func complete(catchingUp outcome: ReadOutcome) {
+        if isCheckingToken { return checkToken(afterCatchingUp: outcome) }
         if let slot { loop.releaseBody(slot: slot) }
         let isTooLate = request?.isForLeader == true && hasGivenUp
         advance { request throws(HTTPFailure) in
             guard !isTooLate else { throw .givenUp }
+            defer { tokenID = request.tokenID }
             return try request.step(afterCatchingUp: outcome)
+        }
+    }
+
+    /// Rejects a request whose body is still arriving, if its token does not allow it.
+    private func checkToken(afterCatchingUp outcome: ReadOutcome) {
+        isCheckingToken = false
+        advance { request throws(HTTPFailure) in
+            try request.checkRoute(afterCatchingUp: outcome)
+            tokenID = request.tokenID
+            return nil
         }
     }
 
@@ -74,6 +86,7 @@ extension HTTPConnection {
         var failure = failure
         if failure.outcome == nil, request?.endpoint.isWrite ?? isRefusedWrite { failure.outcome = .notApplied }
         if request?.hasOpenAttempt == true { failure.outcome = .unknown }
+        if isEtcd, request?.endpoint.traits.contains(.isEtcdKeepAlive) == true { failure.markAsUnavailable() }
         request?.noteEnd(with: failure)
         answer(response(to: failure), closes: failure.closes, because: failure.message)
     }
@@ -84,6 +97,7 @@ extension HTTPConnection {
         _ response: Response, withoutValues: (() -> Response)? = nil, closes: Bool = false,
         because reason: String? = nil
     ) {
+        stopCheckingToken()
         guard source == nil, case .respond(let framing) = report(.answer(closes: closes)) else { return close() }
         if let client { request?.audit(by: client, response.status, because: reason) }
         if let timer, let request { loop.note(timer, request.method, request.endpoint, response.status) }

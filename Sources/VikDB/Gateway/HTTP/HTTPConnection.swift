@@ -26,6 +26,10 @@ final class HTTPConnection: ChannelDuplexHandler {
     var exchange: HTTPExchange
     /// The request in progress. Nil until its method and target are known to be valid.
     var request: ClientRequest?
+    /// The id of its valid token, or 0. It is kept here because the loop needs it while `request` is being changed.
+    var tokenID: TokenID = 0
+    /// Whether the node is catching up to check the request's token while the body arrives.
+    var isCheckingToken = false
     /// Its body so far, counted by ``GatewayLoop/collect(_:slot:)`` once it is large.
     private var body: ByteBuffer?
     /// The number of pieces in the body, less one per read, and their total size.
@@ -206,6 +210,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         switch event {
         case ChannelEvent.inputClosed:
+            if let slot { loop.noteInputClosed(slot: slot) }
             perform(report(.inputClosed))
             resume()
         case let opened as SecureChannel.Opened where client != nil:
@@ -308,6 +313,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         isHTTP10 = head.version.minor == 0
         isEtcd = loop.options.servesEtcdRoutes && EtcdRoutes.contains(head.uri)
         pieces = (0, 0)
+        stopCheckingToken()
         var framing = ResponseFraming(omitsBody: head.method == .HEAD)
         framing.connection = head.isKeepAlive ? (isHTTP10 ? .keepAlive : .keep) : .close
         if isReserved, let slot {
@@ -343,10 +349,25 @@ final class HTTPConnection: ChannelDuplexHandler {
             )
             self.request = request
             let terms = try request.terms(fields, isReserved: isReserved, isLocal: isLocal)
+            tokenID = request.tokenID
             perform(report(.accepted(terms)))
+            // Otherwise anybody could hold memory for a body by making up a token.
+            if let slot, request.needsCatchUp, terms.keepsBody,
+                fields.contentLength ?? .max >= GatewayOptions.countedBodyBytes, fields.hasBody
+            {
+                isCheckingToken = true
+                try loop.submit(.catchUp(heldBytes: 0), slot: slot)
+            }
         } catch {
             answer(error)
         }
+    }
+
+    /// Drops the reply to a check that the body, or a response, has overtaken.
+    func stopCheckingToken() {
+        guard isCheckingToken, let slot else { return }
+        isCheckingToken = false
+        loop.voidToken(slot: slot)
     }
 
     private func keep(_ bytes: ByteBuffer) {
@@ -381,6 +402,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         do throws(HTTPFailure) {
             if request?.isForLeader == true, hasGivenUp { throw .givenUp }
             let body = takeBody()
+            stopCheckingToken()
             if let step = try request?.serve(body) { try take(step) }
         } catch {
             answer(error)

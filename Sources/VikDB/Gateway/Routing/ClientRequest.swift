@@ -96,7 +96,7 @@ struct ClientRequest {
         } else if let objection = objection(to: fields.source, for: ordinaryPurpose) {
             throw objection
         }
-        // If the node has to catch up first, it does so once the body has arrived.
+        // See `needsCatchUp` for a verdict that is still open.
         _ = try access?.check()
         if endpoint.isWrite { try context.redirectIfFollower(mayOnlyRead: endpoint.traits.contains(.mayOnlyRead)) }
         if let failure = handler.refusal(options.limits) { throw failure }
@@ -237,6 +237,24 @@ struct ClientRequest {
 
     // MARK: Tokens
 
+    /// The id of the request's valid token, or 0.
+    var tokenID: TokenID { access?.identity.token?.id ?? 0 }
+
+    /// Whether the route would be denied, unless this node is behind.
+    var needsCatchUp: Bool { access.map { (try? $0.check()) == .needsCatchUp } ?? false }
+
+    /// - Throws: the denial, or the response if the node could not catch up.
+    func checkRoute(afterCatchingUp outcome: ReadOutcome) throws(HTTPFailure) {
+        try requireCaughtUp(outcome)
+        access?.catchUps += 1
+        _ = try access?.check()
+    }
+
+    private func requireCaughtUp(_ outcome: ReadOutcome) throws(HTTPFailure) {
+        guard case .notServed(let refusal) = outcome else { return }
+        throw refusal == .noQuorum || refusal == .behind ? .tokensUnconfirmed : failure(ofRead: refusal)
+    }
+
     /// The cluster may get its first token while a request runs.
     private mutating func currentAccess() -> RequestAccess? {
         if access == nil, authenticator.isInUse { access = RequestAccess(endpoint, context, from: nil) }
@@ -252,9 +270,7 @@ struct ClientRequest {
 
     mutating func step(afterCatchingUp outcome: ReadOutcome) throws(HTTPFailure) -> RequestStep {
         guard case .catchUp(let body, let step) = pending else { throw .unexpectedResult }
-        if case .notServed(let refusal) = outcome {
-            throw refusal == .noQuorum || refusal == .behind ? .tokensUnconfirmed : failure(ofRead: refusal)
-        }
+        try requireCaughtUp(outcome)
         if let body { return try serve(body) }
         if let step { return try begin(step, isRepeat: true) }
         try confirmAccess()
@@ -274,8 +290,7 @@ struct ClientRequest {
         after outcome: WriteOutcome, retry schedule: (WriteRetries.Retry) -> Bool
     ) throws(HTTPFailure) -> RequestStep? {
         guard case .write(let then) = pending else { throw .unexpectedResult }
-        let host = context.host
-        if retries?.retry(after: outcome, isLeader: host.service.status.role == .leader, schedule) == true {
+        if retries?.retry(after: outcome, schedule) == true {
             return nil
         }
         switch outcome {

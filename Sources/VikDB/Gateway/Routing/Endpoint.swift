@@ -47,6 +47,8 @@ final class Endpoint: Sendable {
         static let ignoresContentType = Traits(rawValue: 1 << 7)
         /// The request's token is looked up in every mode.
         static let concernsTokens = Traits(rawValue: 1 << 8)
+        /// etcd's clients retry a renewal only if the node is unavailable, so it never gets "resource exhausted".
+        static let isEtcdKeepAlive = Traits(rawValue: 1 << 9)
     }
 
     /// How `If-Match` and `If-None-Match` are handled.

@@ -1,8 +1,7 @@
 import NIOCore
 import VikWire
 
-/// Decides when the gateway itself sends a write again: after the leader has changed, or when there was no room to
-/// forward it.
+/// Decides when the gateway itself sends a write again, after the leader has changed.
 struct WriteRetries {
     /// One more attempt.
     struct Retry {
@@ -32,14 +31,10 @@ struct WriteRetries {
     ///
     /// - Parameter schedule: returns false if there is no time or room for the retry.
     /// - Returns: whether a retry is scheduled.
-    mutating func retry(after outcome: WriteOutcome, isLeader: @autoclosure () -> Bool, _ schedule: (Retry) -> Bool)
-        -> Bool
-    {
+    mutating func retry(after outcome: WriteOutcome, _ schedule: (Retry) -> Bool) -> Bool {
         let isWorthwhile =
             switch outcome {
             case .notApplied(.notLeader): proposal.mayBeForwarded
-            case .notApplied(.overloaded):
-                proposal.mayBeForwarded && proposal.bytes >= GatewayOptions.countedBodyBytes && !isLeader()
             // Only renewals and writes with an idempotency key.
             case .unknown(.leadershipLost), .unknown(.connectionLost): proposal.mayBeResent
             case .notApplied, .unknown, .written: false

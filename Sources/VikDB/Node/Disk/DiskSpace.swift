@@ -1,3 +1,4 @@
+import NIOCore
 import VikWire
 
 /// Free space on the disks of the log and the tables.
@@ -16,7 +17,7 @@ struct DiskSpace {
     /// the node would attract leadership and immediately fill up again.
     private(set) var isReportedFull = false
 
-    private let minFreeBytes: UInt64
+    let budget: SpaceBudget
     private let minFreeFiles: UInt64
     /// Minimum ticks between two requests for space, and between two leadership transfers.
     private let pause: UInt64
@@ -24,31 +25,40 @@ struct DiskSpace {
     private var transferAt: UInt64 = 0
     /// The tick since which this node has led with a full disk.
     private var leaderSince: UInt64?
+    /// The cost of clients' writes: in all, before the last sweep that was requested, and before the last one that has
+    /// finished. All three are equal while the disk is not full.
+    private var written: (total: UInt64, requested: UInt64, swept: UInt64) = (0, 0, 0)
+    /// The bytes written to the log when the last flush was requested for space.
+    private var logBytesAtFlush: UInt64 = 0
 
     init(_ options: NodeOptions) {
-        minFreeBytes = options.minFreeBytes
+        budget = SpaceBudget(reserve: options.minFreeBytes)
         minFreeFiles = options.minFreeFiles
         pause = options.spaceTicks
     }
 
-    var isFull: Bool { freeBytes < minFreeBytes || freeFiles < minFreeFiles || refusedFile != nil }
+    var isFull: Bool { freeBytes < budget.reserve || freeFiles < minFreeFiles || refusedFile != nil }
 
     /// A file that the disk refused, if any.
     var refusedFile: String? { refusedSegment ?? refusedTable }
 
-    /// Deletes eventually free space, so part of the minimum is reserved for them.
-    func hasRoomForDeletes(isEngineStalled: Bool) -> Bool {
-        refusedSegment == nil && freeBytes >= minFreeBytes / NodeOptions.reservePart
-            && !(refusedTable != nil && isEngineStalled)
+    /// Whether a full disk accepts a write. It accepts reserved ones, without which leases would expire and tokens
+    /// could not be revoked, and deletes, which eventually free space.
+    func accepts(_ proposal: Proposal, isReserved: Bool, isEngineStalled: Bool) -> Bool {
+        guard refusedSegment == nil, refusedTable == nil || !isEngineStalled else { return false }
+        return isReserved || freeBytes >= budget.deleteFloor && proposal.isSingleDelete
     }
+
+    /// The size of new log segments; nil unless the disk is full.
+    var segmentLimit: Int? { isFull ? Int(budget.segmentBytes) : nil }
 
     /// Whether `bytes` fit without touching the minimum that writes need.
     func hasRoom(for bytes: UInt64) -> Bool {
-        freeBytes >= minFreeBytes + min(bytes, .max - minFreeBytes)
+        freeBytes >= budget.reserve + min(bytes, .max - budget.reserve)
     }
 
     /// Whether the free space is at least `times` the minimum that writes need.
-    func hasPlenty(times: UInt64) -> Bool { freeBytes / times >= minFreeBytes }
+    func hasPlenty(times: UInt64) -> Bool { freeBytes / times >= budget.reserve }
 
     mutating func measured(bytes: UInt64, files: UInt64) {
         freeBytes = bytes
@@ -71,17 +81,40 @@ struct DiskSpace {
     private mutating func report() {
         if isFull {
             isReportedFull = true
-        } else if hasRoom(for: minFreeBytes / 4) {
+        } else if hasRoom(for: budget.reserve / 4) {
             isReportedFull = false
         }
     }
 
-    /// Whether to ask the engine to reclaim space now.
+    /// Follows the writes to a full disk, which take space until a sweep has covered them.
+    ///
+    /// - Returns: how much more may be written before one must have finished; nil unless the disk is full.
+    mutating func follow(cost: UInt64, _ isSweeping: Bool) -> Headroom? {
+        written.total = cost
+        if !isFull { written.requested = cost }
+        if !isFull || !isSweeping { written.swept = written.requested }
+        guard isFull else { return nil }
+        let capacity = budget.unsweptBytes(free: freeBytes)
+        return Headroom(
+            bytes: Int(capacity - min(capacity, unswept)), capacity: Int(capacity), generation: written.swept)
+    }
+
+    private var unswept: UInt64 { written.total - min(written.total, written.swept) }
+
+    /// Whether to ask the engine to reclaim space now: periodically, and sooner if clients have written much.
     mutating func takeRequestForSpace(at now: UInt64) -> Bool {
-        guard isFull, now >= askForSpaceAt else { return false }
+        guard now >= askForSpaceAt || unswept > budget.unsweptBytes(free: freeBytes) / 4 else { return false }
         askForSpaceAt = now + pause
         return true
     }
+
+    /// Whether the log has grown so much that only a flush, which lets it shrink, keeps it from filling the disk.
+    func needsFlush(logBytes: UInt64) -> Bool { logBytes - logBytesAtFlush > budget.segmentBytes }
+
+    mutating func noteFlush(logBytes: UInt64) { logBytesAtFlush = logBytes }
+
+    /// A sweep was requested that covers everything written so far.
+    mutating func noteSweep() { written.requested = written.total }
 
     /// Whether this leader should transfer leadership to a member with more space: once its disk has been full for
     /// `patience` ticks.
@@ -97,5 +130,23 @@ struct DiskSpace {
 
     mutating func transferred(at now: UInt64) {
         transferAt = now + pause
+    }
+}
+
+extension Proposal {
+    /// Whether this deletes one key or one range, and does nothing else.
+    fileprivate var isSingleDelete: Bool {
+        if kind == .command {
+            return payload.getInteger(at: payload.readerIndex, as: UInt32.self) == 1
+                && payload.getInteger(at: payload.readerIndex + Command.headerBytes, as: UInt8.self)
+                    == Command.deleteKind
+        }
+        guard kind == .transaction, let transaction = try? Transaction(from: payload), transaction.otherwise.isEmpty,
+            transaction.then.count == 1
+        else { return false }
+        switch transaction.then[0] {
+        case .delete, .deleteRange: return true
+        case .put, .increment, .touch: return false
+        }
     }
 }

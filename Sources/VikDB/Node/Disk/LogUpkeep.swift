@@ -5,9 +5,8 @@ struct LogUpkeep {
     private(set) var savedCommit: LogIndex
     /// The last entry that the log has been allowed to discard.
     private var discardable: LogIndex = 0
-    /// The tick at which the running job was submitted. Only one runs at a time, because jobs would pile up behind a
-    /// disk that hangs.
-    private(set) var outSince: UInt64?
+    /// Only one job runs at a time, because they would pile up behind a disk that hangs.
+    private var isRunning = false
     /// Samples of the last log index, covering the period within which watchers may resume.
     private var history: [(tick: UInt64, last: LogIndex)] = []
     private let fileSystem: any FileSystem
@@ -41,12 +40,16 @@ struct LogUpkeep {
     }
 
     /// Saves the commit index, if it has grown, and measures the space.
-    mutating func run(saving state: HardState, on lanes: NodeLanes, now: UInt64) {
-        guard outSince == nil else { return }
-        outSince = now
+    ///
+    /// - Parameter segmentLimit: nil unless the disk is full; see ``LogStore/limitSegments(to:)``.
+    mutating func run(saving state: HardState, segmentLimit: Int?, on lanes: NodeLanes) {
+        guard !isRunning else { return }
+        isRunning = true
         let needsSave = state.commit > savedCommit
         savedCommit = state.commit
         lanes.run(.log) { [log = lanes.log, fileSystem, directories] () throws(StorageError) in
+            log.limitSegments(to: segmentLimit)
+            if segmentLimit != nil { try log.discardEarly() }
             if needsSave { try log.saveIfThereIsRoom(state) }
             var (bytes, files) = (UInt64.max, UInt64.max)
             for directory in directories {
@@ -58,7 +61,7 @@ struct LogUpkeep {
     }
 
     mutating func ended() {
-        outSince = nil
+        isRunning = false
     }
 
     /// A snapshot has replaced the log, which now begins after `index`.

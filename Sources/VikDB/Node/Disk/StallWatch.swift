@@ -24,6 +24,8 @@ struct StallWatch {
     }
 
     var isStalled: Bool { ticksOut >= limit }
+    /// Whether it is stalled, or was within the last `calm` ticks.
+    var isInEpisode: Bool { lastStalledAt != nil }
 
     /// - Parameter ticksOut: how long the current operation has been pending; 0 if there is none.
     mutating func observe(_ ticksOut: UInt64, at now: UInt64) -> Turn? {
@@ -39,22 +41,6 @@ struct StallWatch {
             longest = 0
         }
         return .ended(longest: longest)
-    }
-}
-
-/// Measures how long committed entries have waited for the engine. It follows one commit index until that is applied,
-/// so the result is a lower bound. Counts in ticks.
-struct ApplyLag {
-    private var committed: LogIndex = 0
-    private var since: UInt64 = 0
-
-    /// - Returns: in ticks.
-    mutating func observe(committed newest: LogIndex, applied: LogIndex, at now: UInt64) -> UInt64 {
-        if applied >= committed {
-            committed = newest
-            since = now
-        }
-        return applied >= committed ? 0 : now - since
     }
 }
 
@@ -88,28 +74,5 @@ struct Reminder {
         }
         next = now + interval
         return true
-    }
-}
-
-/// Detects writes to the log that hang, and an engine that falls behind the commit index.
-struct StallMonitor {
-    private(set) var log: StallWatch
-    private(set) var apply: StallWatch
-    private var applyLag = ApplyLag()
-
-    init(_ options: NodeOptions) {
-        log = StallWatch(limit: options.writeStallTicks, calm: options.stallCalmTicks)
-        apply = StallWatch(
-            limit: max(UInt64(options.requestWaitTicks), options.writeStallTicks), calm: options.stallCalmTicks)
-    }
-
-    /// Call once per tick.
-    ///
-    /// - Parameter logTicksOut: how many ticks the current job has been waiting for the log's disk.
-    mutating func observe(
-        logTicksOut: UInt64, committed: LogIndex, applied: LogIndex, now: UInt64
-    ) -> (log: StallWatch.Turn?, apply: StallWatch.Turn?) {
-        let lag = applyLag.observe(committed: committed, applied: applied, at: now)
-        return (log.observe(logTicksOut, at: now), apply.observe(lag, at: now))
     }
 }

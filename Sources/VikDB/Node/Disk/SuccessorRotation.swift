@@ -1,7 +1,8 @@
 import VikWire
 
-/// Decides whom a leader with a full disk or a stalled engine asks to take over. A member declines without saying so,
-/// if its own engine lags. So the candidates take turns, or one such member could block every attempt.
+/// Decides whom a leader that is stalled or has a full disk asks to take over. A member on an older build reports
+/// nothing about its health, and declines without saying so if its own engine lags. So the candidates take turns, or
+/// one such member could block every attempt.
 struct SuccessorRotation {
     private var term: Term = 0
     /// The members that have had their turn, the earliest first.

@@ -103,6 +103,9 @@ package struct Timekeeper {
         return .scan(from: start)
     }
 
+    /// Whether the last scan found deadlines that have yet to be proposed.
+    var hasDueDeadlines: Bool { scan?.due.isEmpty == false }
+
     /// Called when a renewal is rejected: the time since the last turn does not count.
     mutating func interrupt() { isServing = false }
 

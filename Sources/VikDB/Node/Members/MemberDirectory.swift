@@ -63,10 +63,9 @@ final class MemberDirectory {
 
     /// `message` without the fields that are newer than `member`'s build.
     func understood(_ message: Message, by member: MemberID) -> Message {
-        guard case .heartbeatReply(var reply) = message, reply.isDiskFull, !understands(.diskReports, member) else {
-            return message
-        }
-        reply.isDiskFull = false
+        guard case .heartbeatReply(var reply) = message else { return message }
+        if reply.isDiskFull, !understands(.diskReports, member) { reply.isDiskFull = false }
+        if reply.health != HealthReport(), !understands(.healthReports, member) { reply.health = HealthReport() }
         return .heartbeatReply(reply)
     }
 }

@@ -14,11 +14,21 @@ struct PendingReads {
         let request: Request
         /// The lowest applied index that the client accepts.
         var minIndex: LogIndex = 0
+        var token: TokenID = 0
         /// The arrival time, on ``MonotonicClock``. Used only for metrics.
         let since: UInt64
         let deadline: UInt64
 
         var isForChanges: Bool { if case .query(.changes, _) = request { true } else { false } }
+
+        /// Rejects a read that has waited for a lane until it timed out or its client left.
+        ///
+        /// - Returns: whether it did.
+        func rejectIfUnwanted(at now: UInt64, _ replies: inout ReplyBatch) -> Bool {
+            guard case .query(_, let caller) = request, now > deadline || caller.hasLeft else { return false }
+            reject(.notReady("its disk or its readers are too slow to serve this read in time"), &replies)
+            return true
+        }
 
         func reject(_ refusal: Refusal, _ replies: inout ReplyBatch) {
             switch request {

@@ -7,6 +7,7 @@ import VikWire
 final class PinnedViews: Sendable {
     private struct Pinned {
         let view: EngineView
+        let token: TokenID
         /// The tick of the last page.
         var usedAt: UInt64
         /// Whether the last page was read. The view is kept in case the client retries, until its slot is needed.
@@ -21,6 +22,15 @@ final class PinnedViews: Sendable {
         var isFitting = false
         /// For ids, so that a later process of this node does not mistake one for its own.
         var random: SplitMix64
+
+        /// The least recently used view that is finished or idle, or else belongs to a token that would still have as
+        /// many as `token`.
+        func victim(for token: TokenID, now: UInt64) -> UInt64? {
+            func count(of token: TokenID) -> Int { pinned.values.count { $0.token == token } }
+            var candidates = pinned.filter { $0.value.isOver || $0.value.usedAt + PinnedViews.idleTicks <= now }
+            if candidates.isEmpty { candidates = pinned.filter { count(of: $0.value.token) > count(of: token) + 1 } }
+            return candidates.min { ($0.value.usedAt, $0.key) < ($1.value.usedAt, $1.key) }?.key
+        }
     }
 
     /// The maximum number of pinned views.
@@ -39,9 +49,9 @@ final class PinnedViews: Sendable {
     /// - Parameter current: the engine's current state. It also says whether to wait for the disk.
     /// - Throws: ``StorageError`` if a table cannot be read or is damaged.
     func answer(
-        _ pin: Pin, _ range: RangeQuery, current: EngineView, now: UInt64
+        _ pin: Pin, _ range: RangeQuery, for token: TokenID, current: EngineView, now: UInt64
     ) throws(StorageError) -> ReadOutcome {
-        guard case .kept(let id) = pin else { return try answerFirst(range, current, now: now) }
+        guard case .kept(let id) = pin else { return try answerFirst(range, for: token, current, now: now) }
         guard let view = state.withLock({ $0.pinned[id]?.view }) else { return .notServed(.gone) }
         var page = try view.with(current.state.access).page(range)
         let isKept = state.withLock { state in
@@ -56,27 +66,30 @@ final class PinnedViews: Sendable {
     }
 
     /// The view is pinned only if there are more pages.
-    private func answerFirst(_ range: RangeQuery, _ view: EngineView, now: UInt64) throws(StorageError) -> ReadOutcome {
+    private func answerFirst(
+        _ range: RangeQuery, for token: TokenID, _ view: EngineView, now: UInt64
+    ) throws(StorageError) -> ReadOutcome {
         var page = try view.page(range)
         if page.next != nil {
             let id = state.withLock { UInt64.random(in: 1 ... .max, using: &$0.random) }
-            guard keep(view, as: id, now: now) else { return .notServed(.tooManyPins) }
+            guard keep(Pinned(view: view, token: token, usedAt: now), as: id, now: now) else {
+                return .notServed(.tooManyPins)
+            }
             page.pin = id
         }
         return .served(.page(page), index: view.index)
     }
 
     /// - Returns: whether a slot was available.
-    private func keep(_ view: EngineView, as id: UInt64, now: UInt64) -> Bool {
+    private func keep(_ view: Pinned, as id: UInt64, now: UInt64) -> Bool {
         let (isKept, displaced) = state.withLock { state -> (Bool, Pinned?) in
             if state.takesNone { return (false, nil) }
             var displaced: Pinned?
             if state.pinned.count >= Self.limit {
-                let unused = state.pinned.filter { $0.value.isOver || $0.value.usedAt + Self.idleTicks <= now }
-                guard let over = unused.min(by: { $0.value.usedAt < $1.value.usedAt }) else { return (false, nil) }
-                displaced = state.pinned.removeValue(forKey: over.key)
+                guard let victim = state.victim(for: view.token, now: now) else { return (false, nil) }
+                displaced = state.pinned.removeValue(forKey: victim)
             }
-            state.pinned[id] = Pinned(view: view, usedAt: now)
+            state.pinned[id] = view
             return (true, displaced)
         }
         // Release it outside the lock, because freeing memory takes a while.

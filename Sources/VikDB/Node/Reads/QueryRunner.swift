@@ -3,52 +3,84 @@ import VikWire
 
 /// Runs queries whose state is fresh enough, and replies to them. Thread-safe.
 ///
-/// Each query is first tried on the read lane, without waiting for the disk. One that needs the disk starts again as a
-/// job of its own on the disk lane, so it delays neither its batch nor any other read from memory.
+/// Each query is first tried on the read lane, without waiting for the disk. One that needs the disk starts again by
+/// way of the ``DiskReadQueue``, so it delays neither its batch nor any other read from memory.
 final class QueryRunner: Sendable {
     let pins: PinnedViews
     let listings = ListingViews()
     private let lanes: NodeLanes
     private let board: StatusBoard
-    private let maxDiskReads: Int
-    /// Queries on the disk lane, running or queued.
-    private let diskReads = Atomic<Int>(0)
+    private let diskReads: Mutex<DiskReadQueue>
+    /// The node's tick.
+    private let clock = Atomic<UInt64>(0)
 
     init(options: NodeOptions, lanes: NodeLanes, board: StatusBoard, seed: UInt64) {
         self.lanes = lanes
         self.board = board
-        maxDiskReads = options.maxDiskReads
+        diskReads = Mutex(DiskReadQueue(options))
         pins = PinnedViews(seed: seed)
     }
 
     func run(_ batch: [PendingReads.Pending], now: UInt64) {
         // Changes come from the log, whose reads always wait. Each HTTP loop has at most two readers of them.
         if batch.first?.isForChanges == true {
-            return lanes.run(.fetch) { [self] in
+            return lanes.run(.watch) { [self] in
                 answer(batch, from: lanes.engine.view(), now: now)
                 return nil
             }
         }
         lanes.run(.read) { [self] in
-            answer(batch, from: lanes.engine.view().withoutWaiting, now: now)
+            answer(stillWanted(batch, submittedAt: now), from: lanes.engine.view().withoutWaiting, now: now)
             return nil
         }
     }
 
-    private func runOnDiskLane(_ read: PendingReads.Pending, now: UInt64) {
-        guard diskReads.add(1, ordering: .relaxed).oldValue < maxDiskReads else {
-            diskReads.subtract(1, ordering: .relaxed)
-            var replies = ReplyBatch()
-            read.reject(.overloaded, &replies)
-            return replies.deliver()
+    /// Rejects the other reads. Only a batch that has waited for more than a tick is worth checking.
+    private func stillWanted(_ batch: [PendingReads.Pending], submittedAt: UInt64) -> [PendingReads.Pending] {
+        let now = clock.load(ordering: .relaxed)
+        guard now > submittedAt + 1 else { return batch }
+        var replies = ReplyBatch()
+        defer { replies.deliver() }
+        return batch.filter { !$0.rejectIfUnwanted(at: now, &replies) }
+    }
+
+    // MARK: Reads that need the disk
+
+    func tick(at now: UInt64, _ replies: inout ReplyBatch) {
+        clock.store(now, ordering: .relaxed)
+        diskReads.withLock { $0.tick(at: now, &replies) }
+    }
+
+    func rejectWaiting(_ refusal: Refusal, _ replies: inout ReplyBatch) {
+        diskReads.withLock { $0.rejectAll(refusal, &replies) }
+    }
+
+    /// Changes the queue, and then submits the jobs that it asks for.
+    private func updateDiskReads(_ change: (inout DiskReadQueue) -> Void) {
+        let jobs = diskReads.withLock { queue in
+            change(&queue)
+            return queue.takeJobs()
         }
-        lanes.run(.disk) { [self] in
-            // A later view is just as fresh, and a queued read retains no memtable.
-            answer([read], from: lanes.engine.view(), now: now)
-            diskReads.subtract(1, ordering: .relaxed)
-            return nil
+        for _ in 0..<jobs {
+            lanes.run(.disk) { [self] in
+                readFromDisk()
+                return nil
+            }
         }
     }
+
+    private func readFromDisk() {
+        let now = clock.load(ordering: .relaxed)
+        var replies = ReplyBatch()
+        let read = diskReads.withLock { $0.begin(at: now, &replies) }
+        replies.deliver()
+        guard let read else { return }
+        // A later view is just as fresh, and a queued read retains no memtable.
+        answer([read], from: lanes.engine.view(), now: now)
+        updateDiskReads { $0.end() }
+    }
+
+    // MARK: Queries
 
     private func answer(_ batch: [PendingReads.Pending], from view: EngineView, now: UInt64) {
         var replies = ReplyBatch()
@@ -57,9 +89,9 @@ final class QueryRunner: Sendable {
         for read in batch {
             guard case .query(let query, let caller) = read.request else { continue }
             do throws(StorageError) {
-                replies.append(try outcome(of: query, view, now: now), to: caller)
+                replies.append(try outcome(of: query, for: read.token, view, now: now), to: caller)
             } catch .wouldWait where view.state.access == .withoutWaiting {
-                runOnDiskLane(read, now: now)
+                updateDiskReads { $0.append(read, &replies) }
                 continue
             } catch {
                 replies.append(.notServed(.failed("\(error)")), to: caller)
@@ -73,9 +105,11 @@ final class QueryRunner: Sendable {
     }
 
     /// Has no effect if it throws, so it can be repeated.
-    private func outcome(of query: Query, _ view: EngineView, now: UInt64) throws(StorageError) -> ReadOutcome {
+    private func outcome(
+        of query: Query, for token: TokenID, _ view: EngineView, now: UInt64
+    ) throws(StorageError) -> ReadOutcome {
         switch query {
-        case .pinned(let pin, let range): try pins.answer(pin, range, current: view, now: now)
+        case .pinned(let pin, let range): try pins.answer(pin, range, for: token, current: view, now: now)
         case .listing(let query): try listings.page(query, current: view, now: now)
         case .changes(nil, _): .served(.changes(ChangeBatch(through: view.index)), index: view.index)
         case .changes(let index?, let maxBytes):

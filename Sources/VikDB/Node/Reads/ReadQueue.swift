@@ -118,6 +118,12 @@ struct ReadQueue {
         }
     }
 
+    /// A stop does not wait for the next change.
+    mutating func refuseWatchers(_ replies: inout ReplyBatch) {
+        for read in early where read.isForChanges { read.reject(.stopping, &replies) }
+        early.removeAll(where: \.isForChanges)
+    }
+
     mutating func refuseAll(_ refusal: Refusal, _ replies: inout ReplyBatch) {
         for read in reads.takeAll() + early { read.reject(refusal, &replies) }
         early = []

@@ -31,7 +31,7 @@ struct ReadService {
         now: UInt64, _ replies: inout ReplyBatch
     ) {
         let read = PendingReads.Pending(
-            request: request, minIndex: freshness.minIndex, since: MonotonicClock.nanoseconds,
+            request: request, minIndex: freshness.minIndex, token: freshness.token, since: MonotonicClock.nanoseconds,
             deadline: now + UInt64(options.requestWaitTicks))
         if let refusal = obstacle ?? (queue.count >= options.maxWaitingReads ? .overloaded : nil) {
             return read.reject(refusal, &replies)
@@ -50,6 +50,12 @@ struct ReadService {
         }
     }
 
+    /// Rejects the reads that have timed out. Called once per tick.
+    mutating func expire(at now: UInt64, _ replies: inout ReplyBatch) {
+        queue.expire(at: now, &replies)
+        runner.tick(at: now, &replies)
+    }
+
     mutating func takeDueBackup() -> (isStale: Bool, caller: Caller<BackupOutcome>)? {
         dueBackups.isEmpty ? nil : dueBackups.removeFirst()
     }
@@ -57,6 +63,7 @@ struct ReadService {
     /// Replies to all reads that no lane has yet, because the node is stopping or has failed.
     mutating func abandonAll(_ refusal: Refusal, _ replies: inout ReplyBatch) {
         queue.refuseAll(refusal, &replies)
+        runner.rejectWaiting(refusal, &replies)
         while let backup = takeDueBackup() { replies.append(.notServed(refusal), to: backup.caller) }
     }
 
@@ -95,7 +102,7 @@ struct ReadService {
         _ hasher: StateHasher, _ hash: UInt64?, _ caller: Caller<ReadOutcome>, isRunning: Bool,
         _ replies: inout ReplyBatch
     ) {
-        if hash == nil, isRunning { return hashPiece(hasher, caller) }
+        if hash == nil, isRunning, !caller.hasLeft { return hashPiece(hasher, caller) }
         isHashing = false
         replies.append(hash.map { .served(.stateHash($0), index: hasher.index) } ?? .notServed(.stopping), to: caller)
     }
@@ -107,13 +114,13 @@ struct ReadService {
         let oldest = now - min(now, UInt64(options.pinTicks))
         let isShort = isDiskFull || lanes.engine.pressure == .stall || !isRunning
         if isShort || pins.needUpkeep {
-            lanes.run(.read) { [pins] in
+            lanes.run(.fetch) { [pins] in
                 pins.drop(unusedSince: oldest, isShort: isShort)
                 return nil
             }
         }
         guard listings.needUpkeep else { return }
-        lanes.run(.read) { [listings, engine = lanes.engine] in
+        lanes.run(.fetch) { [listings, engine = lanes.engine] in
             listings.drop(unusedSince: isRunning ? oldest : .max, isDiskFull: isDiskFull, engine, now: now)
             return nil
         }
@@ -122,7 +129,7 @@ struct ReadService {
     /// Called once per tick, because a memtable can fill up within a second.
     func boundViews() {
         guard pins.beginFitting() else { return }
-        lanes.run(.read) { [pins, engine = lanes.engine] in
+        lanes.run(.fetch) { [pins, engine = lanes.engine] in
             pins.fit(into: engine)
             return nil
         }

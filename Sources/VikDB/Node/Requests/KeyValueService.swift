@@ -53,11 +53,13 @@ extension KeyValueService {
     }
 }
 
-/// How fresh the state must be to serve a read.
+/// How fresh the state must be to serve a read, and who reads.
 package struct ReadOptions: Equatable, Sendable {
     package var consistency: ReadConsistency
     /// The node waits until it has applied this index.
     package var minIndex: LogIndex
+    /// Whose share of the disk and of the pinned views the read uses; 0 without a valid token.
+    package var token: TokenID = 0
 
     package init(_ consistency: ReadConsistency, minIndex: LogIndex = 0) {
         self.consistency = consistency

@@ -80,6 +80,7 @@ package enum Refusal: Equatable, Sendable {
 
     package static let stoppingReason = "the node is stopping"
     package static let stopping = Refusal.notReady(stoppingReason)
+    static let removed = Refusal.notReady("this node was removed from the cluster")
 }
 
 package enum UnknownReason: Equatable, Sendable {

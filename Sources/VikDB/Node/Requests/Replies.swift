@@ -1,3 +1,5 @@
+import Synchronization
+
 /// The outcome of one request. Each kind of request has its own type of outcome, so it cannot get another's.
 package struct Reply<Outcome: Sendable>: Sendable {
     package var token: UInt64
@@ -15,10 +17,27 @@ package struct Reply<Outcome: Sendable>: Sendable {
 /// Receives replies in batches, on the node's threads. A sink must return quickly, so it hands them to its own loop.
 package final class ReplySink<Outcome: Sendable>: Sendable {
     package let deliver: @Sendable ([Reply<Outcome>]) -> Void
+    fileprivate let abandoned: AbandonedRequests?
 
-    package init(_ deliver: @escaping @Sendable ([Reply<Outcome>]) -> Void) {
+    package init(abandoned: AbandonedRequests? = nil, _ deliver: @escaping @Sendable ([Reply<Outcome>]) -> Void) {
+        self.abandoned = abandoned
         self.deliver = deliver
     }
+}
+
+/// The tokens of requests that have no reply yet, and whose clients no longer wait for one. Queues reject those instead
+/// of serving them. Thread-safe.
+package final class AbandonedRequests: Sendable {
+    fileprivate let tokens = Mutex<Set<UInt64>>([])
+
+    package init() {}
+
+    package var count: Int { tokens.withLock(\.count) }
+
+    package func insert(_ token: UInt64) { tokens.withLock { _ = $0.insert(token) } }
+
+    /// Call this when the reply arrives.
+    package func remove(_ token: UInt64) { tokens.withLock { _ = $0.remove(token) } }
 }
 
 /// The recipient of a reply: a sink, and the token that identifies the request to that sink.
@@ -30,6 +49,9 @@ package struct Caller<Outcome: Sendable>: Sendable {
         self.token = token
         self.sink = sink
     }
+
+    /// Whether the client no longer waits for the reply.
+    var hasLeft: Bool { sink.abandoned?.tokens.withLock { $0.contains(token) } ?? false }
 
     /// Replies at once, not in a ``ReplyBatch``.
     package func deliver(_ outcome: Outcome) {

@@ -58,6 +58,8 @@ struct SnapshotInstallation {
 
     mutating func offered(_ offer: SnapshotOffer, core: inout RaftCore, disk: DiskSpace, now: UInt64) {
         if let receiver, receiver.offer.transfer == offer.transfer {
+            // Chunks that are still being written are acknowledged afterwards. A reply now would ask for them again.
+            guard receiver.takenIn + 1 == receiver.nextSequence else { return }
             // This also tells the sender that the receiver is alive while a complete snapshot waits to be installed.
             return core.replyToSnapshot(offer.transfer, .wants(sequence: receiver.takenIn + 1))
         }

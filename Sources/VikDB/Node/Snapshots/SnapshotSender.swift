@@ -37,7 +37,11 @@ final class SnapshotSender {
     /// Bytes that may be produced now.
     private var credit = 0
     private var movedAt: UInt64
+    /// The tick of the last offer on this connection; 0 if one is due.
     private var offeredAt: UInt64 = 0
+    /// Whether the offer was repeated because nothing has been acknowledged for a while. The link may only be slow, so
+    /// the window is not sent again unless a reply shows that the receiver lacks it.
+    private var isProbing = false
 
     /// Bytes acknowledged so far, for status and metrics.
     private(set) var rawBytes: UInt64 = 0
@@ -83,7 +87,7 @@ final class SnapshotSender {
             credit = min(credit + bytesPerTick, max(10 * bytesPerTick, WireLimits.targetSnapshotChunkBytes))
         }
         if isConnected, offeredAt != 0, now - max(offeredAt, movedAt) >= options.snapshotOfferTicks {
-            sentThrough = nil
+            isProbing = true
             offeredAt = 0
         }
         return now - movedAt < options.snapshotPatienceTicks
@@ -138,8 +142,10 @@ final class SnapshotSender {
             guard sequence >= firstKept else {
                 // This chunk has left the window. If the receiver asks for it in answer to the offer, it has lost data;
                 // otherwise this is a late reply.
-                return sentThrough == nil ? .over : .goesOn
+                return sentThrough == nil || isProbing ? .over : .goesOn
             }
+            if isProbing, sequence == firstKept { sentThrough = nil }
+            isProbing = false
             while let first = window.first, first.sequence < sequence {
                 rawBytes += UInt64(first.rawBytes)
                 wireBytes += UInt64(first.bytes.readableBytes)
@@ -157,11 +163,11 @@ final class SnapshotSender {
     /// Returns the messages to send now.
     func takeMessages(_ now: UInt64) -> [Message] {
         guard isConnected else { return [] }
-        guard let sent = sentThrough else {
-            guard offeredAt == 0 else { return [] }
+        if offeredAt == 0 {
             offeredAt = max(1, now)
             return [.snapshotOffer(offer)]
         }
+        guard let sent = sentThrough, !isProbing else { return [] }
         var messages: [Message] = window.drop { $0.sequence <= sent }.map { .snapshotChunk($0) }
         sentThrough = nextSequence - 1
         if let end, compressing == 0, !isEndSent {

@@ -267,6 +267,18 @@ final class NodeEvents {
         }
     }
 
+    func laneStall(_ turn: StallWatch.Turn?, _ lane: Lane, ticksOut: UInt64) {
+        switch turn {
+        case .began:
+            logger.warning(
+                "a job makes no progress: its disk is probably hung",
+                metadata: ["lane": "\(lane)", "idle_ms": "\(milliseconds(ticksOut))"])
+        case .ended(let longest):
+            logger.warning("all jobs make progress again", metadata: ["longest_ms": "\(milliseconds(longest))"])
+        case nil: break
+        }
+    }
+
     func applyStall(_ turn: StallWatch.Turn?, ticksOut: UInt64, applied: LogIndex, committed: LogIndex) {
         switch turn {
         case .began:

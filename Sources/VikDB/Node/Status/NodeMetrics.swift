@@ -50,6 +50,8 @@ package struct NodeMetrics: Sendable, Equatable {
     /// engine; 0 if there are none.
     package var logWriteOutMilliseconds: UInt64 = 0
     package var applyBehindMilliseconds: UInt64 = 0
+    /// How long the oldest job of each lane has made no progress, indexed by the raw value of the lane.
+    package var laneIdleMilliseconds: [UInt64] = []
     /// The outcomes of this node's client transactions, and the number of writes forwarded to the leader.
     package var transactions: [Decision.Outcome: UInt64] = [:]
     package var repeatedTransactions: UInt64 = 0
@@ -78,6 +80,8 @@ package struct NodeMetrics: Sendable, Equatable {
     /// Waiting requests.
     package var waitingWrites = 0
     package var waitingReads = 0
+    /// The part of `waitingWrites` that waits for admission.
+    package var queuedWrites = 0
     package var unappliedEntries: UInt64 = 0
     package var pressure = PressureRecord()
     /// Table statistics, by level.

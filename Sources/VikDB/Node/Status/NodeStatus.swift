@@ -126,7 +126,7 @@ package struct NodeStatus: Sendable, Equatable {
     package var incomingSnapshotPercent: Int?
     /// Writes are refused because the disk is full.
     package var isDiskFull = false
-    /// Why the node is not ready: a write to the log hangs, or committed entries are not applied in time.
+    /// Why the node is not ready: a job hangs, or committed entries are not applied in time.
     package var diskStall: String?
     package var applyStall: String?
     /// Whether the node may still have to apply entries that were committed before it began following its leader.

@@ -14,28 +14,30 @@ struct Applier {
     init(options: NodeOptions, lanes: NodeLanes) {
         self.options = options
         self.lanes = lanes
-        stage = ApplyStage(applied: lanes.engine.appliedIndex, options)
+        stage = ApplyStage(applied: lanes.engine.appliedIndex)
     }
 
     /// Begins to apply the next run of entries, if there is one and the engine can take it.
     ///
     /// - Returns: the run if it was applied at once. Otherwise it arrives as an input.
     mutating func begin(_ core: inout RaftCore, _ writes: inout WriteQueue) throws(StorageError) -> AppliedRun? {
-        let pressure = lanes.engine.pressure
-        guard let run = stage.begin(applicable: core.applicable, under: pressure, options) else { return nil }
+        guard stage.applied < core.applicable, !lanes.engine.isStalled,
+            let run = stage.begin(applicable: core.applicable, maxEntries: options.maxApplyEntries)
+        else { return nil }
+        let maxBytes = options.maxApplyBytes
         let cached = core.cachedEntries(
-            from: run.first, through: run.last, maxBytes: run.maxBytes, maxCount: options.maxApplyEntries)
-        if let cached, pressure == .none, cached.last?.index == core.applicable,
+            from: run.lowerBound, through: run.upperBound, maxBytes: maxBytes, maxCount: options.maxApplyEntries)
+        if let cached, cached.last?.index == core.applicable,
             let operations = operationsIfFew(in: cached),
             let results = try lanes.engine.applyAtOnce(cached, operations: operations)
         {
             return AppliedRun(cached, results)
         }
-        let reads = writes.reads(through: run.last)
+        let reads = writes.reads(through: run.upperBound)
         lanes.run(.apply) { [log = lanes.log, engine = lanes.engine] () throws(StorageError) in
             let entries =
                 if let cached { cached } else {
-                    try log.read(from: run.first, through: run.last, maxBytes: run.maxBytes)
+                    try log.read(from: run.lowerBound, through: run.upperBound, maxBytes: maxBytes)
                 }
             return .applied(AppliedRun(entries, try engine.apply(entries, reading: reads)))
         }

@@ -7,18 +7,17 @@ struct ForwardedWrites {
     private struct Waiting {
         let leader: MemberID
         let proposal: Proposal
+        let cost: WriteCost
+        let tick: UInt64
         var deadline: UInt64
         let caller: Caller<WriteOutcome>
         /// Why the outcome is unknown if the deadline passes.
         var reason = UnknownReason.timedOut
     }
 
-    /// The maximum bytes of writes awaiting a reply. They share the log's connection, whose per-member queue is larger
-    /// than this, so they never overflow it.
-    static let maxBytes = 16 << 20
-
     private var waiting: [UInt64: Waiting] = [:]
-    private var bytes = 0
+    /// The cost of the writes awaiting a reply. ``WriteWindow`` keeps it far below the size of a send queue.
+    private(set) var load = WriteLoad()
     /// The number of pending writes that include reads.
     private var readers = 0
     /// Starts at a random number, so that no reply to an earlier process of this node matches.
@@ -35,26 +34,21 @@ struct ForwardedWrites {
 
     var count: Int { waiting.count }
 
-    /// There is always room for one write, however large.
-    func hasRoom(for proposal: Proposal) -> Bool {
-        waiting.isEmpty || bytes + proposal.bytes <= Self.maxBytes
-    }
-
     /// The maximum bytes of values that the leader may include in its next reply. Each of n outstanding replies got at
     /// most an equal share when it was requested. So their total is at most 1 + 1/2 + … + 1/n times the limit, and they
     /// never fill the leader's queue.
     var readAlongBytes: Int { WireLimits.maxReadAlongBytes / (readers + 1) }
 
     /// - Returns: the id under which the leader replies.
-    mutating func add(
-        _ proposal: Proposal, to leader: MemberID, deadline: UInt64, _ caller: Caller<WriteOutcome>
-    ) -> UInt64 {
+    mutating func add(_ write: ClientWrite, to leader: MemberID, now: UInt64, deadline: UInt64) -> UInt64 {
         lastID &+= 1
         // The earlier leader may be back by the next tick, and this write must then be noticed.
         if self.leader != leader { self.leader = nil }
-        bytes += proposal.bytes
-        if proposal.reads != nil { readers += 1 }
-        waiting[lastID] = Waiting(leader: leader, proposal: proposal, deadline: deadline, caller: caller)
+        load.add(write.cost)
+        if write.proposal.reads != nil { readers += 1 }
+        waiting[lastID] = Waiting(
+            leader: leader, proposal: write.proposal, cost: write.cost, tick: now, deadline: deadline,
+            caller: write.caller)
         return lastID
     }
 
@@ -62,12 +56,16 @@ struct ForwardedWrites {
     ///
     /// - Returns: the violation, if no correct leader would send this reply to this write.
     mutating func finish(
-        _ reply: ForwardedReply, from member: MemberID, _ outcome: WriteOutcome, _ replies: inout ReplyBatch
+        _ reply: ForwardedReply, from member: MemberID, _ outcome: WriteOutcome, now: UInt64,
+        _ window: inout WriteWindow, _ replies: inout ReplyBatch
     ) -> PeerViolation? {
         guard let write = waiting[reply.id], write.leader == member else { return nil }
         var violation: PeerViolation?
         if !write.proposal.mayBeAnswered(by: reply.outcome) { violation = .answersOtherwise(reply.id) }
-        if violation == nil, case .written(let version, _) = outcome { newestVersion = max(newestVersion, version) }
+        if violation == nil, case .written(let version, _) = outcome {
+            newestVersion = max(newestVersion, version)
+            window.complete(cost: write.cost.amount, latency: now - write.tick)
+        }
         replies.append(violation == nil ? outcome : .unknown(.connectionLost), to: write.caller)
         remove(reply.id)
         return violation
@@ -80,7 +78,7 @@ struct ForwardedWrites {
         shortenWaits(because: .leadershipLost, at: now, options) { $0 != leader }
     }
 
-    /// Shortens the wait for a member that has just connected to this node. Replies travel on its connection, so those
+    /// Shortens the wait for a member that has just connected to this node. Replies travel on its connections, so those
     /// that it sent before are lost.
     mutating func accepted(_ member: MemberID, at now: UInt64, _ options: RaftOptions) {
         shortenWaits(because: .connectionLost, at: now, options) { $0 == member }
@@ -124,7 +122,7 @@ struct ForwardedWrites {
 
     private mutating func remove(_ id: UInt64) {
         guard let write = waiting.removeValue(forKey: id) else { return }
-        bytes -= write.proposal.bytes
+        load.remove(write.cost)
         if write.proposal.reads != nil { readers -= 1 }
     }
 

@@ -6,9 +6,6 @@ import VikWire
 ///
 /// Confined to the node's loop, except for the job count.
 final class KeyPrefetch {
-    /// This many concurrent jobs keep the disk busy.
-    private static let maxJobs = 8
-
     private let jobs = JobCount()
     private var misses: UInt64 = 0
     /// Whether lookups have missed the cache recently. Without misses, warming would only cost time.
@@ -23,7 +20,7 @@ final class KeyPrefetch {
     }
 
     func begin(_ entries: [Entry], on lanes: NodeLanes) {
-        guard isWorthwhile, entries.contains(where: \.kind.readsState), jobs.take(below: Self.maxJobs) else {
+        guard isWorthwhile, entries.contains(where: \.kind.readsState), jobs.take(below: Lane.maxPrefetchJobs) else {
             return
         }
         lanes.run(.disk) { [jobs, engine = lanes.engine] () throws(StorageError) in

@@ -2,30 +2,35 @@ import DequeModule
 import NIOCore
 import VikWire
 
-/// The writes of this node's clients, from admission to response.
+/// The writes of this node's clients, from their release by ``WriteAdmission`` to the response.
 ///
 /// A write first waits to be proposed, for a while even without a known leader. Then it waits until its entry is
 /// applied here.
 struct WriteQueue {
-    private struct Admitted {
-        let caller: Caller<WriteOutcome>
+    struct Admitted {
+        var write: ClientWrite
         /// The tick until which it may wait for a leader.
         let deadline: UInt64
-        /// On ``MonotonicClock``. Only metrics use it.
-        let since: UInt64
+    }
+
+    /// Entries that were proposed together.
+    private struct Group {
+        let last: LogIndex
+        let load: WriteLoad
+        let tick: UInt64
     }
 
     /// In order of their deadlines.
     private var admitted: [Admitted] = []
-    /// Their proposals, kept in a separate array because the core takes them in that form.
-    private var proposals: [Proposal] = []
-    /// The total size of the writes that have not been proposed yet.
-    private(set) var admittedBytes = 0
+    /// The cost of the writes that have not been proposed yet.
+    private(set) var admittedLoad = WriteLoad()
     private var proposed = PendingWrites()
+    /// What this leader has proposed and not yet applied, including writes that have timed out.
+    private var unapplied: Deque<Group> = []
+    private var unappliedLoad = WriteLoad()
 
     var count: Int { admitted.count + proposed.count }
-    /// Bytes of all writes that are not answered yet.
-    var bytes: Int { admittedBytes + proposed.bytes }
+    var load: WriteLoad { admittedLoad + unappliedLoad }
     var hasAdmitted: Bool { !admitted.isEmpty }
     /// The highest level needed by any write that has not been proposed yet.
     private(set) var neededLevel = Level.first
@@ -33,41 +38,40 @@ struct WriteQueue {
     private var hadLeaseCommand = false
     var mayHoldRenewal: Bool { hadLeaseCommand && hasAdmitted }
 
-    mutating func admit(_ proposal: Proposal, _ caller: Caller<WriteOutcome>, deadline: UInt64) {
-        hadLeaseCommand = mayHoldRenewal || proposal.kind == .lease
-        admitted.append(
-            Admitted(caller: caller, deadline: deadline, since: MonotonicClock.nanoseconds))
-        proposals.append(proposal)
-        admittedBytes += proposal.bytes
-        neededLevel = max(neededLevel, proposal.level)
+    mutating func admit(_ write: consuming ClientWrite, deadline: UInt64) {
+        hadLeaseCommand = mayHoldRenewal || write.proposal.kind == .lease
+        admittedLoad.add(write.cost)
+        neededLevel = max(neededLevel, write.proposal.level)
+        admitted.append(Admitted(write: write, deadline: deadline))
     }
 
     /// Proposes the admitted writes together, so that they share one allocation, one append and one sync. Those after a
     /// command that may revoke a token stay admitted.
     ///
     /// - Returns: the index of that command, if there was one.
-    mutating func propose(to core: inout RaftCore, deadline: UInt64, _ replies: inout ReplyBatch) -> LogIndex? {
-        let revocation =
-            neededLevel < .tokens
-            ? nil : proposals.firstIndex { $0.kind == .token && TokenCommand.mayRevoke($0.payload) }
-        let count = revocation.map { $0 + 1 } ?? proposals.count
-        guard let (first, term) = core.propose(revocation == nil ? proposals : Array(proposals[..<count])) else {
+    mutating func propose(to core: inout RaftCore, now: UInt64, deadline: UInt64, _ replies: inout ReplyBatch)
+        -> LogIndex?
+    {
+        let revocation = neededLevel < .tokens ? nil : admitted.firstIndex(where: \.write.proposal.mayRevoke)
+        let count = revocation.map { $0 + 1 } ?? admitted.count
+        guard let (first, term) = core.propose((0..<count).map { admitted[$0].write.proposal }) else {
             // Too many bytes wait to be committed.
             refuseAdmitted(.overloaded, &replies)
             return nil
         }
         let since = MonotonicClock.nanoseconds
+        var load = WriteLoad()
         for offset in 0..<count {
-            let (write, bytes) = (admitted[offset], proposals[offset].bytes)
             proposed.append(
                 PendingWrites.Pending(
-                    index: first + UInt64(offset), term: term, deadline: deadline, admitted: write.since, since: since,
-                    bytes: bytes, caller: write.caller),
-                reading: proposals[offset].reads)
-            admittedBytes -= bytes
+                    index: first + UInt64(offset), term: term, deadline: deadline,
+                    admitted: admitted[offset].write.since, since: since, caller: admitted[offset].write.caller),
+                reading: admitted[offset].write.proposal.reads)
+            load.add(admitted[offset].write.cost)
         }
+        unapplied.append(Group(last: first + UInt64(count - 1), load: load, tick: now))
+        (admittedLoad, unappliedLoad) = (admittedLoad - load, unappliedLoad + load)
         admitted.removeFirst(count)
-        proposals.removeFirst(count)
         if admitted.isEmpty { neededLevel = .first }
         return revocation.map { first + UInt64($0) }
     }
@@ -76,14 +80,14 @@ struct WriteQueue {
     ///
     /// - Returns: whether one of them was a renewal.
     mutating func rejectOutdated(unless isHonored: (AuthorizationStamp) -> Bool, _ replies: inout ReplyBatch) -> Bool {
-        guard !proposals.allSatisfy({ isHonored($0.stamp) }) else { return false }
+        guard !admitted.allSatisfy({ isHonored($0.write.proposal.stamp) }) else { return false }
         var wasRenewal = false
-        for write in takeAdmitted() {
-            if isHonored(write.proposal.stamp) {
-                admit(write.proposal, write.caller, deadline: write.deadline)
+        for held in takeAdmitted() {
+            if isHonored(held.write.proposal.stamp) {
+                admit(held.write, deadline: held.deadline)
             } else {
-                replies.append(.notApplied(.tokensChanged), to: write.caller)
-                wasRenewal = wasRenewal || write.proposal.renewsLeases
+                replies.append(.notApplied(.tokensChanged), to: held.write.caller)
+                wasRenewal = wasRenewal || held.write.proposal.renewsLeases
             }
         }
         return wasRenewal
@@ -94,32 +98,42 @@ struct WriteQueue {
     /// - Parameter now: the current tick; nil to refuse all of them.
     mutating func refuseAdmitted(_ refusal: Refusal, expiredAt now: UInt64? = nil, _ replies: inout ReplyBatch) {
         let count = now.map { now in admitted.prefix { $0.deadline <= now }.count } ?? admitted.count
-        for (write, proposal) in zip(admitted.prefix(count), proposals) {
-            admittedBytes -= proposal.bytes
-            replies.append(.notApplied(refusal), to: write.caller)
+        for held in admitted.prefix(count) {
+            admittedLoad.remove(held.write.cost)
+            replies.append(.notApplied(refusal), to: held.write.caller)
         }
         admitted.removeFirst(count)
-        proposals.removeFirst(count)
     }
 
     /// Adapts the admitted writes to `level`, and rejects those that need a higher one.
     mutating func lower(to level: Level, _ replies: inout ReplyBatch) {
-        for write in takeAdmitted() {
-            let proposal = write.proposal.lowered(to: level)
-            if proposal.level > level {
-                replies.append(.notApplied(.notEnabled), to: write.caller)
+        for var held in takeAdmitted() {
+            held.write.proposal = held.write.proposal.lowered(to: level)
+            if held.write.proposal.level > level {
+                replies.append(.notApplied(.notEnabled), to: held.write.caller)
             } else {
-                admit(proposal, write.caller, deadline: write.deadline)
+                admit(held.write, deadline: held.deadline)
             }
         }
     }
 
     /// Removes and returns the admitted writes.
-    mutating func takeAdmitted() -> [(proposal: Proposal, caller: Caller<WriteOutcome>, deadline: UInt64)] {
-        let all = zip(admitted, proposals).map { ($1, $0.caller, $0.deadline) }
-        (admitted, proposals, admittedBytes, neededLevel) = ([], [], 0, .first)
-        return all
+    mutating func takeAdmitted() -> [Admitted] {
+        (admittedLoad, neededLevel) = (WriteLoad(), .first)
+        return exchange(&admitted, with: [])
     }
+
+    /// Takes the entries up to `index` out of the ``load``, and tells the window how long they took.
+    mutating func complete(through index: LogIndex, now: UInt64, _ window: inout WriteWindow) {
+        while let group = unapplied.first, group.last <= index {
+            unapplied.removeFirst()
+            unappliedLoad = unappliedLoad - group.load
+            window.complete(cost: group.load.total, latency: now - group.tick)
+        }
+    }
+
+    /// This node no longer leads, so its entries may never be applied.
+    mutating func forgetUnapplied() { (unapplied, unappliedLoad) = ([], WriteLoad()) }
 
     /// The reads that clients attached to the entries up to `index`.
     func reads(through index: LogIndex) -> [LogIndex: TransactionReads] {
@@ -160,11 +174,9 @@ struct PendingWrites {
         let index: LogIndex
         let term: Term
         let deadline: UInt64
-        /// When it was admitted and when it was proposed, on ``MonotonicClock``. Only metrics use them.
+        /// When it arrived and when it was proposed, on ``MonotonicClock``. Only metrics use them.
         let admitted: UInt64
         let since: UInt64
-        /// The size of the command.
-        let bytes: Int
         let caller: Caller<WriteOutcome>
     }
 
@@ -172,8 +184,6 @@ struct PendingWrites {
     /// The reads attached to transactions, by entry index. They are removed together with their write, because another
     /// entry may later take that index.
     private var reads: [LogIndex: TransactionReads] = [:]
-    /// The size of all waiting commands.
-    private(set) var bytes = 0
 
     var count: Int { queue.count }
     var isEmpty: Bool { queue.isEmpty }
@@ -182,7 +192,6 @@ struct PendingWrites {
     mutating func append(_ pending: Pending, reading along: TransactionReads?) {
         precondition(queue.last.map { $0.index < pending.index } ?? true, "proposals have increasing indexes")
         queue.append(pending)
-        bytes += pending.bytes
         if let along { reads[pending.index] = along }
     }
 
@@ -219,7 +228,10 @@ struct PendingWrites {
     }
 
     private mutating func forget(_ removed: Pending) {
-        bytes -= removed.bytes
         if !reads.isEmpty { reads[removed.index] = nil }
     }
+}
+
+extension Proposal {
+    fileprivate var mayRevoke: Bool { kind == .token && TokenCommand.mayRevoke(payload) }
 }

@@ -35,7 +35,7 @@ extension Flags {
         settings.node.snapshotBytesPerSecond = storage.snapshotRate == 0 ? nil : storage.snapshotRate
         // Writes that were acknowledged or are in flight may still need log segments and a table.
         settings.node.minFreeBytes = UInt64(2 * storage.logSegmentSize + storage.memtableMaxSize + (64 << 20))
-        settings.engine.reservedBytes = settings.node.minFreeBytes / NodeOptions.reservePart
+        settings.engine.space = SpaceBudget(reserve: settings.node.minFreeBytes)
 
         settings.gateway.browserRules = BrowserRules(
             allowedHosts: api.allowedHosts ?? [], allowedOrigins: api.allowedOrigins ?? [])

@@ -93,6 +93,24 @@ import VikWire
         }
     }
 
+    /// Some clients close their side right after the request, and still wait for the response.
+    @Test(arguments: [(0, 0), (1_000, 1)])
+    func requestIsAbandonedIfItsClientClosesAfterAWait(milliseconds: Int64, abandoned: Int) throws {
+        try EmbeddedGateway.run { gateway in
+            gateway.service.hold()
+            let client = try gateway.client()
+            client.send(GatewayFramingTests.put)
+            gateway.advance(by: .milliseconds(milliseconds))
+            client.closeOutput()
+            #expect(gateway.connectionsAndAbandonedRequests == 1 + abandoned)
+            client.disconnect()
+            #expect(gateway.connectionsAndAbandonedRequests == 1)
+            gateway.service.release()
+            gateway.advance(by: early)
+            #expect(gateway.connectionsAndAbandonedRequests == 0)
+        }
+    }
+
     @Test func lateReplyIsNotDeliveredToAnotherConnection() throws {
         try EmbeddedGateway.run { gateway in
             gateway.service.hold()

@@ -40,6 +40,9 @@ final class EmbeddedGateway {
         return client
     }
 
+    /// Open connections, and requests that the node is told to drop.
+    var connectionsAndAbandonedRequests: Int { loop.usage.connections }
+
     func advance(by time: TimeAmount) { eventLoop.advanceTime(by: time) }
 
     fileprivate func runPendingWork() { eventLoop.run() }

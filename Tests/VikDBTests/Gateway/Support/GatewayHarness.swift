@@ -50,8 +50,8 @@ struct GatewayHarness {
         } catch {
             failure = error
         }
-        await server.stop(within: .milliseconds(300))
-        await admin.stop(within: .milliseconds(300))
+        try await server.stop(within: .milliseconds(300)).get()
+        try await admin.stop(within: .milliseconds(300)).get()
         try await group.shutdownGracefully()
         if let failure { throw failure }
     }

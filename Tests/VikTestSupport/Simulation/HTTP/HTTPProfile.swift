@@ -49,7 +49,8 @@ extension SimulationProfile {
             (hasSlowJobs, syncTime) = (false, 100...1_000)
         } else {
             let possible: [Fault] = [
-                .crash, .leave, .stop, .pause, .slowDisk, .isolate, .split, .cutAppends, .handOver,
+                .crash, .leave, .stop, .pause, .slowDisk, .isolate, .split, .cutAppends, .handOver, .hungLane,
+                .slowLane,
             ]
             faults = possible.filter { _ in chance(50) }
             (lossChance, duplicationChance) = (pick(0, 0, 30), pick(0, 20))
@@ -68,6 +69,7 @@ extension SimulationProfile {
         case 3: (http.bulkKeys, http.watchers) = (1_000, 30)
         default: (http.watchers, http.writers) = (.random(in: 3...12, using: &random), pick(2, 5))
         }
+        if seed % 20 == 1 { (http.bulkKeys, http.watchers, http.maxValueBytes) = (6_000, 6, 2_000) }
         if seed % 5 == 0 { (http.usesTokens, http.firstLevel) = (true, .newest) }
         http.gateway.adminAccess = .everyone
         for number in 1...nodeCount { http.gateway.browserRules.addHost(of: "node\(number):8080") }
@@ -88,6 +90,7 @@ extension SimulationProfile {
         nodeOptions.maxRecordsPerEntry = http.bulkKeys > 1_000 ? pick(8, 8, 1_000) : pick(20, 1_000)
         nodeOptions.maxApplyEntries = 64
         nodeOptions.minFreeBytes = pick(256 << 10, 1 << 20)
+        engineOptions.space = SpaceBudget(reserve: nodeOptions.minFreeBytes)
         nodeOptions.logTailEntries = pick(20, 1_000)
         nodeOptions.logTailBytes = pick(8 << 10, 1 << 20)
         nodeOptions.logRetentionMaxBytes = pick(64 << 10, 1 << 30)

@@ -219,8 +219,11 @@ final class BulkWriter {
 
     func next() {
         round += 1
+        // Few runs have many keys, and only those make expiry fall behind.
+        let isBacklog = round == 1 && workload.profile.bulkKeys > 1_000
         let fate: Fate =
-            workload.level >= .lifetimes ? workload.pick(.expiry, .expiry, .leases, .longTTL, .none) : .none
+            workload.level < .lifetimes
+            ? .none : isBacklog ? .expiry : workload.pick(.expiry, .expiry, .leases, .longTTL, .none)
         workload.after(0...400_000) { [self] in write(from: 0, fate) }
     }
 

@@ -30,6 +30,12 @@ extension HTTPFailure {
     static let etcdCompacted = etcd(.outOfRange, "etcdserver: mvcc: required revision has been compacted")
     static let etcdFutureRevision = etcd(.outOfRange, "etcdserver: mvcc: required revision is a future revision")
 
+    /// Reports a lack of resources as a node that is unavailable.
+    mutating func markAsUnavailable() {
+        guard translated.code == .resourceExhausted else { return }
+        etcdError = EtcdError(.unavailable, "etcdserver: request timed out")
+    }
+
     fileprivate var translated: (code: EtcdCode, message: String) {
         if let etcdError { return (etcdError.code, etcdError.message) }
         return switch code {

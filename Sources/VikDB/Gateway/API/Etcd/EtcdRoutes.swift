@@ -41,7 +41,7 @@ enum EtcdRoutes {
         ) { EtcdTransactionHandler(.transaction) }
         add("lease/grant", .token, .write, write) { EtcdLeaseHandler(.grant) }
         add("lease/revoke", .token, .write, write) { EtcdLeaseHandler(.revoke) }
-        add("lease/keepalive", .token, .write, write) { EtcdLeaseHandler(.keepAlive) }
+        add("lease/keepalive", .token, .write, write.union(.isEtcdKeepAlive)) { EtcdLeaseHandler(.keepAlive) }
         add("lease/timetolive", .token) { EtcdLeaseHandler(.timeToLive) }
         add("lease/leases", .token) { EtcdLeaseHandler(.list) }
         add("watch", .token) { EtcdWatchHandler() }

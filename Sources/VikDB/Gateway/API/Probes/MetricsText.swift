@@ -20,10 +20,12 @@ struct MetricsText {
         gauge(
             "vikdb_apply_behind_seconds", "Lower bound on how long committed entries have waited for the engine.",
             milliseconds: metrics.applyBehindMilliseconds)
+        stalls(status, metrics)
         histogram("vikdb_log_group_entries", "Entries that shared one fdatasync.", metrics.batchEntries, isTime: false)
         counter("vikdb_log_synced_entries_total", "Entries written to the log.", UInt64(counters.syncedEntries))
         gauge("vikdb_log_size_bytes", "Size of the log's segments.", status.logBytes)
         gauge("vikdb_waiting_writes", "Writes waiting for their entry to be applied.", UInt64(metrics.waitingWrites))
+        gauge("vikdb_queued_writes", "Writes waiting for admission.", UInt64(metrics.queuedWrites))
         gauge("vikdb_waiting_reads", "Reads waiting for their index.", UInt64(metrics.waitingReads))
         gauge("vikdb_watchers", "Active watchers.", UInt64(max(0, metrics.watchers)))
         counter(
@@ -109,6 +111,17 @@ struct MetricsText {
             for reason in AuthFailure.allCases {
                 text += "\(failures){reason=\"\(reason.rawValue)\",action=\"\(action)\"} \(counts[reason] ?? 0)\n"
             }
+        }
+    }
+
+    private mutating func stalls(_ status: NodeStatus, _ metrics: NodeMetrics) {
+        gauge(
+            "vikdb_stalled", "Whether a job hangs, or committed entries are not applied in time.",
+            status.diskStall ?? status.applyStall == nil ? 0 : 1)
+        let name = "vikdb_lane_stall_seconds"
+        header(name, "Time for which the oldest job of each lane has made no progress.", "gauge")
+        for (lane, milliseconds) in zip(Lane.allCases, metrics.laneIdleMilliseconds) {
+            text += "\(name){lane=\"\(lane)\"} \(Double(milliseconds) / 1_000)\n"
         }
     }
 

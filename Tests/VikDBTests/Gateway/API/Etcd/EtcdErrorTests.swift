@@ -91,6 +91,14 @@ import VikWire
         }
     }
 
+    @Test(arguments: [Refusal.overloaded, .engineBehind, .diskFull])
+    func keepAliveThatCannotBeServedIsUnavailable(refusal: Refusal) throws {
+        try withGateway { service, client throws in
+            service.dictated = .notApplied(refusal)
+            #expect(try code(of: client.request("POST", "/v3/lease/keepalive", #"{"ID":1}"#)) == 14)
+        }
+    }
+
     @Test func previousValueIsNeverSilentlyOmitted() throws {
         try withGateway { service, client throws in
             service.readAlong = [.omitted]

@@ -1,0 +1,57 @@
+import Synchronization
+
+/// How much more can be written before some work that is under way must have finished.
+package struct Headroom: Equatable, Sendable {
+    package var bytes: Int
+    /// The value of `bytes` when the work has just become due.
+    package var capacity: Int
+    /// Changes when the work finishes and further work takes its place.
+    package var generation: UInt64
+
+    package init(bytes: Int, capacity: Int, generation: UInt64) {
+        self.bytes = bytes
+        self.capacity = capacity
+        self.generation = generation
+    }
+}
+
+/// The background work that the engine owes, which writes must be paced by.
+package struct EngineBacklog: Sendable {
+    /// Until a write stall; nil if no flush is due, or no merge of level 0.
+    package var flush: Headroom?
+    package var merge: Headroom?
+    package var isSweeping: Bool
+    /// The size of the active memtable.
+    package var activeBytes: UInt64
+}
+
+extension Engine {
+    /// Safe on any thread.
+    package var backlog: EngineBacklog {
+        let memtableBytes = min(options.memtableMaxBytes, options.maxUnflushedLogBytes)
+        return published.withLock { published in
+            let (sealed, level0) = (published.state.sealed, published.state.version.metadata.levels[0])
+            let activeBytes = published.state.active.bytes
+            /// The counts are in memtables.
+            func headroom(left: Int, of capacity: Int, generation: UInt64) -> Headroom {
+                Headroom(
+                    bytes: max(0, left * memtableBytes - activeBytes), capacity: capacity * memtableBytes,
+                    generation: generation)
+            }
+            var backlog = EngineBacklog(
+                isSweeping: published.maintenance.isSweeping || published.requestedSweep != nil,
+                activeBytes: UInt64(activeBytes))
+            if let oldest = sealed.first {
+                let limit = options.maxSealedMemtables
+                backlog.flush = headroom(left: limit - sealed.count, of: limit - 1, generation: oldest.last.index)
+            }
+            if level0.count >= options.level0MergeTables, let oldest = level0.last {
+                let limit = options.level0StallTables
+                backlog.merge = headroom(
+                    left: limit - level0.count - sealed.count, of: limit - options.level0MergeTables,
+                    generation: oldest.number)
+            }
+            return backlog
+        }
+    }
+}

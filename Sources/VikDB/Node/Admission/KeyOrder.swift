@@ -1,0 +1,112 @@
+import NIOCore
+import VikWire
+
+/// Keeps waiting writes to the same key in their order of arrival (invariant 45). A write is *blocked* while an earlier
+/// one that may change one of its keys is still waiting. Writes are identified by ascending numbers.
+struct KeyOrder {
+    /// What a write may change. It may overstate that, which only delays the write.
+    private struct Footprint {
+        var hashes: [UInt64] = []
+        /// The first and the last of the keys behind `hashes`.
+        var first: [UInt8] = []
+        var last: [UInt8] = []
+        var ranges: [KeyRange] = []
+
+        init(_ proposal: Proposal) {
+            switch proposal.kind {
+            case .command: _ = try? Command.forEachOperation(in: proposal.payload) { _, key, _ in add(key) }
+            case .transaction:
+                guard let transaction = try? Transaction(from: proposal.payload) else { break }
+                for operation in transaction.then + transaction.otherwise {
+                    if case .deleteRange(let start, let end, _) = operation {
+                        ranges.append(KeyRange(start: start, end: end))
+                    } else {
+                        operation.key.withUnsafeBytes { add($0) }
+                    }
+                }
+            // Token commands count as writes to one key.
+            case .token: hashes = [0]
+            case .lease, .noOp, .configuration, .clock, .cleanup: break
+            }
+        }
+
+        private mutating func add(_ key: UnsafeRawBufferPointer) {
+            func order(_ other: [UInt8]) -> Int { other.withUnsafeBytes { InternalKey.compareUserKeys(key, $0) } }
+            if hashes.isEmpty || order(first) < 0 { first.replaceSubrange(first.indices, with: key) }
+            if hashes.isEmpty || order(last) > 0 { last.replaceSubrange(last.indices, with: key) }
+            hashes.append(Hash64.hash(key))
+        }
+
+        /// Whether one of its ranges may include a key of `other`.
+        func hasRange(meeting other: Footprint) -> Bool {
+            ranges.contains { range in
+                func reaches(_ key: [UInt8]) -> Bool { range.end.isEmpty || key.precedes(range.end) }
+                return !other.hashes.isEmpty && reaches(other.first) && !other.last.precedes(range.start)
+                    || other.ranges.contains { reaches($0.start) && ($0.end.isEmpty || range.start.precedes($0.end)) }
+            }
+        }
+    }
+
+    private final class Write {
+        let number: UInt64
+        let footprint: Footprint
+        var blockers = 0
+        /// The later writes that this one blocks, in ascending order.
+        var blocked: [UInt64] = []
+        /// A write that is rejected while it is blocked stays here, because later ones wait for its blockers through
+        /// it.
+        var isRemoved = false
+
+        init(number: UInt64, footprint: Footprint) {
+            self.number = number
+            self.footprint = footprint
+        }
+    }
+
+    private var writes: [UInt64: Write] = [:]
+    private var withRanges: [Write] = []
+    /// The last write of each key, by the key's hash.
+    private var lastWriters: [UInt64: Write] = [:]
+
+    /// - Returns: whether the write is blocked.
+    mutating func add(_ number: UInt64, _ proposal: Proposal) -> Bool {
+        let write = Write(number: number, footprint: Footprint(proposal))
+        func wait(for earlier: Write) {
+            guard earlier !== write, earlier.blocked.last != number else { return }
+            earlier.blocked.append(number)
+            write.blockers += 1
+        }
+        for hash in write.footprint.hashes {
+            if let earlier = lastWriters.updateValue(write, forKey: hash) { wait(for: earlier) }
+        }
+        for earlier in withRanges where earlier.footprint.hasRange(meeting: write.footprint) { wait(for: earlier) }
+        if !write.footprint.ranges.isEmpty {
+            for earlier in writes.values where write.footprint.hasRange(meeting: earlier.footprint) {
+                wait(for: earlier)
+            }
+            withRanges.append(write)
+        }
+        writes[number] = write
+        return write.blockers > 0
+    }
+
+    /// Removes a write that was released or rejected.
+    ///
+    /// - Returns: the writes that are no longer blocked.
+    mutating func remove(_ number: UInt64) -> [UInt64] {
+        guard let removed = writes[number] else { return [] }
+        removed.isRemoved = true
+        var (gone, unblocked) = (removed.blockers == 0 ? [removed] : [], [UInt64]())
+        while let write = gone.popLast() {
+            writes[write.number] = nil
+            for hash in write.footprint.hashes where lastWriters[hash] === write { lastWriters[hash] = nil }
+            if !write.footprint.ranges.isEmpty { withRanges.removeAll { $0 === write } }
+            for case let later? in write.blocked.map({ writes[$0] }) {
+                later.blockers -= 1
+                guard later.blockers == 0 else { continue }
+                if later.isRemoved { gone.append(later) } else { unblocked.append(later.number) }
+            }
+        }
+        return unblocked
+    }
+}

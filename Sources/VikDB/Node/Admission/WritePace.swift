@@ -1,0 +1,58 @@
+/// Derives the rate of writes that this node can sustain from its background work, so that writes slow down before
+/// they would have to stop.
+///
+/// Work that has been under way for some time is expected to take as long again, so the pace spreads the remaining
+/// headroom over that time. This needs no estimate of the disk's speed, and no backlog ever uses up its headroom.
+struct WritePace {
+    /// Work that is due.
+    private struct Pending {
+        let generation: UInt64
+        let since: UInt64
+    }
+
+    /// The bounds of the expected duration, in ticks.
+    private static let durations: ClosedRange<UInt64> = 25...6_000
+    /// The pace of a follower whose engine lags, and the least that followers can impose, in bytes per tick.
+    private static let minFollowerPace = 10 << 10
+    private static let followerLagTicks: UInt64 = 10
+
+    private var (flush, merge, sweep): (Pending?, Pending?, Pending?)
+    /// In bytes per tick; nil for no limit.
+    private(set) var own: Int?
+
+    /// - Parameter space: for a full disk, what may be written before a sweep must have reclaimed space.
+    mutating func update(_ backlog: EngineBacklog, space: Headroom?, now: UInt64) {
+        own = nil
+        guard backlog.flush != nil || backlog.merge != nil || space != nil else {
+            (flush, merge, sweep) = (nil, nil, nil)
+            return
+        }
+        own = [
+            Self.pace(backlog.flush, &flush, now: now), Self.pace(space, &sweep, now: now),
+            // On a full disk level 0 is consolidated instead of merged, and holds up nothing.
+            Self.pace(space == nil ? backlog.merge : nil, &merge, now: now),
+        ].compactMap(\.self).min()
+    }
+
+    private static func pace(_ headroom: Headroom?, _ pending: inout Pending?, now: UInt64) -> Int? {
+        if headroom?.generation != pending?.generation {
+            pending = headroom.map { Pending(generation: $0.generation, since: now) }
+        }
+        guard let headroom, let pending else { return nil }
+        // The last quarter is handed out very slowly, so that small writes continue even if the work hangs.
+        let spendable = max(headroom.bytes - headroom.capacity / 4, headroom.bytes / 16)
+        return spendable / Int(min(now - pending.since + durations.lowerBound, durations.upperBound))
+    }
+
+    /// What a follower reports to its leader, as in ``HealthReport/pace``.
+    func report(applyLagTicks: UInt64, _ options: NodeOptions) -> UInt32? {
+        if applyLagTicks >= Self.followerLagTicks { return 0 }
+        return own.map { UInt32(clamping: $0 * 1_000 / options.tickMilliseconds / 1_024) }
+    }
+
+    /// A leader's pace in bytes per tick, given what the followers of a majority have reported; nil for no limit.
+    func limit(followers: UInt32?, _ options: NodeOptions) -> Int? {
+        guard let followers else { return own }
+        return min(own ?? .max, max(Int(followers) * 1_024 * options.tickMilliseconds / 1_000, Self.minFollowerPace))
+    }
+}

@@ -1,0 +1,196 @@
+import Testing
+import VikDB
+import VikTestSupport
+import VikWire
+
+/// The order in which waiting writes enter the log (invariant 45).
+@Suite struct WriteAdmissionTests {
+    private static let bulk = 50_000
+
+    /// A standalone node whose window is full: it has one bulk write that is not applied yet.
+    private static func busyNode(
+        window: Int = 1, _ change: (inout NodeOptions) -> Void = { _ in }
+    ) throws -> ShellHarness {
+        var options = ShellHarness.impatient
+        options.windowBytes = window...window
+        change(&options)
+        let node = try ShellHarness(options: options)
+        _ = node.put("first", bytes: bulk)
+        node.run(.log)
+        return node
+    }
+
+    /// Applies everything, and returns the writes in the order of their entries.
+    private static func logOrder(_ writes: [UInt64], _ node: ShellHarness) throws -> [UInt64] {
+        node.run(.log, .apply)
+        return try writes.map { ($0, try #require(node.version(of: $0))) }.sorted { $0.1 < $1.1 }.map(\.0)
+    }
+
+    @Test(arguments: [LeaseCommand.renew([1]), .end(1)])
+    func leaseCommandDoesNotWaitForTheWindow(command: LeaseCommand) throws {
+        let node = try Self.busyNode()
+        let last = node.core.lastIndex
+        let writes = [node.put("a", bytes: Self.bulk), node.put("b", bytes: 1), node.propose(Proposal(command))]
+        node.run(.log)
+        #expect(node.core.lastIndex > last)
+        #expect(try Self.logOrder(writes, node).first == writes[2])
+    }
+
+    @Test func smallWriteOvertakesBulkWrites() throws {
+        let node = try Self.busyNode()
+        let writes = (0..<10).map { node.put("bulk\($0)", bytes: Self.bulk) } + [node.put("small", bytes: 1)]
+        #expect(try Self.logOrder(writes, node) == [writes[10]] + writes[..<10])
+    }
+
+    @Test func smallWritesHaveAPartOfTheWindowThatBulkWritesCannotTake() throws {
+        let node = try Self.busyNode(window: 40_000)
+        let last = node.core.lastIndex
+        _ = [node.put("bulk", bytes: Self.bulk)] + (0..<20).map { node.put("small\($0)", bytes: 2_000) }
+        node.run(.log)
+        #expect(node.core.lastIndex == last + 5)
+    }
+
+    @Test func smallWritesDoNotStarveABulkWrite() throws {
+        let node = try Self.busyNode()
+        let bulk = node.put("bulk", bytes: Self.bulk, token: 1)
+        let small = (0..<100).map { node.put("small\($0)", bytes: 2_000, token: 2) }
+        let position = try #require(try Self.logOrder([bulk] + small, node).firstIndex(of: bulk))
+        #expect((15...30).contains(position))
+    }
+
+    @Test func tokensGetEqualSharesWhateverTheirNumberOfConnections() throws {
+        let node = try Self.busyNode()
+        let many = (0..<40).map { node.put("a\($0)", bytes: Self.bulk, token: 1) }
+        let few = (0..<10).map { node.put("b\($0)", bytes: Self.bulk, token: 2) }
+        #expect(try Self.logOrder(many + few, node).prefix(20).count(where: few.contains) == 10)
+    }
+
+    @Test func tokensShareTheReservedCapacity() throws {
+        let node = try Self.busyNode()
+        func renew(as token: TokenID) -> UInt64 {
+            var proposal = Proposal(LeaseCommand.renew([1]))
+            proposal.stamp.token = token
+            return node.propose(proposal)
+        }
+        let (flood, single) = ((0..<50).map { _ in renew(as: 1) }, renew(as: 2))
+        #expect(try Self.logOrder(flood + [single], node).prefix(4).contains(single))
+    }
+
+    @Test(arguments: [
+        Proposal(.command, Command.put(key: Array("key".utf8), value: [1])),
+        Proposal(Transaction(then: [.delete(key: Array("key".utf8))])),
+        Proposal(Transaction(then: [], otherwise: [.put(key: Array("key".utf8), value: [])])),
+        Proposal(Transaction(then: [.deleteRange(start: Array("k".utf8), end: Array("l".utf8), limit: nil)])),
+    ])
+    func writeNeverOvertakesAnEarlierOneToTheSameKey(later: Proposal) throws {
+        let node = try Self.busyNode()
+        let earlier = ["a", "b", "c", "key"].map { node.put($0, bytes: Self.bulk, token: 1) }
+        let (same, other) = (node.propose(later), node.put("other", bytes: 1))
+        #expect(try Self.logOrder(earlier + [same, other], node) == [other] + earlier + [same])
+    }
+
+    @Test func writeNeverOvertakesAnEarlierRangeDeleteThatIncludesItsKey() throws {
+        let node = try Self.busyNode()
+        let range = node.propose(Proposal(Transaction(then: [.deleteRange(start: [0x6B], end: [], limit: nil)])))
+        let (inside, outside) = (node.put("key", bytes: 1), node.put("a", bytes: 1))
+        #expect(try Self.logOrder([range, inside, outside], node) == [outside, range, inside])
+    }
+
+    @Test func writesOfManyTokensToOneKeyAreAllAppliedInOrder() throws {
+        let node = try Self.busyNode()
+        let writes = (0..<200).map { node.put("key", bytes: $0 % 7 == 0 ? Self.bulk : 1, token: TokenID($0 % 3)) }
+        #expect(try Self.logOrder(writes, node) == writes)
+    }
+
+    @Test func writeThatWaitsTooLongIsRejectedAndNeverApplied() throws {
+        let node = try Self.busyNode()
+        let (last, write) = (node.core.lastIndex, node.put("key", bytes: Self.bulk))
+        node.tick(Int(ShellHarness.impatient.queueTicks) - 1, running: [.log])
+        #expect(node.outcome(of: write) == nil && node.metrics.queuedWrites == 1)
+        node.tick(1, running: [.log])
+        #expect(node.refusal(of: write) == .overloaded)
+        node.tick(5)
+        #expect(node.core.lastIndex == last && node.metrics.queuedWrites == 0)
+    }
+
+    @Test func writeIsRejectedAtOnceIfThoseAheadOfItAreAboutToTimeOut() throws {
+        let node = try Self.busyNode()
+        _ = node.put("a", bytes: Self.bulk)
+        node.tick(Int(ShellHarness.impatient.queueTicks) - 3, running: [.log])
+        let (bulk, small) = (node.put("b", bytes: Self.bulk), node.put("c", bytes: 1))
+        node.run()
+        #expect(node.refusal(of: bulk) == .overloaded && node.outcome(of: small) == nil)
+    }
+
+    @Test func waitingWriteIsDroppedOnceItsClientHasLeft() throws {
+        let node = try Self.busyNode()
+        let (left, stays) = (node.put("a", bytes: Self.bulk), node.put("b", bytes: Self.bulk))
+        node.abandon(left)
+        node.tick(2)
+        #expect(node.refusal(of: left) == .overloaded && node.isWritten(stays))
+        #expect(try node.engine.view().execute(.get(key: [0x61])) == .value(nil))
+    }
+
+    @Test func expiryDoesNotOvertakeATouchThatWaits() throws {
+        var options = NodeOptions()
+        options.windowBytes = 1...1
+        let node = try ShellHarness(options: options)
+        _ = node.propose(Proposal(Transaction(then: [.put(key: [1], value: [], .limited(1_000))])))
+        node.tick(90)
+        _ = node.put("bulk", bytes: Self.bulk)
+        _ = node.propose(Proposal(Transaction(then: [.touch(key: [1], milliseconds: 60_000, version: nil)])))
+        node.tick(60, running: [.log, .fetch])
+        node.tick(60)
+        #expect(try node.engine.view().execute(.get(key: [1])) != .value(nil))
+    }
+
+    @Test func writesThatAddDeadlinesWaitWhileExpiryIsOverdue() throws {
+        var options = NodeOptions()
+        options.maxRecordsPerEntry = 4
+        let node = try ShellHarness(options: options)
+        func put(_ keys: Range<Int>) -> UInt64 {
+            let puts = keys.map { Transaction.Operation.put(key: Array("\($0)".utf8), value: [], .limited(1_000)) }
+            return node.propose(Proposal(Transaction(then: puts)))
+        }
+        _ = put(0..<1_000)
+        node.tick(99)
+        /// Expires at most four keys.
+        func step() {
+            node.tick(running: [.log, .fetch])
+            node.runOnce(.apply)
+        }
+        for _ in 0..<80 { step() }
+        let (limited, plain) = ((0..<2).map { put(1_000 + 50 * $0..<1_050 + 50 * $0) }, node.put("plain", bytes: 1))
+        for _ in 0..<10 { step() }
+        #expect(node.isWritten(plain) && node.outcome(of: limited[1]) == nil && node.metrics.throttledWrites > 0)
+        for _ in 0..<100 { step() }
+        #expect(limited.allSatisfy(node.isWritten))
+    }
+
+    @Test func timeDoesNotCountWhileRenewalsAreRejected() throws {
+        let node = try Self.busyNode { $0.maxWaitingWrites = 2 }
+        let before = node.metrics.clockStandstillNanoseconds
+        for _ in 0..<10 {
+            for _ in 0..<5 { _ = node.propose(Proposal(LeaseCommand.renew([1]))) }
+            node.tick(running: [.log])
+        }
+        #expect(node.metrics.clockStandstillNanoseconds >= before + 70_000_000)
+    }
+
+    @Test func fullQueueRejectsWritesOfTheLargestShare() throws {
+        let node = try Self.busyNode { $0.maxWaitingWrites = 11 }
+        let flood = (0..<12).map { node.put("a\($0)", bytes: 1, token: 1) }
+        let (other, renewal) = (node.put("b", bytes: 1, token: 2), node.propose(Proposal(LeaseCommand.renew([1]))))
+        node.run(.log, .apply)
+        #expect(node.isWritten(other) && node.isWritten(renewal))
+        #expect(flood.filter { node.refusal(of: $0) == .overloaded } == Array(flood[9...]))
+    }
+}
+
+extension ShellHarness {
+    func put(_ key: String, bytes: Int, token: TokenID = 0, forwards: Bool = false) -> UInt64 {
+        var proposal = Proposal(.command, Command.put(key: Array(key.utf8), value: Array(repeating: 7, count: bytes)))
+        (proposal.stamp.token, proposal.mayBeForwarded) = (token, forwards)
+        return propose(proposal)
+    }
+}

@@ -1,0 +1,217 @@
+import NIOCore
+import VikDB
+import VikWire
+
+extension SimulationProfile {
+    /// The profile for a seed of the ``AvailabilityWorkload``. Its timeouts are a fifth of those in production, and its
+    /// disks are so slow that a few clients overload them.
+    init(availabilitySeed seed: UInt64) {
+        var random = SplitMix64(seed: seed ^ 0xa7a1_ab1e)
+        self.init(seed: seed, nodeCount: [3, 3, 5].randomElement(using: &random)!)
+        func pick<Value>(_ values: Value...) -> Value { values.randomElement(using: &random)! }
+        (clientCount, thinkTime, maxPaddingBytes, usesCodec) = (2, 10_000...100_000, 200, pick(false, true))
+        // Any of the three may be the bottleneck.
+        nanosecondsPerByte = [.log: pick(20, 400), .apply: pick(20, 400), .background: pick(100, 400, 1_000)]
+        (nodeOptions.requestWaitTicks, nodeOptions.laneStallTicks, nodeOptions.writeStallTicks) = (100, 100, 40)
+        (nodeOptions.successorLagTicks, nodeOptions.stallCalmTicks) = (20, 200)
+        nodeOptions.windowBytes = 64 << 10...512 << 10
+        (nodeOptions.maxApplyEntries, nodeOptions.maxApplyBytes) = (64, 128 << 10)
+        (nodeOptions.logTailBytes, nodeOptions.snapshotChunkBytes) = (1 << 20, 64 << 10)
+        nodeOptions.raft.electionTicks = 20...40
+        (nodeOptions.raft.appendBytes, nodeOptions.raft.maxInflightBytes) = (64 << 10, 1 << 20)
+        (nodeOptions.raft.entryCacheBytes, nodeOptions.raft.maxInflightAppends) = (512 << 10, 64)
+        logOptions = LogOptions(segmentBytes: 256 << 10)
+        (engineOptions.memtableMaxBytes, engineOptions.maxUnflushedLogBytes) = (256 << 10, 1 << 20)
+        (engineOptions.maxTableBytes, engineOptions.level1Bytes) = (256 << 10, 1 << 20)
+        (engineOptions.mergeSliceBytes, engineOptions.level0MergeTables) = (64 << 10, 4)
+        (engineOptions.level0SlowdownTables, engineOptions.level0StallTables) = (12, 20)
+    }
+}
+
+/// A run that checks availability while the faults last (invariants 45 and 46). Bulk writers overload the cluster, and
+/// other clients give up early. From time to time one lane of one node hangs or is slow. Bound to its simulation.
+///
+/// Without a fault, no renewal, small write or read may be rejected or take longer than ``healthyBound``, no node may
+/// report a stall, and the leader must stay. With one, each must succeed at the other nodes within ``faultyBound``.
+final class AvailabilityWorkload {
+    /// In microseconds, like the rest.
+    private static let healthyBound: UInt64 = 400_000
+    private static let faultyBound: UInt64 = 3_000_000
+    /// How long a fault may still have effects after it has ended.
+    private static let recovery: UInt64 = 4_000_000
+    private static let bulkBytes = 40_000
+
+    private unowned let simulation: Simulation
+    private var faulty: SimulatedNode?
+    /// The cluster is healthy from then on, until the next fault.
+    private var healthySince: UInt64 = 0
+    private var nextClient = 1_000
+
+    init(in simulation: Simulation) {
+        self.simulation = simulation
+    }
+
+    private var now: UInt64 { simulation.now }
+
+    func run() {
+        guard simulation.startCluster() != nil else { return simulation.fail("the cluster does not start") }
+        simulation.run(for: 500_000)
+        simulation.startClients()
+        for _ in 0..<pick(4, 24) { writeBulk(at: simulation.nodes.randomElement(using: &simulation.random)!) }
+        for _ in 0..<4 { probe("a write to a popular key") { [self] in put("hot", bytes: 10) } }
+        // Other clients delete ranges from "k" on, behind which a write would have to wait.
+        probe("a small write") { [self] in put("flag", bytes: 100) }
+        probe("a read") { (.get(key: "flag", .linearizable), nil) }
+        for _ in 0..<4 { giveUpEarly() }
+        holdLease()
+        abandonLease()
+
+        checkHealthy(for: 3_000_000)
+        injectFault()
+        simulation.run(for: healthySince - now)
+        simulation.finish()
+    }
+
+    // MARK: Faults
+
+    /// Overload alone is no fault.
+    private func checkHealthy(for time: UInt64) {
+        let term = simulation.oracle.committed.last?.term
+        simulation.run(within: time) {
+            for node in simulation.nodes where now % 16 == 0 {
+                let status = node.process!.board.status
+                if let stall = status.diskStall ?? status.applyStall { simulation.fail("\(node.nodeName): \(stall)") }
+            }
+            return false
+        }
+        if simulation.oracle.committed.last?.term != term { simulation.fail("a busy leader was replaced") }
+    }
+
+    private func injectFault() {
+        guard let leader = simulation.leaderPosition else { return simulation.fail("a busy cluster has no leader") }
+        let position =
+            simulation.chance(75) ? leader : Int.random(in: simulation.nodes.indices, using: &simulation.random)
+        let (lane, time) = (Lane.allCases.randomElement(using: &simulation.random)!, 2 * Self.faultyBound)
+        if simulation.chance(65) {
+            simulation.hang(lane, of: position, for: time)
+        } else {
+            simulation.slowDown(lane, of: position, by: pick(5, 30, 200), for: time)
+        }
+        (faulty, healthySince) = (simulation.nodes[position], now + time + Self.recovery)
+        simulation.run(for: time)
+        if position == leader, simulation.leaderPosition != leader { simulation.coverage[.stalledLeaders] += 1 }
+    }
+
+    // MARK: Clients
+
+    private typealias Request = (kind: SimulatedRequest.Kind, token: UInt64?)
+
+    private func pick<Value>(_ values: Value...) -> Value { values.randomElement(using: &simulation.random)! }
+
+    private func healthyNode() -> SimulatedNode {
+        simulation.nodes.filter { $0 !== faulty }.randomElement(using: &simulation.random)!
+    }
+
+    private func put(_ key: String, bytes: Int) -> Request {
+        let token = simulation.clients.makeToken()
+        var command = ByteBuffer()
+        Command.writeHeader(operationCount: 1, into: &command)
+        Command.writePut(key: Array(key.utf8), value: SimulatedValue.bytes("\(token)", padding: bytes), into: &command)
+        return (.write(command: command, items: [(key, "\(token)")]), token)
+    }
+
+    private func send(
+        _ request: Request, to node: SimulatedNode, timeout: UInt64? = nil, then: @escaping (AnyOutcome?) -> Void
+    ) {
+        guard simulation.clients.isIssuing else { return }
+        nextClient += 1
+        let token = simulation.issue(
+            request.kind, client: nextClient, at: node, token: request.token, forwards: true, timeout: timeout)
+        simulation.clients.continuations[token] = then
+    }
+
+    private func after(_ pause: ClosedRange<UInt64>, _ action: @escaping () -> Void) {
+        simulation.schedule(after: simulation.draw(pause), action)
+    }
+
+    private func writeBulk(at node: SimulatedNode) {
+        send(put("bulk\(simulation.draw(0...39))", bytes: Self.bulkBytes), to: node) { [self] outcome in
+            guard case .written = outcome else { return after(20_000...40_000) { [self] in writeBulk(at: node) } }
+            simulation.coverage[.bulkWrites] += 1
+            writeBulk(at: node)
+        }
+    }
+
+    /// Abandons a large write and at once sends a small one to the same key, which must not be overwritten by it; or
+    /// abandons a read from a table.
+    private func giveUpEarly() {
+        let (node, key) = (simulation.nodes.randomElement(using: &simulation.random)!, "bulk\(simulation.draw(0...39))")
+        let next: (AnyOutcome?) -> Void = { [self] _ in after(0...100_000, giveUpEarly) }
+        guard simulation.chance(10) else {
+            return send((.get(key: key, .stale), nil), to: node, timeout: simulation.draw(500...20_000), then: next)
+        }
+        send(put(key, bytes: Self.bulkBytes), to: node, timeout: pick(1_000, 30_000)) { [self] _ in
+            send(put(key, bytes: 10), to: node, then: next)
+        }
+        // Some do not even wait for that.
+        if simulation.chance(50) { after(500...1_000) { [self] in send(put(key, bytes: 10), to: node) { _ in } } }
+    }
+
+    /// Repeats a request until it succeeds, and checks how long that takes.
+    private func insist(
+        _ what: String, _ request: @escaping () -> Request, since: UInt64? = nil, then: @escaping (AnyOutcome) -> Void
+    ) {
+        let (start, node) = (since ?? now, healthyNode())
+        send(request(), to: node, timeout: Self.faultyBound / 3) { [self] outcome in
+            let isHealthy = start >= healthySince
+            if now - start > (isHealthy ? Self.healthyBound : Self.faultyBound) {
+                return simulation.fail("\(what) at \(node.nodeName) has waited for \(now - start) us")
+            }
+            switch outcome {
+            case .written, .served:
+                simulation.coverage[.probesBesideBulk] += 1
+                if !isHealthy { simulation.coverage[.probesBesideFault] += 1 }
+                then(outcome!)
+            case _ where isHealthy:
+                simulation.fail(
+                    "\(what) at \(node.nodeName) of a healthy cluster ends as \(String(describing: outcome))")
+            default: after(10_000...30_000) { [self] in insist(what, request, since: start, then: then) }
+            }
+        }
+    }
+
+    private func probe(_ what: String, _ request: @escaping () -> Request) {
+        insist(what, request) { [self] _ in after(20_000...200_000) { [self] in probe(what, request) } }
+    }
+
+    private func grantLease(for time: UInt64, then: @escaping (LogIndex) -> Void) {
+        insist("a grant", { (.lease(.grant(milliseconds: time / 1_000)), nil) }) { outcome in
+            if case .written(let lease, _) = outcome { then(lease) }
+        }
+    }
+
+    private func holdLease() {
+        func renew(_ lease: LogIndex) {
+            insist("a renewal", { (.lease(.renew([lease])), nil) }) { [self] outcome in
+                guard case .written(_, .leased(.renewed(_, gone: []))) = outcome else {
+                    return simulation.fail("lease \(lease) has ended although it was renewed in time")
+                }
+                after(50_000...200_000) { renew(lease) }
+            }
+        }
+        grantLease(for: Self.faultyBound + 500_000, then: renew)
+    }
+
+    private func abandonLease() {
+        let lifetime: UInt64 = 1_000_000
+        grantLease(for: lifetime) { [self] lease in
+            after(300_000...600_000, abandonLease)
+            simulation.schedule(after: lifetime + Self.faultyBound) { [self] in
+                guard simulation.oracle.model.newest.leases[lease] == nil else {
+                    return simulation.fail("lease \(lease) of a dead holder has not expired")
+                }
+                simulation.coverage[.leasesOfDeadHolders] += 1
+            }
+        }
+    }
+}

@@ -18,7 +18,7 @@ import threading
 import time
 
 import psycopg2
-from gateway import ROOT_TOKEN, Client, TokenCluster, b64, free_port, wait_for, wait_until_serving
+from gateway import ROOT_TOKEN, Client, TokenCluster, b64, bulk, free_port, wait_for, wait_until_serving
 
 # The smallest values that Patroni accepts.
 TTL, LOOP_WAIT, RETRY_TIMEOUT = 20, 2, 8
@@ -171,6 +171,15 @@ class Trial:
         time.sleep(TTL + 5)
         assert all("Invalid auth token: shop." in member.log for member in self.members)
 
+    def write_in_bulk(self, _: Member) -> None:
+        token = f"bulk.{self.cluster.create_token('bulk', 'bulk/')}"
+        for load in bulk.LOADS:
+            request, size = bulk.bulk_requests(load, is_etcd=False)
+            with bulk.repeating(self.cluster.wait_for_leader().api, request, 0, bulk.CONNECTIONS, token) as tally:
+                time.sleep(2 * TTL)
+            print(f"{load}: {len(tally.milliseconds) * size / tally.seconds / 1e6:.0f} MB/s, {tally.rejected} rejected")
+            assert tally.milliseconds
+
     def check_logs(self) -> None:
         for secret in self.secrets:
             assert not any(secret in member.log for member in self.members), "Patroni logged a secret"
@@ -226,6 +235,7 @@ class Trial:
         self.step("tokens are enforced", self.enforce, False)
         self.step("nothing fails", self.idle, False)
         self.step("Patroni's token is rotated", self.rotate, False)
+        self.step("another token writes in bulk", self.write_in_bulk, False)
         self.step("switchover", self.switch_over, True)
         self.step("VikDB's leader is killed", self.kill_leader, False)
         self.step("VikDB's nodes freeze in turn, the leader first", self.freeze_all, False)

@@ -122,7 +122,7 @@ extension NodeShell {
     /// Called once per tick. A flush of nothing but renewals frees little, so it waits until there are many.
     func reclaimSpace() {
         let engine = lanes.engine
-        guard disk.isFull else { return }
+        guard disk.isFull, phase == .running, !installation.isReplacing else { return }
         let backlog = engine.backlog
         let needsFlush = disk.needsFlush(logBytes: lanes.log.writtenBytes)
         if !backlog.isSweeping {

@@ -154,7 +154,8 @@ import VikWire
         #expect(tokens.allSatisfy { node.isWritten($0) })
     }
 
-    @Test(arguments: [true, false]) func shortReplyAvoidsTheBulkChannelIfTheMemberUnderstands(understands: Bool) throws
+    @Test(arguments: [true, false]) func shortReplyUsesTheControlChannelIfTheFollowerSupportsIt(understands: Bool)
+        throws
     {
         let node = try ShellHarness(members: 3, meetsOthers: false)
         for number in [2, 3] { node.connect(number, features: understands ? .own : []) }

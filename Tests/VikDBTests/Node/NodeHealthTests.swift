@@ -75,7 +75,7 @@ import VikWire
         #expect(Set(try Self.successors(unhealthy: [], reporting: [healthy])) == [healthy])
     }
 
-    @Test func stalledLeaderTriesOlderVotersInTurn() throws {
+    @Test func stalledLeaderTriesEachVoterThatSendsNoHealthReports() throws {
         #expect(Set(try Self.successors(unhealthy: [], reporting: [])) == [2, 3])
     }
 

@@ -135,7 +135,7 @@ import VikWire
         #expect(hasValue(node.outcome(of: other[0])))
     }
 
-    @Test func stopDoesNotWaitForAChangeThatAWatcherAskedFor() throws {
+    @Test func pendingWatchReadDoesNotDelayShutdown() throws {
         let node = try node()
         node.handle(
             .read(.changes(after: 99, maxBytes: 1), ReadOptions(.stale, minIndex: 100), AnySink { _ in }.caller(1)))

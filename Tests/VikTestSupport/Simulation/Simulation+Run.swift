@@ -264,7 +264,7 @@ extension Simulation {
                 let queue = "\(process) \(entry.term) \(String(decoding: key, as: UTF8.self))"
                 if let other = latest.updateValue((token, position), forKey: queue), other.position > position {
                     fail(
-                        "write \(other.token) has overtaken write \(token) to the same key, which is entry \(entry.index)"
+                        "write \(other.token) has overtaken write \(token) to the same key"
                     )
                 }
             }

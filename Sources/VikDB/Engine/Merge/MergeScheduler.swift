@@ -2,7 +2,7 @@ import VikWire
 
 /// Decides which merge runs next: first those that the picker reports as due, then the next step of a sweep.
 ///
-/// No estimate decides what fits on the disk. A merge starts only if there is space for a copy of its input. Where
+/// A merge starts only if there is space for a copy of its input. Where
 /// there is not, a sweep rewrites one table at a time, after a dry run has measured how much of it is still needed.
 struct MergeScheduler {
     /// A pass over all tables that removes old versions and tombstones.

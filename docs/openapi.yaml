@@ -27,10 +27,10 @@ info:
     - Pages from `-allowed-origins` get CORS headers, and 204 for an `OPTIONS` preflight, which needs no token and
       allows `Authorization`.
     - An unescaped `;` in a query returns 400, because some clients use it as a separator.
-    - Admin requests must come from the node's own machine. If `-admin-addr` is set, they are accepted only at that
-      address, which also serves the rest of the API.
-    - While tokens are enforced, requests need one with sufficient rights, as docs/security.md says. For admin requests,
-      the right `admin` then replaces the rule about the node's own machine.
+    - Admin requests must come from the node's own machine, or have an admin token. If `-admin-addr` is set, they are
+      accepted only at that address, which also serves the rest of the API.
+    - While tokens are enforced, requests need one with sufficient rights, as docs/security.md says. Admin requests then
+      need the right `admin` even on the node's own machine.
 
     On every connection:
 
@@ -408,6 +408,12 @@ paths:
         - $ref: "#/components/parameters/Start"
         - $ref: "#/components/parameters/End"
         - $ref: "#/components/parameters/Prefix"
+        - name: separator
+          in: query
+          description: |
+            1 to 16 bytes, encoded like `prefix`. Keys that have it after the prefix are grouped into `prefixes`. With
+            it, `start` and `end` may narrow the prefix, and `count_only` counts up to `-max-range-limit` per page.
+          schema: {$ref: "#/components/schemas/Bound"}
         - name: order
           in: query
           schema: {$ref: "#/components/schemas/Order"}
@@ -498,12 +504,18 @@ paths:
             schema:
               type: object
               description: |
-                `prefix` cannot be combined with `start_key` or `end_key`, nor `keys_only` with `count_only`.
+                Without `separator`, `prefix` cannot be combined with `start_key` or `end_key`. Nor can `keys_only`
+                with `count_only`.
               additionalProperties: false
               properties:
                 start_key: {$ref: "#/components/schemas/StartKey"}
                 end_key: {$ref: "#/components/schemas/EndKey"}
                 prefix: {$ref: "#/components/schemas/KeyPrefix"}
+                separator:
+                  allOf: [{$ref: "#/components/schemas/Base64"}]
+                  description: 1 to 16 bytes, in Base64. Keys that have it after the prefix are grouped into `prefixes`.
+                  minLength: 4
+                  maxLength: 24
                 limit: {$ref: "#/components/schemas/PageLimit"}
                 order: {$ref: "#/components/schemas/Order"}
                 keys_only: {type: boolean, default: false}
@@ -716,9 +728,7 @@ paths:
         - $ref: "#/components/parameters/MinIndex"
       responses:
         "200":
-          description: |
-            The leases, ordered by id. While tokens are enforced, only admins see those of others, so a page with
-            `next_path` may be empty.
+          description: The leases, ordered by id. While tokens are enforced, only admins see those of others.
           content:
             application/json:
               schema:
@@ -1721,6 +1731,10 @@ paths:
         - name: limit
           in: query
           schema: {type: integer, minimum: 1, maximum: 1000, default: 1000}
+        - name: last_used
+          in: query
+          description: Asks every member when it last saw each secret. Each member that hangs takes two seconds.
+          schema: {type: boolean, default: false}
       responses:
         "200":
           description: The tokens, ordered by name.
@@ -1736,6 +1750,13 @@ paths:
                     type: array
                     items: {$ref: "#/components/schemas/Token"}
                   index: {$ref: "#/components/schemas/ReadIndex"}
+                  tracked_since:
+                    type: integer
+                    description: With `last_used`, the Unix time since which all responding members have been running.
+                  unreachable:
+                    type: array
+                    description: With `last_used`, the members that did not respond.
+                    items: {type: string}
                   next_path: {$ref: "#/components/schemas/NextPath"}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}
@@ -1745,18 +1766,32 @@ paths:
         "417": {$ref: "#/components/responses/ExpectationFailed"}
         "429": {$ref: "#/components/responses/Overloaded"}
         "431": {$ref: "#/components/responses/HeadTooLarge"}
+        "501": {$ref: "#/components/responses/NotEnabled"}
         "503": {$ref: "#/components/responses/Unavailable"}
     head:
       operationId: headTokens
       tags: [tokens]
       summary: Same as `GET`, without the body
       parameters: *tokensParameters
-      responses: *headLeasesResponses
+      responses:
+        "200": {$ref: "#/components/responses/NoBody"}
+        "400": {$ref: "#/components/responses/NoBody"}
+        "401": {$ref: "#/components/responses/NoBodyUnauthorized"}
+        "403": {$ref: "#/components/responses/NoBody"}
+        "408": {$ref: "#/components/responses/NoBody"}
+        "413": {$ref: "#/components/responses/NoBody"}
+        "417": {$ref: "#/components/responses/NoBody"}
+        "429": {$ref: "#/components/responses/NoBodyRetry"}
+        "431": {$ref: "#/components/responses/NoBody"}
+        "501": {$ref: "#/components/responses/NoBody"}
+        "503": {$ref: "#/components/responses/NoBodyRetry"}
     post:
       operationId: createToken
       tags: [tokens]
       summary: Create a token
-      description: Admin request. Returns 409 if the name exists, or the cluster has 20,000 tokens.
+      description: |
+        Admin request. Returns 409 if the cluster has 20,000 tokens, or if the name exists, unless that token has the
+        given `secret` and the same rights.
       requestBody:
         required: true
         content:
@@ -1768,6 +1803,12 @@ paths:
               properties:
                 name: {$ref: "#/components/schemas/TokenName"}
                 allow: {$ref: "#/components/schemas/Rights"}
+                secret:
+                  type: string
+                  description: |
+                    32 to 128 random printable characters, which may follow `NAME.`. Words, runs and repetitions
+                    return 400. Without it, the node generates one.
+                  minLength: 32
             example: {name: app, allow: ["read:config/", "write:jobs/"]}
       responses:
         "200": {$ref: "#/components/responses/NewSecret"}
@@ -2061,7 +2102,8 @@ components:
       schema: {type: integer, minimum: 1}
     Authenticate:
       required: true
-      schema: {const: Bearer realm="vikdb"}
+      description: Offers Bearer. A second such header offers Basic, except to browsers.
+      schema: {type: string, pattern: 'realm="vikdb"'}
 
   responses:
     Stored:
@@ -2112,6 +2154,10 @@ components:
                     writes: {$ref: "#/components/schemas/Writes"}
                     expires_in: {$ref: "#/components/schemas/ExpiresIn"}
                     lease: {$ref: "#/components/schemas/LeaseID"}
+              prefixes:
+                type: array
+                description: With `separator`, the subfolders in the order of the items. Each counts as one item.
+                items: {$ref: "#/components/schemas/Key"}
               count: {type: integer, minimum: 0, maximum: 100000, description: Replaces `items` with `count_only`.}
               index: {$ref: "#/components/schemas/ReadIndex"}
               more: {$ref: "#/components/schemas/More"}
@@ -2130,12 +2176,12 @@ components:
               version: {$ref: "#/components/schemas/Version"}
           example: {success: true, version: 1003}
     NewSecret:
-      description: The token with its new secret, which cannot be read again.
+      description: The token with its new secret, which cannot be read again. `token` is omitted if you gave the secret.
       content:
         application/json:
           schema:
             type: object
-            required: [success, token, version]
+            required: [success, version]
             properties:
               success: {const: true}
               token: {type: string, description: "`NAME.SECRET`.", pattern: '^[0-9A-Za-z_-]{1,64}\.[0-9a-f]{64}$'}
@@ -2401,7 +2447,7 @@ components:
     LeaseID:
       type: integer
       format: int64
-      description: Identifies a lease. It is a log index, so it is never reused.
+      description: Identifies a lease. Generated ids are below 2^53, differ between clusters, and are never reused.
       minimum: 1
       maximum: 4611686018427387904
     Lease:
@@ -2411,6 +2457,9 @@ components:
         id: {$ref: "#/components/schemas/LeaseID"}
         ttl: {$ref: "#/components/schemas/TimeToLive"}
         expires_in: {$ref: "#/components/schemas/ExpiresIn"}
+        owner:
+          type: string
+          description: For admin tokens, the name of the token that granted the lease, `(root)` or `(deleted)`.
     TokenName: {type: string, pattern: "^[0-9A-Za-z_-]{1,64}$"}
     TokenMode: {type: string, enum: ["off", observe, enforce]}
     Rights:
@@ -2428,6 +2477,10 @@ components:
         allow: {$ref: "#/components/schemas/Rights"}
         created: {$ref: "#/components/schemas/Version"}
         rotating: {type: boolean, description: Whether the token has two secrets.}
+        last_used:
+          type: array
+          description: For each secret, the old one first, the Unix time of its last known use.
+          items: {type: [integer, "null"]}
     ClusterToken:
       type: string
       description: Identifies a cluster to its watchers.
@@ -2611,8 +2664,9 @@ components:
             The property to compare. `created` is the version that created the key, and `writes` is its write count
             since then. For a missing key, `version`, `created` and `writes` are 0, and every `value` comparison is
             false. A plain `PUT` does not read the old record, so it resets `created` to its own version and `writes` to
-            1. If you rely on them, write the key only with transactions or conditions.
-          enum: [version, created, writes, value, exists]
+            1. If you rely on them, write the key only with transactions or conditions. `value` compares bytes.
+            `number` compares a counter, which is 0 if the key is missing; any other value returns 409.
+          enum: [version, created, writes, value, number, exists]
         op:
           enum: ["==", "!=", "<", ">"]
           x-enum-varnames: [EQUAL, NOT_EQUAL, LESS, GREATER]
@@ -2625,6 +2679,9 @@ components:
             - properties:
                 target: {enum: [version, created, writes]}
                 value: {type: integer, minimum: 0, maximum: 18446744073709551615}
+            - properties:
+                target: {const: number}
+                value: {$ref: "#/components/schemas/CounterNumber"}
             - properties:
                 target: {const: value}
                 value: {$ref: "#/components/schemas/Value"}
@@ -2773,6 +2830,7 @@ components:
         role:
           description: "`unknown` means that the node is hung."
           enum: [leader, follower, candidate, unknown, single-node]
+        health: {enum: ["true", "false"], description: The status as etcd's clients expect it.}
         error: {type: string, description: Why the node cannot serve.}
     ClusterStatus:
       oneOf:

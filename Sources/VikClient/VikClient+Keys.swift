@@ -95,7 +95,7 @@ extension VikClient {
         }
     }
 
-    /// Reads a key, and waits for it to appear if it does not exist.
+    /// Reads a key, and waits for it to appear if it does not exist. The wait outlasts outages.
     ///
     /// - Returns: nil if it is still missing after `wait`, which is rounded up to whole seconds.
     public func get(_ key: some VikBytesConvertible, waitingUpTo wait: Duration) async throws -> Entry? {
@@ -110,6 +110,7 @@ extension VikClient {
     /// The node's response to a read of `key`, once it exists.
     package func body(of key: some VikBytesConvertible, waitingUpTo wait: Duration) async throws -> ByteBuffer? {
         let deadline = Instant.now + min(wait, Self.maxWait)
+        var outage: VikError?
         repeat {
             // Short polls, because a hung node looks the same as a key that does not appear.
             let seconds = Int(min(max((deadline - .now) / .seconds(1), 0), 5).rounded(.up))
@@ -118,9 +119,14 @@ extension VikClient {
             request.pollTime = .seconds(seconds)
             do {
                 return try await withTimeout(timeout + request.pollTime).send(request)
-            } catch let error as VikError where error.code == .keyNotFound {}
+            } catch let error as VikError where [.keyNotFound, .unavailable].contains(error.code) {
+                // The cluster may be starting too. If it never responds, the key is not known to be missing.
+                outage = error.code == .unavailable ? error : nil
+                if outage != nil { try await Task.sleep(for: .milliseconds(100)) }
+            }
             // A node's clock counts in tenths of a second, so its poll may end that much early.
         } while deadline - .now > .milliseconds(200)
+        if let outage { throw outage }
         return nil
     }
 

@@ -18,6 +18,8 @@ extension VikClient {
         public let ttl: Duration
         /// Rounded up to whole seconds.
         public let expiresIn: Duration
+        /// The name of the token that granted it, `(root)` or `(deleted)`. Only admin tokens are told.
+        public let owner: String?
     }
 
     /// Creates a lease that you renew yourself. ``withLease(ttl:_:)`` does that for you.
@@ -58,13 +60,14 @@ extension VikClient {
         _ = try await send(request, for: RevocationResponse.self)
     }
 
-    /// All leases of the cluster, oldest first.
+    /// The leases that the token may see, by id. Generated ids rise with time.
     public func leases() async throws -> [LeaseStatus] {
         struct Page: Decodable {
             struct Item: Decodable {
                 let id: UInt64
                 let ttl: Double
                 let expiresIn: UInt32
+                let owner: String?
             }
 
             let leases: [Item]
@@ -78,7 +81,9 @@ extension VikClient {
                     throw VikError.unexpectedResponse()
                 }
                 leases.append(
-                    LeaseStatus(lease: Lease(id: item.id), ttl: .milliseconds(ttl), expiresIn: .seconds(item.expiresIn))
+                    LeaseStatus(
+                        lease: Lease(id: item.id), ttl: .milliseconds(ttl), expiresIn: .seconds(item.expiresIn),
+                        owner: item.owner)
                 )
             }
             next = page.nextPath

@@ -3,8 +3,8 @@ extension VikClient {
     ///
     /// Each page is a separate read, so later pages may reflect later writes, unless you ask for a ``snapshot()``.
     public struct Scan: AsyncSequence, Sendable {
-        fileprivate let client: VikClient
-        fileprivate var parameters: [String: String]
+        let client: VikClient
+        var parameters: [String: String]
 
         /// From the last key to the first.
         public func descending() -> Scan { setting("order", "desc") }
@@ -34,7 +34,7 @@ extension VikClient {
             return total
         }
 
-        private func setting(_ name: String, _ value: String) -> Scan {
+        func setting(_ name: String, _ value: String) -> Scan {
             var scan = self
             scan.parameters[name] = value
             return scan
@@ -83,7 +83,7 @@ extension VikClient {
                     }
                 }
 
-                fileprivate mutating func nextPage() async throws -> RangeResponse? {
+                mutating func nextPage() async throws -> RangeResponse? {
                     guard let path else { return nil }
                     let page = try RangeResponse.parse(await client.send(APIRequest(.get, path)))
                     self.path = page.nextPath

@@ -1,3 +1,9 @@
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
+
 extension VikClient {
     /// How a cluster treats tokens.
     public enum TokenMode: String, Sendable {
@@ -14,6 +20,21 @@ extension VikClient {
         public let rights: [String]
         /// Whether it has two secrets. Known only to ``tokens()``.
         public let isRotating: Bool
+    }
+
+    /// The result of ``tokenUsage()``. Nodes remember uses only while they run.
+    public struct TokenUsage: Sendable {
+        public struct Token: Sendable {
+            public let info: TokenInfo
+            /// For each secret, the old one first: when it was last used, or nil if no node knows of a use.
+            public let lastUsed: [Date?]
+        }
+
+        public fileprivate(set) var tokens: [Token] = []
+        /// Earlier uses may have been forgotten.
+        public fileprivate(set) var trackedSince = Date.distantPast
+        /// The members whose uses are missing.
+        public fileprivate(set) var unreachable: [String] = []
     }
 
     /// Makes this client and all its copies send another token from their next request on, as a rotation needs. Watches
@@ -46,6 +67,13 @@ extension VikClient {
     public func createToken(_ name: String, allowing rights: [String]) async throws -> String {
         let request = APIRequest(.post, "/auth/tokens", json: TokenBody(name: name, allow: rights))
         return try await send(request, for: SecretBody.self).token
+    }
+
+    /// Creates a token with a random secret of your own, of 32 to 128 characters. Repeating the call succeeds.
+    public func createToken(_ name: String, allowing rights: [String], secret: String) async throws {
+        var request = APIRequest(.post, "/auth/tokens", json: TokenBody(name: name, allow: rights, secret: secret))
+        request.mayRepeat = true
+        try await send(request)
     }
 
     /// Replaces a token's rights.
@@ -89,6 +117,32 @@ extension VikClient {
         return tokens
     }
 
+    /// All tokens, by name, with the time at which any member last saw each secret.
+    public func tokenUsage() async throws -> TokenUsage {
+        struct Page: Decodable {
+            let tokens: [TokenBody]
+            let trackedSince: Double
+            let unreachable: [String]
+            let nextPath: String?
+        }
+        var (usage, next): (TokenUsage, String?) = (TokenUsage(), "/auth/tokens?last_used=true")
+        while let path = next {
+            var request = APIRequest(.get, path)
+            // The node waits two seconds for each member that hangs.
+            request.pollTime = .seconds(6)
+            let page = try await send(request, for: Page.self)
+            for token in page.tokens {
+                guard let info = token.info, let times = token.lastUsed else { throw VikError.unexpectedResponse() }
+                usage.tokens.append(
+                    .init(info: info, lastUsed: times.map { $0.map(Date.init(timeIntervalSince1970:)) }))
+            }
+            usage.trackedSince = max(usage.trackedSince, Date(timeIntervalSince1970: page.trackedSince))
+            usage.unreachable += page.unreachable.filter { !usage.unreachable.contains($0) }
+            next = page.nextPath
+        }
+        return usage
+    }
+
     private static func path(ofToken name: String) throws(VikError) -> String {
         guard !name.isEmpty, name.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber) || "-_".contains($0) }) else {
             throw VikError(.badRequest, "a token's name has only letters, digits, \"-\" and \"_\"")
@@ -100,7 +154,9 @@ extension VikClient {
 private struct TokenBody: Codable {
     var name: String?
     var allow: [String]
+    var secret: String?
     var rotating: Bool?
+    var lastUsed: [Double?]?
 
     var info: VikClient.TokenInfo? { name.map { .init(name: $0, rights: allow, isRotating: rotating ?? false) } }
 }

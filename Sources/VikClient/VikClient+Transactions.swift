@@ -46,7 +46,15 @@ extension VikClient {
             Condition(key, "writes", comparison, .number(count))
         }
 
-        /// Compares bytes. No comparison holds for a missing key.
+        /// Compares a counter as a number; a missing key counts as 0. The transaction throws
+        /// ``VikError/Code/conflict`` if the value is not a number.
+        public static func number(
+            of key: some VikBytesConvertible, _ comparison: Comparison, _ number: Int64
+        ) -> Condition {
+            Condition(key, "number", comparison, .signed(number))
+        }
+
+        /// Compares bytes, so `9` is greater than `49`. No comparison holds for a missing key.
         public static func value(
             of key: some VikBytesConvertible, _ comparison: Comparison, _ value: some VikBytesConvertible
         ) -> Condition {
@@ -172,12 +180,14 @@ extension VikClient {
 
 private enum Operand: Encodable {
     case number(UInt64)
+    case signed(Int64)
     case bytes(Data)
 
     func encode(to encoder: any Encoder) throws {
         var container = encoder.singleValueContainer()
         switch self {
         case .number(let number): try container.encode(number)
+        case .signed(let number): try container.encode(number)
         case .bytes(let bytes): try container.encode(bytes)
         }
     }

@@ -15,6 +15,10 @@ public struct VikClient: Sendable {
         public var tls: TLS?
         /// `NAME.SECRET`, or a proxy's token. It is sent as `Authorization: Bearer`, to the configured endpoints only.
         public var token: String?
+        /// Returns the current token, for programs whose token is rotated while they run. It is called before the first
+        /// request unless ``token`` is set, and whenever a node rejects the token. If it returns another one, the
+        /// request is sent again, and watches and held locks continue.
+        public var tokenProvider: (@Sendable () async throws -> String)?
         /// How many requests may be in flight; others wait their turn. Watches, locks and held leases have connections
         /// of their own.
         public var maxConnections: Int

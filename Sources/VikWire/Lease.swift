@@ -4,14 +4,16 @@ import NIOCore
 /// renewed, and its keys are deleted when it ends.
 ///
 ///     offset size
-///     0      1    1 = grant, 2 = renew, 3 = end
-///     1      2    count N (1...1000; 1 for a grant or an end)
-///     3      8N   TTL in milliseconds for a grant, otherwise lease ids
+///     0      1    1 = grant, 2 = renew, 3 = end, 4 = grant with a chosen id
+///     1      2    count N (1...1000; 1 for a grant or an end, 2 with a chosen id)
+///     3      8N   for a grant the TTL in milliseconds and any chosen id, otherwise lease ids
 ///
-/// A grant or an end may follow an ``IdempotencyKey`` with a fingerprint, and any command a ``Principal``.
+/// A plain grant or an end may follow an ``IdempotencyKey`` with a fingerprint, and any command a ``Principal``.
 package enum LeaseCommand: Equatable, Sendable {
-    /// The index of the entry is the lease's id, and `milliseconds` its time to live.
+    /// `milliseconds` is the lease's time to live.
     case grant(milliseconds: UInt64)
+    /// A grant for which the client has chosen the etcd id; see ``LeaseID``.
+    case grantChosen(etcdID: UInt64, milliseconds: UInt64)
     case renew([LogIndex])
     case end(LogIndex)
 
@@ -19,12 +21,14 @@ package enum LeaseCommand: Equatable, Sendable {
         case grant = 1
         case renew = 2
         case end = 3
+        case grantChosen = 4
     }
 
     package func encoded() -> ByteBuffer {
         let (kind, numbers): (Kind, [UInt64]) =
             switch self {
             case .grant(let milliseconds): (.grant, [milliseconds])
+            case .grantChosen(let etcdID, let milliseconds): (.grantChosen, [milliseconds, etcdID])
             case .renew(let leases): (.renew, leases)
             case .end(let lease): (.end, [lease])
             }
@@ -32,6 +36,11 @@ package enum LeaseCommand: Equatable, Sendable {
         buffer.writeMultipleIntegers(kind.rawValue, UInt16(numbers.count))
         for number in numbers { buffer.writeInteger(number) }
         return buffer
+    }
+
+    static func choosesID(_ payload: ByteBuffer) -> Bool {
+        let start = payload.readerIndex + (Principal.precedes(payload) ? Principal.encodedBytes : 0)
+        return payload.getInteger(at: start) == Kind.grantChosen.rawValue
     }
 
     /// Removes and returns what precedes the command in a lease entry's payload.
@@ -55,7 +64,9 @@ package enum LeaseCommand: Equatable, Sendable {
             throw .truncated("lease command")
         }
         guard let kind = Kind(rawValue: rawKind) else { throw .unknown(field: "lease command", value: UInt64(rawKind)) }
-        guard 1...WireLimits.maxOperationsPerCommand ~= Int(count), kind == .renew || count == 1 else {
+        guard 1...WireLimits.maxOperationsPerCommand ~= Int(count),
+            kind == .renew || count == (kind == .grantChosen ? 2 : 1)
+        else {
             throw .invalid("\(count) leases in one command")
         }
         guard key == nil || kind != .renew else { throw .invalid("a renewal with an idempotency key") }
@@ -64,6 +75,14 @@ package enum LeaseCommand: Equatable, Sendable {
         if kind == .grant {
             try WireLimits.checkLifetime(numbers[0])
             self = .grant(milliseconds: numbers[0])
+            return
+        }
+        if kind == .grantChosen {
+            try WireLimits.checkLifetime(numbers[0])
+            guard key == nil, numbers[1] != 0 else {
+                throw .invalid("a chosen lease id is 0, or has an idempotency key")
+            }
+            self = .grantChosen(etcdID: numbers[1], milliseconds: numbers[0])
             return
         }
         for number in numbers { try checkIndex(number) }
@@ -80,7 +99,10 @@ extension Proposal {
 
 /// The result of a ``LeaseCommand``, which is the same on every node.
 package enum LeaseOutcome: Equatable, Sendable {
-    case granted
+    /// The id is nil if it is the index of the entry, as it is below ``Level/leaseIDs``.
+    case granted(id: LogIndex?)
+    /// Nothing changed, because a lease has the chosen id.
+    case exists
     /// - milliseconds: the shortest TTL among the renewed leases; 0 if none was renewed.
     /// - gone: the leases that had already ended.
     case renewed(milliseconds: UInt64, gone: [LogIndex])
@@ -95,6 +117,7 @@ package enum LeaseOutcome: Equatable, Sendable {
         case ended = 3
         case notFound = 4
         case forbidden = 5
+        case exists = 6
     }
 
     /// Kind (1), a number (8), and the number of leases that are gone (2), with their ids.
@@ -103,7 +126,8 @@ package enum LeaseOutcome: Equatable, Sendable {
     func write(into buffer: inout ByteBuffer) {
         let (kind, number, gone): (Kind, UInt64, [LogIndex]) =
             switch self {
-            case .granted: (.granted, 0, [])
+            case .granted(let id): (.granted, id ?? 0, [])
+            case .exists: (.exists, 0, [])
             case .renewed(let milliseconds, let gone): (.renewed, milliseconds, gone)
             case .ended(let keys?): (.ended, UInt64(keys), [])
             case .ended(nil): (.notFound, 0, [])
@@ -123,7 +147,8 @@ package enum LeaseOutcome: Equatable, Sendable {
         let gone = (0..<count).map { _ in body.readInteger(as: LogIndex.self)! }
         let numbers: ClosedRange<UInt64> =
             switch kind {
-            case .granted, .notFound: 0...0
+            case .notFound, .exists: 0...0
+            case .granted: 0...WireLimits.maxIndex
             case .renewed, .ended: 0...WireLimits.maxTime
             case .forbidden: 1...WireLimits.maxIndex
             }
@@ -132,7 +157,8 @@ package enum LeaseOutcome: Equatable, Sendable {
         }
         self =
             switch kind {
-            case .granted: .granted
+            case .granted: .granted(id: number == 0 ? nil : number)
+            case .exists: .exists
             case .renewed: .renewed(milliseconds: number, gone: gone)
             case .ended: .ended(keys: Int(number))
             case .notFound: .ended(keys: nil)
@@ -146,7 +172,8 @@ package enum LeaseOutcome: Equatable, Sendable {
 extension Decision {
     package init(_ outcome: LeaseOutcome) {
         switch outcome {
-        case .granted, .renewed: self.init(.then)
+        case .granted(let id): self.init(.then, lease: id ?? 0)
+        case .renewed, .exists: preconditionFailure("neither a renewal nor a chosen id has an idempotency key")
         case .ended(let keys?): self.init(.then, deletions: [Deletion(count: keys, next: nil)])
         case .ended(nil): self.init(.leaseOver)
         case .forbidden(let lease): self.init(.leaseForbidden, lease: lease)
@@ -156,7 +183,7 @@ extension Decision {
     /// The outcome that this decision stands for; nil if `command` cannot have it.
     package func outcome(of command: LeaseCommand) -> LeaseOutcome? {
         switch (command, outcome, deletions.count) {
-        case (.grant, .then, 0): .granted
+        case (.grant, .then, 0): .granted(id: lease == 0 ? nil : lease)
         case (.end, .then, 1): .ended(keys: deletions[0].count)
         case (.end, .leaseOver, 0): .ended(keys: nil)
         default: nil
@@ -167,6 +194,8 @@ extension Decision {
 /// A lease as clients see it.
 package struct LeaseState: Equatable, Sendable {
     package var id: LogIndex
+    /// See ``LeaseID``.
+    package var etcdID: UInt64
     /// The lease's full and remaining TTL, in milliseconds.
     package var milliseconds: UInt64
     package var left: UInt64
@@ -177,6 +206,7 @@ package struct LeaseState: Equatable, Sendable {
 
     package init(id: LogIndex, milliseconds: UInt64, left: UInt64, keys: [[UInt8]]? = nil) {
         self.id = id
+        etcdID = id
         self.milliseconds = milliseconds
         self.left = left
         self.keys = keys

@@ -18,6 +18,9 @@ package enum Level: UInt16, Comparable, CaseIterable, CustomStringConvertible, S
     case counters = 6
     /// Tokens, and leases and idempotency keys that belong to one.
     case tokens = 7
+    /// Lease ids that differ between clusters or are chosen by the client, conditions on counters and ranges, and
+    /// ranges read in transactions.
+    case leaseIDs = 8
 
     package static let newest = Level.allCases.last!
 
@@ -32,6 +35,10 @@ package enum Level: UInt16, Comparable, CaseIterable, CustomStringConvertible, S
 
     /// The maximum number of keys that one entry may delete by range.
     package var maxDeletedKeys: Int { 1_000 }
+    /// The maximum number of keys that one transaction may test by range, and as many that it may read.
+    package var maxRangeKeys: Int { 1_000 }
+    /// The maximum number of value bytes that one transaction may compare by range.
+    package var maxRangeBytes: Int { 4 << 20 }
 
     /// Whether `proposal` may be appended to the log at this level, if need be ``Proposal/lowered(to:)`` it.
     package func allows(_ proposal: Proposal) -> Bool {
@@ -44,7 +51,8 @@ extension Proposal {
     package var level: Level {
         switch kind {
         case .noOp, .command, .configuration: .first
-        case .transaction: Transaction.level(of: payload)
+        case .transaction: reads?.hasRanges == true ? .leaseIDs : Transaction.level(of: payload)
+        case .lease where LeaseCommand.choosesID(payload): .leaseIDs
         case .lease: Principal.precedes(payload) ? .tokens : hasFingerprint ? .cleanup : .lifetimes
         case .token: .tokens
         case .clock: .lifetimes

@@ -52,9 +52,13 @@ package enum Lifetime: Hashable, Sendable {
 package enum Ending: Hashable, Sendable {
     /// Once the cluster's clock is past this, in milliseconds.
     case at(UInt64)
-    case withLease(LogIndex)
+    /// With the lease that has this etcd id (see ``LeaseID``), which watchers need even after the lease has ended.
+    case withLease(UInt64)
     /// After this many milliseconds. Replaces ``at(_:)`` for recipients that do not know the cluster's clock.
     case after(UInt64)
+
+    /// The id of the lease, if there is one.
+    package var lease: LogIndex? { if case .withLease(let etcdID) = self { LeaseID.from(etcdID: etcdID) } else { nil } }
 
     /// Makes an absolute expiry relative to the current `time`, for recipients that do not know the cluster's clock.
     package func told(at time: UInt64) -> Ending {

@@ -7,6 +7,8 @@ package struct PeerRequest: Equatable, Sendable {
         /// The receiver's responses to `GET /cluster/status` and `GET /metrics`.
         case status
         case metrics
+        /// When the receiver last saw each secret of these tokens. Needs ``Level/leaseIDs``.
+        case tokenUse([TokenID])
         /// A cluster change for the leader to make. Never ``AdminRequest/mergeTables``.
         case change(AdminRequest)
     }
@@ -22,8 +24,9 @@ package struct PeerRequest: Equatable, Sendable {
         self.stamp = stamp
     }
 
-    static let bodyBytes =
-        9...9 + AuthorizationStamp.encodedBytes + 2 + WireLimits.maxNodeNameBytes + 2 + WireLimits.maxAddressBytes + 1
+    package static let maxTokens = 1_000
+    /// The largest request is for the use of tokens.
+    static let bodyBytes = 9...9 + AuthorizationStamp.encodedBytes + 2 + 8 * maxTokens
 
     private enum Kind: UInt8 {
         case status = 0
@@ -32,6 +35,7 @@ package struct PeerRequest: Equatable, Sendable {
         case promote = 3
         case remove = 4
         case transferLeadership = 5
+        case tokenUse = 6
     }
 
     func writeBody(into buffer: inout ByteBuffer) {
@@ -39,6 +43,10 @@ package struct PeerRequest: Equatable, Sendable {
         switch subject {
         case .status: stamp.write(after: Kind.status.rawValue, into: &buffer)
         case .metrics: stamp.write(after: Kind.metrics.rawValue, into: &buffer)
+        case .tokenUse(let tokens):
+            stamp.write(after: Kind.tokenUse.rawValue, into: &buffer)
+            buffer.writeInteger(UInt16(tokens.count))
+            for token in tokens { buffer.writeInteger(token) }
         case .change(.setMember(let nodeName, let address, let becomesVoter)):
             stamp.write(after: Kind.setMember.rawValue, into: &buffer)
             buffer.writeWireString(nodeName)
@@ -64,6 +72,10 @@ package struct PeerRequest: Equatable, Sendable {
         switch Kind(rawValue: rawKind) {
         case .status: subject = .status
         case .metrics: subject = .metrics
+        case .tokenUse:
+            guard let count: UInt16 = body.readInteger(), count <= Self.maxTokens, body.readableBytes >= 8 * Int(count)
+            else { throw .truncated("peer request") }
+            subject = .tokenUse((0..<count).compactMap { _ in body.readInteger() })
         case .setMember:
             let nodeName = try Self.nodeName(from: &body)
             let text = try body.readWireString("address", limit: WireLimits.maxAddressBytes)

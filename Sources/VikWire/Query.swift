@@ -49,6 +49,8 @@ package struct RangeQuery: Equatable, Sendable {
     package var content: Content
     /// Once a page has `limit` keys, up to this many more are included in its count.
     package var maxCounted = 0
+    /// If set, the keys of each subfolder appear as one of ``RangePage/prefixes``, and count as one.
+    package var folder: Folder?
 
     package init(
         start: [UInt8], end: [UInt8], limit: Int, maxBytes: Int, isDescending: Bool = false,
@@ -60,6 +62,32 @@ package struct RangeQuery: Equatable, Sendable {
         self.maxBytes = maxBytes
         self.isDescending = isDescending
         self.content = content
+    }
+}
+
+/// Treats keys as paths: those with `prefix` are in a folder, and those with `separator` after that in its subfolders.
+package struct Folder: Equatable, Sendable {
+    package static let maxSeparatorBytes = 16
+
+    package let prefix: [UInt8]
+    package let separator: [UInt8]
+
+    package init(prefix: [UInt8], separator: [UInt8]) {
+        precondition(1...Self.maxSeparatorBytes ~= separator.count, "the gateway bounds a separator")
+        self.prefix = prefix
+        self.separator = separator
+    }
+
+    /// The prefix of the subfolder that a key of this folder is in, ending with the separator; nil if there is none.
+    package func subfolder(of key: UnsafeRawBufferPointer) -> [UInt8]? {
+        var start = prefix.count
+        while start + separator.count <= key.count {
+            if key[start] == separator[0], key[start...].starts(with: separator) {
+                return Array(key[..<(start + separator.count)])
+            }
+            start += 1
+        }
+        return nil
     }
 }
 
@@ -133,9 +161,21 @@ package struct RangePage: Equatable, Sendable {
             self.version = version
             self.metadata = metadata ?? KeyMetadata(created: version)
         }
+
+        package init(key: [UInt8], _ stored: StoredValue) {
+            self.init(key: key, value: stored.bytes, version: stored.version, metadata: stored.metadata)
+        }
+
+        package var storedValue: StoredValue {
+            StoredValue(
+                bytes: value, version: version, created: metadata.created, writes: metadata.writes,
+                ending: metadata.ending)
+        }
     }
 
     package var items: [Item]
+    /// The subfolders, in the same order as the items; see ``RangeQuery/folder``.
+    package var prefixes: [[UInt8]] = []
     /// The number of keys. It is also set if only the count was requested.
     package var count: Int
     /// Where the next page starts: the first omitted key or, in descending order, the next page's exclusive upper

@@ -25,15 +25,21 @@ package struct Transaction: Equatable, Sendable {
         outcome == .then ? then : outcome == .otherwise ? otherwise : []
     }
 
-    /// Compares one key against the client's expectation.
+    /// Compares one key, or every key of a range, against the client's expectation.
     package struct Condition: Equatable, Sendable {
         package var key: [UInt8]
+        /// If set, the test must hold for all keys in `[key, end)`, or for a missing key if there are none. An empty
+        /// `end` means no upper bound. A transaction that would test more than ``Level/maxRangeKeys`` is rejected.
+        package var end: [UInt8]?
         package var test: Test
 
-        package init(key: [UInt8], _ test: Test) {
+        package init(key: [UInt8], end: [UInt8]? = nil, _ test: Test) {
             self.key = key
+            self.end = end
             self.test = test
         }
+
+        package var range: KeyRange? { end.map { KeyRange(start: key, end: $0) } }
     }
 
     package enum Test: Equatable, Sendable {
@@ -42,6 +48,8 @@ package struct Transaction: Equatable, Sendable {
         case number(Number, Comparison, [UInt64])
         /// Compares the value as bytes. False for a key that does not exist, whatever the comparison.
         case value(Comparison, [UInt8])
+        /// Compares the value as a ``Counter``; a missing key counts as 0. Any other value rejects the transaction.
+        case counter(Comparison, Int64)
     }
 
     /// A key's numeric metadata. All fields are 0 for a key that does not exist.
@@ -59,6 +67,15 @@ package struct Transaction: Equatable, Sendable {
         case notEqual = 2
         case less = 3
         case greater = 4
+
+        package func holds(_ left: Int64, _ right: Int64) -> Bool {
+            switch self {
+            case .equal: left == right
+            case .notEqual: left != right
+            case .less: left < right
+            case .greater: left > right
+            }
+        }
     }
 
     /// One write. It sees the effects of the operations before it.
@@ -112,7 +129,7 @@ package struct Decision: Equatable, Sendable {
     package enum Outcome: UInt8, Sendable, CaseIterable {
         case then = 1
         case otherwise = 2
-        /// It would have deleted more keys than a transaction may, so it changed nothing.
+        /// It would have deleted or tested more keys than a transaction may, so it changed nothing.
         case refused = 3
         /// Nothing changed, because a put names a lease that has ended or is full.
         case leaseOver = 4
@@ -123,7 +140,7 @@ package struct Decision: Equatable, Sendable {
         case keyForgotten = 7
         /// Nothing changed, because the idempotency key limit has been reached and no key is old enough to evict.
         case tooManyKeys = 8
-        /// Nothing changed, because an increment found a value that is not a ``Counter``, or would overflow it.
+        /// Nothing changed, because a value is not a ``Counter``, or an increment would overflow it.
         case notANumber = 9
         case overflow = 10
         /// Nothing changed, because a touch found that its key is missing, is leased, or has another version.
@@ -144,7 +161,8 @@ package struct Decision: Equatable, Sendable {
     /// The version of the key of the first condition that did not hold; 0 if there was no such key, or all held. For a
     /// rejected increment or touch, the version of its key.
     package var found: LogIndex = 0
-    /// That key's lease, or the lease that caused the transaction to be rejected; 0 if there is none.
+    /// That key's lease, the lease that caused the transaction to be rejected, or the one that was granted; 0 if there
+    /// is none.
     package var lease: LogIndex = 0
     /// For a duplicate, which changes nothing, the index of the entry that executed the transaction; otherwise 0.
     package var firstRun: LogIndex = 0
@@ -207,11 +225,21 @@ package struct TransactionReads: Equatable, Sendable {
         package var key: [UInt8]
         /// The number of operations that precede the read in its branch.
         package var place: Int
+        /// If set, the read is of the keys in `[key, end)`; an empty `end` means no upper bound.
+        package private(set) var end: [UInt8]?
+        package private(set) var isKeysOnly = false
 
         package init(key: [UInt8], place: Int) {
             self.key = key
             self.place = place
         }
+
+        package init(_ range: KeyRange, isKeysOnly: Bool, place: Int) {
+            self.init(key: range.start, place: place)
+            (end, self.isKeysOnly) = (range.end, isKeysOnly)
+        }
+
+        package var range: KeyRange? { end.map { KeyRange(start: key, end: $0) } }
     }
 
     /// The reads of each branch, in ascending order of `place`.
@@ -233,12 +261,19 @@ package struct TransactionReads: Equatable, Sendable {
         outcome == .then ? then : outcome == .otherwise ? otherwise : []
     }
 
-    var keyBytes: Int { (then + otherwise).reduce(0) { $0 + $1.key.count } }
+    package var hasRanges: Bool { then.contains { $0.end != nil } || otherwise.contains { $0.end != nil } }
+
+    var keyBytes: Int { (then + otherwise).reduce(0) { $0 + $1.key.count + ($1.end?.count ?? 0) } }
 }
 
 package enum ReadAlong: Equatable, Sendable {
     /// Nil if there was no such key.
     case value(StoredValue?)
-    /// Earlier results have used up the byte limit.
+    /// All keys of a range, in ascending order.
+    case range([RangePage.Item])
+    /// This and earlier results exceed the limit of bytes, or ``Level/maxRangeKeys``.
     case omitted
+
+    /// What each key of a range counts towards the limit of bytes, besides itself and its value.
+    package static let itemOverhead = 40
 }

@@ -10,10 +10,18 @@ extension Transaction {
     private static let blindLayout: UInt8 = 4
     /// The layout of transactions with increments or touches.
     private static let layoutWithCounters: UInt8 = 6
+    /// The layout of transactions with a condition on a counter or a range.
+    private static let layoutWithRanges: UInt8 = 8
+    private static let layouts: [UInt8] = [
+        layout, layoutWithLifetimes, blindLayout, layoutWithCounters, layoutWithRanges,
+    ]
     private static let headerBytes = 7
     private static let thenCountOffset = 3
     private static let conditionHeaderBytes = 8
     private static let valueTest: UInt8 = 4
+    private static let counterTest: UInt8 = 5
+    /// Added to the kind of a condition whose key is followed by the length (2) and bytes of a range's end.
+    private static let rangeFlag: UInt8 = 0x80
     private static let deleteRangeKind: UInt8 = 3
     /// The value follows a ``Lifetime``.
     private static let limitedPutKind: UInt8 = 4
@@ -26,9 +34,17 @@ extension Transaction {
 
     /// The lowest level at which the log may contain this payload.
     package static func level(of payload: ByteBuffer) -> Level {
-        if Principal.precedes(payload) { return .tokens }
+        if Principal.precedes(payload) {
+            var rest = payload
+            rest.moveReaderIndex(forwardBy: min(Principal.encodedBytes, rest.readableBytes))
+            return max(.tokens, level(of: rest))
+        }
         let start = payload.readerIndex + IdempotencyKey.encodedBytes(in: payload)
-        if payload.getInteger(at: start) == layoutWithCounters { return .counters }
+        switch payload.getInteger(at: start) as UInt8? {
+        case layoutWithRanges: return .leaseIDs
+        case layoutWithCounters: return .counters
+        default: break
+        }
         return switch payload.getInteger(at: payload.readerIndex) as UInt8? {
         case IdempotencyKey.fingerprintLayout: .cleanup
         case IdempotencyKey.layout, blindLayout: .idempotencyKeys
@@ -80,10 +96,11 @@ extension Transaction {
             return idempotencyKey.marking(transaction.encoded(room: room))
         }
         var buffer = ByteBufferAllocator().buffer(capacity: encodedBytes + room)
-        let level = max(then.level, otherwise.level)
+        let level = max(conditions.level, then.level, otherwise.level)
         precondition(!isBlind || level == .transactions, "a blind transaction has only plain puts and deletes")
         let layout =
             switch level {
+            case .leaseIDs: Self.layoutWithRanges
             case .counters: Self.layoutWithCounters
             case .lifetimes: Self.layoutWithLifetimes
             default: isBlind ? Self.blindLayout : Self.layout
@@ -98,7 +115,7 @@ extension Transaction {
     /// The length of the payload. A proposal must not exceed ``WireLimits/maxEntryPayloadBytes``.
     package var encodedBytes: Int {
         (principal == nil ? 0 : Principal.encodedBytes) + (idempotencyKey?.encodedBytes ?? 0) + Self.headerBytes
-            + conditions.reduce(0) { $0 + Self.conditionHeaderBytes + $1.key.count + $1.test.operandBytes }
+            + conditions.reduce(0) { $0 + Self.conditionHeaderBytes + $1.dataBytes }
             + (then + otherwise).reduce(0) { $0 + Command.operationHeaderBytes + $1.dataBytes }
     }
 
@@ -122,11 +139,12 @@ extension Transaction {
             let (layout, conditionCount, thenCount, otherwiseCount) = body.rest.readMultipleIntegers(
                 as: (UInt8, UInt16, UInt16, UInt16).self)
         else { throw .truncated("transaction") }
-        guard [Self.layout, Self.layoutWithLifetimes, Self.blindLayout, Self.layoutWithCounters].contains(layout) else {
+        guard Self.layouts.contains(layout) else {
             throw .unknown(field: "transaction layout", value: UInt64(layout))
         }
         isBlind = layout == Self.blindLayout
-        body.hasCounters = layout == Self.layoutWithCounters
+        body.hasRanges = layout == Self.layoutWithRanges
+        body.hasCounters = layout == Self.layoutWithCounters || body.hasRanges
         body.hasLifetimes = layout == Self.layoutWithLifetimes || body.hasCounters
         try Self.check(conditionCount, "conditions in a transaction")
         try Self.check(thenCount, "operations in a transaction")
@@ -181,30 +199,53 @@ extension [Transaction.Operation] {
     }
 }
 
+extension [Transaction.Condition] {
+    /// The lowest level that has all these conditions.
+    package var level: Level {
+        contains { if case .counter = $0.test { true } else { $0.end != nil } } ? .leaseIDs : .transactions
+    }
+}
+
 extension Transaction.Condition {
+    fileprivate var dataBytes: Int { key.count + (end.map { 2 + $0.count } ?? 0) + test.operandBytes }
+
     fileprivate func write(into buffer: inout ByteBuffer) {
         let (kind, comparison) =
             switch test {
             case .number(let number, let comparison, _): (number.rawValue, comparison)
             case .value(let comparison, _): (Transaction.valueTest, comparison)
+            case .counter(let comparison, _): (Transaction.counterTest, comparison)
             }
-        buffer.writeMultipleIntegers(kind, comparison.rawValue, UInt16(key.count), UInt32(test.operandBytes))
+        buffer.writeMultipleIntegers(
+            kind | (end == nil ? 0 : Transaction.rangeFlag), comparison.rawValue, UInt16(key.count),
+            UInt32(test.operandBytes))
         buffer.writeBytes(key)
+        if let end { buffer.writeRangeEnd(end) }
         switch test {
         case .number(_, _, let operands): for operand in operands { buffer.writeInteger(operand) }
         case .value(_, let operand): buffer.writeBytes(operand)
+        case .counter(_, let operand): buffer.writeInteger(operand)
         }
     }
 
     fileprivate init(from body: inout PayloadReader) throws(WireError) {
         guard
-            let (kind, rawComparison, keyLength, operandLength) = body.rest.readMultipleIntegers(
+            let (rawKind, rawComparison, keyLength, operandLength) = body.rest.readMultipleIntegers(
                 as: (UInt8, UInt8, UInt16, UInt32).self)
         else { throw .truncated("condition header") }
         guard let comparison = Transaction.Comparison(rawValue: rawComparison) else {
             throw .unknown(field: "comparison", value: UInt64(rawComparison))
         }
         key = try body.readKey(keyLength)
+        let kind = body.hasRanges ? rawKind & ~Transaction.rangeFlag : rawKind
+        if kind != rawKind { end = try body.rest.readRangeEnd() }
+        if body.hasRanges, rawKind == Transaction.counterTest {
+            guard operandLength == 8, let operand: Int64 = body.rest.readInteger() else {
+                throw .invalid("a condition has an incomplete number")
+            }
+            test = .counter(comparison, operand)
+            return
+        }
         if kind == Transaction.valueTest {
             test = .value(comparison, try body.readValue(operandLength))
             return
@@ -237,6 +278,7 @@ extension Transaction.Test {
         switch self {
         case .number(_, _, let operands): 8 * operands.count
         case .value(_, let operand): operand.count
+        case .counter: 8
         }
     }
 }
@@ -327,6 +369,23 @@ extension Transaction.Operation {
     }
 }
 
+extension ByteBuffer {
+    mutating func writeRangeEnd(_ end: [UInt8]) {
+        writeInteger(UInt16(end.count))
+        writeBytes(end)
+    }
+
+    mutating func readRangeEnd() throws(WireError) -> [UInt8] {
+        guard let length: UInt16 = readInteger(), let end = readBytes(length: Int(length)) else {
+            throw .truncated("end of a range")
+        }
+        guard length <= WireLimits.maxKeyBytes else {
+            throw .tooLarge(field: "end of a range", value: UInt64(length), limit: UInt64(WireLimits.maxKeyBytes))
+        }
+        return end
+    }
+}
+
 private struct PayloadReader {
     var rest: ByteBuffer
     /// If false, all keys and values are read as empty.
@@ -335,6 +394,8 @@ private struct PayloadReader {
     var hasLifetimes = false
     /// Whether increments and touches may occur.
     var hasCounters = false
+    /// Whether conditions may test counters and ranges.
+    var hasRanges = false
 
     mutating func readNumbers(_ length: UInt32) throws(WireError) -> (UInt64, UInt64) {
         guard length == 2 * MemoryLayout<UInt64>.size else { throw .invalid("an operation has the wrong length") }

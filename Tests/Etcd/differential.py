@@ -5,10 +5,12 @@
 The two number revisions and leases differently, so those are translated. The requests avoid what docs/etcd.md lists as
 a difference.
 """
+import base64
 import collections
 import json
 import random
 import sys
+from concurrent.futures import ThreadPoolExecutor, wait
 
 from gateway import Client, Watch, b64, reference_cluster, vikdb_cluster, wait_until_serving
 
@@ -50,6 +52,8 @@ class Requests:
         return b64(self.random.choice(ends))
 
     def value(self):
+        if self.chance(5):
+            return base64.encodebytes(b"x" * 80).decode()
         return b64(self.random.choice(["", "x", "y", "xx"]))
 
     def revision(self):
@@ -69,16 +73,17 @@ class Requests:
 
     def delete(self, in_transaction=False):
         if self.chance(20):
-            return {"key": self.key(), "range_end": self.end(may_be_open=not in_transaction)}
+            return {"key": self.key(), "range_end": self.end(may_be_open=not in_transaction),
+                    **self.fields(prev_kv=(50, True))}
         return {"key": self.key(), **self.fields(prev_kv=(50, True))}
 
     def range(self, in_transaction=False):
         request = {"key": self.key(), **self.fields(
-            range_end=(0 if in_transaction else 75, self.end()), limit=(30, self.random.randrange(-1, 4)),
+            range_end=(30 if in_transaction else 75, self.end()), limit=(30, self.random.randrange(-1, 4)),
             keys_only=(15, True), count_only=(10, True), sort_order=(40, self.enum("NONE", "ASCEND", "DESCEND")),
             min_mod_revision=(6, self.revision()), max_mod_revision=(6, self.revision()),
             min_create_revision=(6, self.revision()), max_create_revision=(6, self.revision()))}
-        if self.chance(20):
+        if self.chance(20) and not (in_transaction and "range_end" in request):
             # The order of ties is unspecified, so a limit could select different keys.
             request.pop("limit", None)
             request.pop("keys_only", None)
@@ -94,7 +99,11 @@ class Requests:
         # Lease ids have no common order.
         results = ("EQUAL", "NOT_EQUAL") if target == "LEASE" else ("EQUAL", "GREATER", "LESS", "NOT_EQUAL")
         return {"key": self.key(), "target": target, field: operand,
-                **self.fields(result=(80, self.random.choice(results)))}
+                **self.fields(result=(80, self.random.choice(results)), range_end=(20, self.end()))}
+
+    def grant(self):
+        chosen = str(self.random.choice([7, 1 << 53, (1 << 63) - 1, 7587821338341002662]))
+        return {"TTL": self.random.choice([3600, "7200"]), **self.fields(ID=(50, chosen))}
 
     def operation(self, depth, may_delete):
         kind = self.random.randrange(10)
@@ -122,7 +131,7 @@ class Requests:
         return self.random.choices([
             lambda: ("kv/put", self.put()), lambda: ("kv/range", self.range()),
             lambda: ("kv/deleterange", self.delete()), lambda: ("kv/txn", self.transaction()),
-            lambda: ("lease/grant", {"TTL": self.random.choice([3600, "7200"])}),
+            lambda: ("lease/grant", self.grant()),
             lambda: (self.random.choice(["lease/revoke", "kv/lease/revoke"]), {"ID": self.lease()}),
             lambda: ("lease/keepalive", {"ID": self.lease()}),
             lambda: ("lease/timetolive", {"ID": self.lease(), "keys": self.chance(70)}),
@@ -204,6 +213,8 @@ def compare(seed, count, etcd, nodes):
             expected = without_order_of_ties(request, translation.response(expected))
             actual = without_order_of_ties(request, translation.response(actual, translates=False))
         actual.pop("hint", None)
+        if status == 412:
+            status = 400  # As from etcd 3.5 on.
         if (status, expected) != (own_status, actual) and not has_two_faults(request, expected, actual):
             sys.exit(f"request {number} of seed {seed}: {route} {json.dumps(request)}\netcd:  {status} {expected}\n"
                      f"VikDB: {own_status} {actual}".replace(b64(KEYS[-1])[:-8], "…"))
@@ -219,6 +230,49 @@ def compare(seed, count, etcd, nodes):
     print(f"etcd and VikDB agree on {count} requests (VIK_SEED={seed}): {dict(outcomes.most_common())}")
 
 
+def compare_watches_in_one_request(etcd, node):
+    messages = [{"create_request": request} for request in (
+        {"key": b64("w/1")}, {"key": b64("w/"), "range_end": b64("w0"), "filters": ["NOPUT"]},
+        {"key": b64("w/"), "range_end": b64("w/")}, {"key": b64("w/2"), "watch_id": 7},
+        {"key": b64("w/1"), "watch_id": 7})]
+    seen = []
+    for server in (etcd, node):
+        watch, client = Watch(server.api, None, is_etcd=server is etcd, messages=messages), Client(server.api)
+        results = [watch.next()["result"] for _ in messages]
+        for key in ("w/1", "w/2"):
+            client.post("kv/put", {"key": b64(key)})
+        client.post("kv/deleterange", {"key": b64("w/"), "range_end": b64("w0")})
+        # The order between watches is unspecified.
+        results += sorted((watch.next()["result"] for _ in range(5)), key=lambda result: result.get("watch_id", ""))
+        watch.close()
+        seen.append([(result.get("watch_id"), result.get("created"), result.get("cancel_reason"),
+                      [(event.get("type"), event["kv"]["key"]) for event in result.get("events", [])])
+                     for result in results])
+    if seen[0] != seen[1]:
+        sys.exit(f"several watches in one request:\netcd:  {seen[0]}\nVikDB: {seen[1]}")
+
+
+def compare_locks_and_maintenance(etcd, nodes):
+    seen = []
+    for ports in ([etcd.api] * 2, [node.api for node in nodes[1:]]):
+        holder, waiter = map(Client, ports)
+        for lease in (1001, 1002):
+            holder.post("lease/grant", {"TTL": 600, "ID": lease})
+        responses = [holder.post("lock/lock", {"name": b64("lock"), "lease": lease}) for lease in (1001, 1001, 1003)]
+        with ThreadPoolExecutor() as pool:
+            waiting = pool.submit(waiter.post, "lock/lock", {"name": b64("lock"), "lease": 1002})
+            holder.post("kv/put", {"key": b64("lock"), "value": b64("the data that it protects")})
+            assert not wait([waiting], timeout=1).done, "two clients hold the lock"
+            responses += [holder.post("lock/unlock", {"key": responses[0][1]["key"]}), waiting.result()]
+        responses.append(holder.post("kv/range", {"key": b64("lock/"), "range_end": b64("lock0"), "count_only": True}))
+        responses += [holder.post(f"maintenance/{route}", {}) for route in ("alarm", "defragment", "hash")]
+        seen.append([(status == 200, body.get("key"), body.get("count"), body.get("alarms"), "hash" in body)
+                     for status, body in responses] + [json.loads(holder.send("GET", "/health")[1])["health"]])
+    if seen[0] != seen[1]:
+        sys.exit(f"locks and maintenance:\netcd:  {seen[0]}\nVikDB: {seen[1]}")
+    print("etcd and VikDB agree on locks and maintenance")
+
+
 def has_two_faults(request, expected, actual):
     """Of several faults in one request, each may report another. Either fault must be one that the request can have."""
     text = json.dumps(request)
@@ -232,4 +286,7 @@ def has_two_faults(request, expected, actual):
 if __name__ == "__main__":
     with reference_cluster() as reference, vikdb_cluster() as cluster:
         wait_until_serving(cluster)
-        compare(int(sys.argv[1]), int(sys.argv[2]), wait_until_serving(reference), cluster.nodes)
+        etcd = wait_until_serving(reference)
+        compare(int(sys.argv[1]), int(sys.argv[2]), etcd, cluster.nodes)
+        compare_watches_in_one_request(etcd, cluster.nodes[0])
+        compare_locks_and_maintenance(etcd, cluster.nodes)

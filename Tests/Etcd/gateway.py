@@ -110,9 +110,9 @@ class Client:
 class Watch:
     """Reads a watch chunk by chunk, and requires each chunk to be one message, as etcd3gw does."""
 
-    def __init__(self, port, request, is_etcd=False):
+    def __init__(self, port, request, is_etcd=False, messages=None):
         self.is_etcd = is_etcd
-        body = json.dumps({"create_request": request})
+        body = "".join(map(json.dumps, messages or [{"create_request": request}]))
         self.socket = socket.create_connection(("127.0.0.1", port))
         self.socket.sendall(
             f"POST /v3/watch HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())

@@ -68,8 +68,9 @@ extension HTTPTestClient {
         for line in lines.dropFirst() where !line.isEmpty {
             let colon = line.firstIndex(of: ":")!
             let name = line[..<colon].lowercased()
-            precondition(headers[name] == nil, "\(name) twice")
-            headers[name] = line[line.index(after: colon)...].trimmingCharacters(in: .whitespaces)
+            precondition(headers[name] == nil || name == "www-authenticate", "\(name) twice")
+            let value = line[line.index(after: colon)...].trimmingCharacters(in: .whitespaces)
+            headers[name] = headers[name].map { $0 + ", " + value } ?? value
         }
         var response = HTTPAnswer(status: Int(parts[1])!, head: head, headers: headers)
         guard ![100, 204, 304].contains(response.status), !toHead else { return response }

@@ -10,8 +10,12 @@ package struct ClusterModel {
         /// The time under which the lease appears in the deadline list.
         package var listed: UInt64
         let owner: TokenID?
+        var etcdID: UInt64?
     }
 
+    /// The newest configuration, which decides how leases get their ids.
+    package var configuration: Configuration?
+    private var leaseOffset: UInt64?
     package var values: [[UInt8]: StoredValue] = [:]
     /// What watchers see of the last transaction.
     package private(set) var changes: [Change] = []
@@ -69,7 +73,9 @@ package struct ClusterModel {
                             let lease = LeaseRecord(value)!
                             leases[id] = Lease(
                                 milliseconds: lease.milliseconds, deadline: lease.deadline,
-                                listed: lease.listedDeadline, owner: lease.owner)
+                                listed: lease.listedDeadline, owner: lease.owner, etcdID: lease.etcdID)
+                        case .leaseOffset: leaseOffset = LeaseRecord.offset(value)!
+                        case .configuration: configuration = try? Configuration(from: ByteBuffer(bytes: value))
                         case .firstRun(let key): firstRuns[nil, default: [:]][key] = IdempotencyRecord(value)!
                         case .ownedFirstRun(let owner, let key):
                             firstRuns[owner, default: [:]][key] = IdempotencyRecord(value)!
@@ -200,10 +206,15 @@ package struct ClusterModel {
     }
 
     private mutating func decide(_ transaction: Transaction, at index: LogIndex) -> Decision {
-        let failed = transaction.conditions.first { !$0.holds(in: values) }
+        let failed = transaction.conditions.flatMap { $0.ofEachKey(in: values) }.first { !$0.holds(in: values) }
         var decision = Decision(failed == nil ? .then : .otherwise)
-        if let failed { decision.found = values[failed.key]?.version ?? 0 }
-        if let failed, case .withLease(let lease) = values[failed.key]?.ending { decision.lease = lease }
+        if let failed {
+            let stored = values[failed.key]
+            (decision.found, decision.lease) = (stored?.version ?? 0, stored?.ending?.lease ?? 0)
+            if case .counter = failed.test, let stored, stored.number == nil {
+                return Decision(.notANumber, found: stored.version)
+            }
+        }
         var (changed, changes) = (values, [Change]())
         func store(_ key: [UInt8], _ value: StoredValue?) {
             changed[key] = value
@@ -226,7 +237,7 @@ package struct ClusterModel {
                         return Decision(.leaseOver, found: decision.found, lease: lease)
                     }
                     if isForbidden(lease) { return Decision(.leaseForbidden, found: decision.found, lease: lease) }
-                    ending = .withLease(lease)
+                    ending = .withLease(leases[lease]?.etcdID ?? lease)
                 }
                 store(
                     key,
@@ -237,8 +248,7 @@ package struct ClusterModel {
                 let ending = milliseconds.map { Ending.at(time + $0) }
                 var value =
                     changed[key] ?? StoredValue(bytes: [0x30], version: 0, created: index, writes: 0, ending: ending)
-                let text = String(decoding: value.bytes, as: UTF8.self)
-                guard text.utf8.count <= 20, !text.hasPrefix("+"), let number = Int64(text) else {
+                guard let number = value.number else {
                     return Decision(.notANumber, found: value.version)
                 }
                 guard let sum = Int64(exactly: Int128(number) + Int128(amount)) else {
@@ -250,7 +260,7 @@ package struct ClusterModel {
             case .touch(let key, let milliseconds, let version):
                 guard let value = changed[key] else { return Decision(.keyMissing) }
                 if let version, version != value.version { return Decision(.versionDiffers, found: value.version) }
-                if case .withLease(let lease) = value.ending {
+                if let lease = value.ending?.lease {
                     return Decision(.keyLeased, found: value.version, lease: lease)
                 }
                 changed[key]?.ending = .at(time + milliseconds)
@@ -297,12 +307,26 @@ package struct ClusterModel {
     private mutating func apply(_ command: LeaseCommand, at index: LogIndex) -> (
         outcome: LeaseOutcome, ended: [[UInt8]]
     ) {
+        func lease(_ milliseconds: UInt64, etcdID: UInt64? = nil) -> Lease {
+            Lease(
+                milliseconds: milliseconds, deadline: time + milliseconds, listed: time + milliseconds,
+                owner: principal?.token, etcdID: etcdID)
+        }
         switch command {
         case .grant(let milliseconds):
-            leases[index] = Lease(
-                milliseconds: milliseconds, deadline: time + milliseconds, listed: time + milliseconds,
-                owner: principal?.token)
-            return (.granted, [])
+            if let configuration, configuration.level >= .leaseIDs {
+                var offset = leaseOffset ?? LeaseID.firstOffset(in: configuration.clusterID)
+                while leases[index + offset] != nil { offset = LeaseID.offset(after: offset, at: index) }
+                leaseOffset = offset
+            }
+            let granted = lease(milliseconds)
+            leases[index + (leaseOffset ?? 0)] = granted
+            return (.granted(id: leaseOffset.map { index + $0 }), [])
+        case .grantChosen(let etcdID, let milliseconds):
+            let (id, granted) = (LeaseID.from(etcdID: etcdID), lease(milliseconds, etcdID: etcdID))
+            guard leases[id] == nil else { return (.exists, []) }
+            leases[id] = granted
+            return (.granted(id: id), [])
         case .renew(let ids):
             if let other = ids.first(where: { isForbidden($0) }) { return (.forbidden(other), []) }
             let known = ids.filter { leases[$0] != nil }
@@ -319,7 +343,7 @@ package struct ClusterModel {
 
     private mutating func end(_ id: LogIndex) -> [[UInt8]] {
         leases[id] = nil
-        let keys = values.filter { $0.value.ending == .withLease(id) }.keys.sorted { $0.lexicographicallyPrecedes($1) }
+        let keys = values.filter { $0.value.ending?.lease == id }.keys.sorted { $0.lexicographicallyPrecedes($1) }
         for key in keys { values[key] = nil }
         return keys
     }
@@ -355,7 +379,8 @@ extension LeaseCommand {
     /// A random command, usually for an existing lease.
     package static func random(on model: ClusterModel, _ random: inout SplitMix64) -> LeaseCommand {
         let known = model.leases.keys.sorted() + [1]
-        return switch Int.random(in: 0..<6, using: &random) {
+        return switch Int.random(in: 0..<7, using: &random) {
+        case 6: .grantChosen(etcdID: .randomEtcdID(&random), milliseconds: .random(in: 1_000...5_000, using: &random))
         case 0..<3: .grant(milliseconds: .random(in: 1_000...5_000, using: &random))
         case 3..<5: .renew(known.filter { _ in Bool.random(using: &random) } + [known.randomElement(using: &random)!])
         default: .end(known.randomElement(using: &random)!)
@@ -363,10 +388,37 @@ extension LeaseCommand {
     }
 }
 
+extension UInt64 {
+    /// One of a few, so that some are chosen twice.
+    package static func randomEtcdID(_ random: inout SplitMix64) -> UInt64 {
+        [1 << 40, 1 << 53, 7_587_821_338_341_002_662, 1 << 63, .max].randomElement(using: &random)!
+    }
+}
+
+extension StoredValue {
+    fileprivate var number: Int64? {
+        let text = String(decoding: bytes, as: UTF8.self)
+        return text.utf8.count <= 20 && !text.hasPrefix("+") ? Int64(text) : nil
+    }
+}
+
 extension Transaction.Condition {
+    /// The same test of single keys. The empty key, which never exists, stands for an empty range.
+    fileprivate func ofEachKey(in values: [[UInt8]: StoredValue]) -> [Self] {
+        guard let end else { return [self] }
+        let keys = values.keys.filter {
+            !$0.lexicographicallyPrecedes(key) && (end.isEmpty || $0.lexicographicallyPrecedes(end))
+        }
+        return (keys.isEmpty ? [[]] : keys.sorted { $0.lexicographicallyPrecedes($1) }).map { Self(key: $0, test) }
+    }
+
     fileprivate func holds(in values: [[UInt8]: StoredValue]) -> Bool {
         let stored = values[key]
         switch test {
+        case .counter(let comparison, let operand):
+            guard let number = stored == nil ? 0 : stored?.number else { return false }
+            return [.equal: number == operand, .notEqual: number != operand, .less: number < operand][comparison]
+                ?? (number > operand)
         case .value(let comparison, let operand):
             guard let bytes = stored?.bytes else { return false }
             return switch comparison {
@@ -397,10 +449,10 @@ extension Transaction {
     ///
     /// - Parameter key: makes a key.
     package static func random(
-        on model: ClusterModel, key: (inout SplitMix64) -> [UInt8],
+        on model: ClusterModel, key: @escaping (inout SplitMix64) -> [UInt8],
         value: (inout SplitMix64) -> [UInt8], _ random: inout SplitMix64
     ) -> Transaction {
-        let values = model.values
+        let (values, makeKey) = (model.values, key)
         let leases = model.leases.keys.sorted()
         func lifetime(_ random: inout SplitMix64) -> Lifetime {
             switch Int.random(in: 0..<10, using: &random) {
@@ -415,6 +467,16 @@ extension Transaction {
             let key = key(&random)
             let stored = values[key]
             let comparison = Comparison.allCases.randomElement(using: &random)!
+            switch Int.random(in: 0..<8, using: &random) {
+            case 0:
+                let counter = Array("counter \(Int.random(in: 0..<4, using: &random))".utf8)
+                let operand = (values[counter]?.number ?? 0) &+ .random(in: -1...1, using: &random)
+                return Condition(key: Bool.random(using: &random) ? counter : key, .counter(comparison, operand))
+            case 1:
+                let end = Bool.random(using: &random) ? makeKey(&random) : []
+                return Condition(key: key, end: end, .number(.writes, comparison, [.random(in: 0...3, using: &random)]))
+            default: break
+            }
             if Int.random(in: 0..<4, using: &random) == 0 {
                 let isSame = Bool.random(using: &random)
                 return Condition(key: key, .value(comparison, isSame ? stored?.bytes ?? [] : value(&random)))
@@ -466,6 +528,7 @@ extension Transaction {
         guard Int.random(in: 0..<3, using: &random) == 0 else { return transaction }
         if Bool.random(using: &random) {
             transaction.isBlind = true
+            transaction.conditions.removeAll { [$0].level > .transactions }
             transaction.then = transaction.then.map(\.forBlindTransaction)
             transaction.otherwise = transaction.otherwise.map(\.forBlindTransaction)
         }

@@ -64,7 +64,8 @@ import VikWire
 
     @Test(
         arguments: [
-            .leased(7, .granted), .leased(7, .renewed(milliseconds: 30_000, gone: [812])), .leased(7, .ended(keys: 3)),
+            .leased(7, .granted(id: nil)), .leased(7, .renewed(milliseconds: 30_000, gone: [812])),
+            .leased(7, .ended(keys: 3)),
             .leased(7, .ended(keys: nil)), .decided(7, Decision(.otherwise, found: 5, lease: 812), []),
             .decided(7, Decision(.leaseOver, lease: 812), []),
             .decided(

@@ -9,6 +9,7 @@ import NIOCore
 /// A response to `GET /kv/range`.
 struct RangeResponse: Decodable {
     var items: [EntryBody]?
+    let prefixes: [Data]?
     let count: Int?
     let nextPath: String?
 

@@ -1,13 +1,75 @@
+import NIOCore
 import Synchronization
 
 /// The token of a client and all its connections. Thread-safe.
 final class SharedToken: Sendable {
-    private let text: Mutex<String>
+    typealias Provider = @Sendable () async throws -> String
 
-    init(_ text: String) { self.text = Mutex(text) }
+    private struct State {
+        /// Empty until the provider has returned one.
+        var text: String
+        /// Requests that are rejected together share one call of the provider.
+        var call: Task<VikError?, Never>?
+    }
+
+    private let state: Mutex<State>
+    private let provider: Provider?
+
+    /// Returns nil if the client has no token.
+    init?(_ text: String?, _ provider: Provider?) {
+        guard text != nil || provider != nil else { return nil }
+        state = Mutex(State(text: text ?? ""))
+        self.provider = provider
+    }
 
     var value: String {
-        get { text.withLock { $0 } }
-        set { text.withLock { $0 = newValue } }
+        get { state.withLock { $0.text } }
+        set { state.withLock { $0.text = newValue } }
     }
+
+    /// Makes sure that there is a token, and returns it.
+    func obtain(until deadline: Instant, on eventLoop: any EventLoop) async throws(VikError) -> String {
+        if value.isEmpty, let error = await callProvider(until: deadline, on: eventLoop) { throw error }
+        return value
+    }
+
+    /// - Returns: whether there is another token to try now.
+    func replace(rejected: String, until deadline: Instant, on eventLoop: any EventLoop) async -> Bool {
+        if value == rejected { _ = await callProvider(until: deadline, on: eventLoop) }
+        return value != rejected
+    }
+
+    /// A provider that ignores cancellation must not hold a request beyond its deadline, so it runs in its own task.
+    private func callProvider(until deadline: Instant, on eventLoop: any EventLoop) async -> VikError? {
+        guard let provider else { return nil }
+        let call = state.withLock { state in
+            let call = state.call ?? Task { await store(from: provider) }
+            state.call = call
+            return call
+        }
+        let (wakeup, result) = (Wakeup(on: eventLoop), CallResult())
+        Task {
+            let error = await call.value
+            result.error.withLock { $0 = .some(error) }
+            wakeup.signal()
+        }
+        while result.error.withLock({ $0 == nil }), await wakeup.wait(until: deadline) {}
+        // A call that has missed a deadline may hang, so the next request makes a new one.
+        state.withLock { if $0.call == call { $0.call = nil } }
+        return result.error.withLock { $0 } ?? VikError(.unavailable, "the tokenProvider did not return in time")
+    }
+
+    private func store(from provider: Provider) async -> VikError? {
+        do {
+            value = try VikClient.checked(token: await provider())
+            return nil
+        } catch {
+            return error as? VikError ?? VikError(.unauthorized, "the tokenProvider failed: \(error)")
+        }
+    }
+}
+
+private final class CallResult: Sendable {
+    /// Nil while the call runs.
+    let error = Mutex<VikError??>(nil)
 }

@@ -103,7 +103,8 @@ struct RequestRouter: Sendable {
     /// How long the first node may be silent, so that there is time left for others.
     func firstAttempt(within timeout: Duration) -> Duration { min(maxAttempt, max(timeout / 4, Self.minAttempt)) }
 
-    /// Retries a request until a node gives a final response, the deadline passes or the task is cancelled.
+    /// Retries a request until a node gives a final response, the deadline passes or the task is cancelled. A rejected
+    /// token is replaced once.
     ///
     /// - Parameters:
     ///   - isStrict: if false, every endpoint gets a full attempt even after the deadline.
@@ -125,6 +126,8 @@ struct RequestRouter: Sendable {
         var busy: APIResponse?
         var trouble = "timed out before the request was sent"
         var attempts = 0
+        let tokenDeadline = isStrict ? deadline : max(deadline, start + maxAttempt)
+        var token = try await dialer.token?.obtain(until: tokenDeadline, on: dialer.group.any())
         while !call.isOver {
             attempts += 1
             let now = Instant.now
@@ -134,6 +137,12 @@ struct RequestRouter: Sendable {
             call.isLate = hasTriedAll && now - start >= min((deadline - start) / 2, maxAttempt)
             switch try await attempt(request, &call) {
             case .answered(let response):
+                if response.status == 401, let rejected = token.take(),
+                    await dialer.token?.replace(rejected: rejected, until: tokenDeadline, on: dialer.group.any())
+                        == true
+                {
+                    continue
+                }
                 if response.status >= 500, isStrict { moveOn() }
                 guard !call.isLost || response.settlesEarlierAttempts(of: request) else {
                     throw .lost("a retry was rejected with status \(response.status)")

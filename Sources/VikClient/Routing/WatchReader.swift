@@ -149,6 +149,7 @@ struct WatchReader: Sendable {
         var gone: Set<Int> = []
         var trouble = "cancelled"
         var attempts = 0
+        var token = try await dialer.token?.obtain(until: max(deadline, .now + maxAttempt), on: dialer.group.any())
         while !Task.isCancelled {
             attempts += 1
             // Later rounds allow for a slow network.
@@ -165,6 +166,12 @@ struct WatchReader: Sendable {
                 if !isTemporary, response.status != 429, error.code != .gone { refusal = error }
             } catch {
                 if attempts == 1 || limit.deadline.map({ .now < $0 }) ?? true { trouble = "\(error)" }
+            }
+            if refusal?.code == .unauthorized, let rejected = token.take(),
+                await dialer.token?.replace(rejected: rejected, until: .now + maxAttempt, on: dialer.group.any())
+                    == true
+            {
+                continue
             }
             if let refusal { throw refusal }
             dialer.logger?.debug("watch failed to start", metadata: ["reason": "\(trouble)"])

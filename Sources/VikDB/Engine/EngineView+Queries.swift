@@ -39,6 +39,12 @@ extension EngineView {
                 left -= skippedAtOnce
                 guard left > 0 else { return page.ending(before: [UInt8](cursor.userKey)) }
                 try cursor.resume(over: gaps)
+            } else if let subfolder = query.folder?.subfolder(of: cursor.userKey) {
+                guard left > 0, page.add(subfolder) else { return page.ending(before: [UInt8](cursor.userKey)) }
+                let next = KeyRange(prefix: subfolder).end
+                guard !next.isEmpty else { break }
+                left -= cursor.skipped
+                try cursor.seek(.user, next)
             } else {
                 guard page.add(cursor) else { return page.ending(before: [UInt8](cursor.userKey)) }
                 try cursor.next()
@@ -62,6 +68,14 @@ extension EngineView {
             let stem = cursor.stem
             guard first.span.withUnsafeBytes({ InternalKey.compareStems($0, stem) <= 0 }) else { break }
             guard !cursor.isPaused else { return page.ending(before: [UInt8](cursor.userKey)) }
+            if let subfolder = query.folder?.subfolder(of: cursor.userKey) {
+                guard page.add(subfolder) else { return page.ending(before: last) }
+                last = subfolder
+                // Otherwise the cursor could pause before it has left the subfolder.
+                guard cursor.skipped < Self.maxSkipped else { return page.ending(before: last) }
+                try subfolder.span.withUnsafeBytes { key throws(StorageError) in try cursor.seek(.user, before: key) }
+                continue
+            }
             guard page.add(cursor) else { return page.ending(before: last) }
             last = [UInt8](cursor.userKey)
             try cursor.previous()
@@ -94,6 +108,18 @@ private struct PageBuilder {
         page.items.append(cursor.item(value: [UInt8](value)))
         page.count += 1
         bytes += itemBytes
+        return true
+    }
+
+    /// - Returns: false if there is no room for another subfolder.
+    mutating func add(_ subfolder: [UInt8]) -> Bool {
+        guard page.count == 0 || page.count < query.limit && bytes + subfolder.count <= query.maxBytes else {
+            return false
+        }
+        page.count += 1
+        guard query.content != .count else { return true }
+        page.prefixes.append(subfolder)
+        bytes += subfolder.count
         return true
     }
 

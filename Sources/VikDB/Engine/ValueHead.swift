@@ -8,7 +8,7 @@ import VikWire
 ///     1      N    fields: tag (1), number (8)
 ///
 /// Tags: 1 = index of the entry that created the key, 2 = number of writes since then, 3 = expiry time in milliseconds
-/// on the cluster's clock, 4 = the lease that the key is attached to, 5 = the version, if a touch has kept that of
+/// on the cluster's clock, 4 = the etcd id of the key's lease, 5 = the version, if a touch has kept that of
 /// an earlier entry. A plain put has no head because it does not read the previous version, so the key counts as newly
 /// created and never expires.
 struct ValueHead: Equatable {
@@ -49,7 +49,7 @@ struct ValueHead: Equatable {
             case .created: created = number
             case .writes: writes = number
             case .deadline where ending == nil && number <= 2 * WireLimits.maxTime: ending = .at(number)
-            case .lease where ending == nil && 1...WireLimits.maxIndex ~= number: ending = .withLease(number)
+            case .lease where ending == nil && number != 0: ending = .withLease(number)
             case .version where 1...WireLimits.maxIndex ~= number: version = number
             case .deadline, .lease, .version, nil: return nil
             }
@@ -58,12 +58,15 @@ struct ValueHead: Equatable {
         self.init(created: created, writes: writes, ending: ending, version: version)
     }
 
-    /// The oldest table format that can hold this value's head, judged by its number of fields.
+    /// The oldest table format that can hold this value's head, judged by its number of fields and its lease.
     @inline(__always)
     static func tableVersion(of stored: UnsafeRawBufferPointer) -> UInt32 {
         switch Int(stored[0]) / fieldBytes {
         case ...2: TableFooter.versionWithHeads
-        case 3: TableFooter.versionWithLifetimes
+        case 3:
+            // No deadline is this large.
+            stored.loadUnaligned(fromByteOffset: 2 + 2 * fieldBytes, as: UInt64.self).bigEndian > WireLimits.maxIndex
+                ? TableFooter.versionWithLeaseIDs : TableFooter.versionWithLifetimes
         default: TableFooter.versionWithCounters
         }
     }

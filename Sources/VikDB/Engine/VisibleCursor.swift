@@ -11,7 +11,8 @@ package struct VisibleCursor: ~Copyable {
     private let bound: LogIndex
     /// How many old versions and tombstones the cursor steps over before it pauses.
     private let maxSkipped: Int
-    private var skipped = 0
+    /// Since the last ascending seek or rewind; a descending seek does not reset it.
+    private(set) var skipped = 0
     private let stemStorage = UnsafeMutableRawPointer.allocate(byteCount: InternalKey.maxBytes, alignment: 8)
     /// The stem of the last key looked at. Further versions of it are older, and hidden.
     private var seen: UnsafeRawBufferPointer

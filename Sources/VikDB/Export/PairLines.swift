@@ -15,7 +15,7 @@ package enum PairLines {
         switch ending {
         case .after(let time):
             buffer.writeString("\",\"expires_in\":\(Seconds.roundedUp(milliseconds: time))}\n")
-        case .withLease(let lease): buffer.writeString("\",\"lease\":\(lease)}\n")
+        case .withLease(let lease): buffer.writeString("\",\"lease\":\(LeaseID.from(etcdID: lease))}\n")
         case .at, nil: buffer.writeStaticString("\"}\n")
         }
     }
@@ -38,6 +38,10 @@ package struct PairBatch {
     private var positions: [[UInt8]: Int] = [:]
     /// The number of keys skipped because they are attached to another cluster's lease and would never expire here.
     package private(set) var leftOut = 0
+    /// The number of keys whose Consul flags are lost, because keys here have none.
+    package private(set) var flagged = 0
+    /// The number of keys without a `value`, which is how Consul and etcd export an empty one.
+    package private(set) var valueless = 0
     private let limits = GatewayLimits()
     /// A node accepts this many operations per transaction, unless it was started with a lower limit.
     private static let maxOperations = 100
@@ -60,38 +64,31 @@ package struct PairBatch {
         let line = line.extracting((line.hasPrefix("\u{FEFF}") ? 3 : 0)..<line.count)
         guard let start = Self.offsetOfText(in: line) else { return nil }
         if let other = Self.otherForm(of: line.extracting(start..<line.count)) { return other }
+        return append(object: line, isInArray: false)
+    }
+
+    /// Adds the pair in one JSON object, like ``append(line:)``.
+    ///
+    /// - Parameter isInArray: whether the object is an element of the input's top-level array.
+    package mutating func append(object: Span<UInt8>, isInArray: Bool) -> String? {
         do throws(HTTPFailure) {
-            var reader = JSONReader()
-            var seen: UInt8 = 0
-            var (key, value): (JSONReader.Token?, JSONReader.Token?) = (nil, nil)
-            var (lifetime, isLeased): (UInt64?, Bool) = (nil, false)
-            let names: [StaticString] = ["key", "value", "version", "expires_in", "lease", "created", "writes"]
-            try reader.beginObject(line)
-            while let field = try reader.nextField(of: names, seen: &seen, in: line) {
-                switch field {
-                case 0: key = try reader.readString(line)
-                case 1: value = try reader.readString(line)
-                // Data frames write null for the gaps in a column.
-                case _ where reader.skipNull(line): break
-                case 3: lifetime = try Self.readLifetime(&reader, line)
-                case 4:
-                    guard case .number = try reader.readScalar(line) else { throw LifetimeFields.noLease }
-                    isLeased = true
-                // The version and history are ignored, because writing a key gives it new ones.
-                default: _ = try reader.readScalar(line)
-                }
+            let record = try ImportRecord(object)
+            // Some keys are valid Base64 by chance, so guessing would garble them.
+            guard !isInArray || record.source != .native else {
+                return
+                    "an array is read as the output of consul kv export, but \"flags\" is missing: add \"flags\":0 if "
+                    + "the keys are plain text, or convert it with jq -c '.[]' if they are Base64"
             }
-            try reader.end(line)
-            guard let key, let value else { return "\"\(key == nil ? "key" : "value")\" is missing, \(Self.form)" }
-            guard !key.range.isEmpty else { return "\"key\" is empty" }
-            if isLeased {
+            if record.hasFlags { flagged += 1 }
+            if record.value == nil, !record.isLeased { valueless += 1 }
+            if record.isLeased {
                 leftOut += 1
-            } else if let lifetime {
-                try Self.add(key, value, to: &ending, reader, line, limits)
+            } else if let lifetime = record.seconds {
+                try Self.add(record, to: &ending, object, limits)
                 lifetimes.append(lifetime)
                 replace(Array(ending.keys[ending.keys.count - 1]), by: lifetimes.count - 1)
             } else {
-                try Self.add(key, value, to: &lasting, reader, line, limits)
+                try Self.add(record, to: &lasting, object, limits)
                 if !positions.isEmpty { replace(Array(lasting.keys[lasting.keys.count - 1]), by: nil) }
             }
             return nil
@@ -101,15 +98,6 @@ package struct PairBatch {
         }
     }
 
-    /// In whole seconds, rounded up.
-    private static func readLifetime(_ reader: inout JSONReader, _ line: Span<UInt8>) throws(HTTPFailure) -> UInt64 {
-        let limit = WireLimits.lifetimes.upperBound
-        guard let time = Seconds.milliseconds(line.extracting(reader.readDigits(line))), time <= limit else {
-            throw .malformed("\"expires_in\" is not null or a number of seconds up to \(limit / 1_000)")
-        }
-        return max(1, Seconds.roundedUp(milliseconds: time))
-    }
-
     /// The last line for a key must win, even though expiring pairs are written after the others.
     private mutating func replace(_ key: [UInt8], by position: Int?) {
         if let earlier = positions[key] { lifetimes[earlier] = 0 }
@@ -117,14 +105,21 @@ package struct PairBatch {
     }
 
     private static func add(
-        _ key: JSONReader.Token, _ value: JSONReader.Token, to pairs: inout Pairs, _ reader: JSONReader,
-        _ line: Span<UInt8>, _ limits: GatewayLimits
+        _ record: ImportRecord, to pairs: inout Pairs, _ text: Span<UInt8>, _ limits: GatewayLimits
     ) throws(HTTPFailure) {
-        try pairs.keys.append(key, reader, line, limits.key, name: "\"key\"")
-        try pairs.values.append(value, reader, line, limits.value, name: "\"value\"")
+        let reader = JSONReader()
+        if record.source == .consul {
+            let key = try reader.withText(of: record.key, in: text) { $0.withUnsafeBufferPointer { Array($0) } }
+            guard key.count <= limits.maxKeyBytes else { throw .tooLarge("\"key\" is \(key.count) bytes", limits.key) }
+            pairs.keys.append(key)
+        } else {
+            try pairs.keys.append(record.key, reader, text, limits.key, name: "\"key\"")
+        }
+        guard let value = record.value else { return pairs.values.append([]) }
+        try pairs.values.append(value, reader, text, limits.value, name: "\"value\"")
     }
 
-    private static let form = "expected {\"key\":\"<base64>\",\"value\":\"<base64>\"} in each line"
+    private static let form = ImportRecord.form
 
     private static func offsetOfText(in line: Span<UInt8>, from start: Int = 0) -> Int? {
         var offset = start
@@ -144,8 +139,15 @@ package struct PairBatch {
         if line[0] >= 0xFE || line[0] == 0 || line.count > 1 && line[1] == 0 {
             return "this is UTF-16, expected UTF-8: iconv -f UTF-16 -t UTF-8 converts it"
         }
-        if line[0] == UInt8(ascii: "[") { return "a JSON array begins here, \(form): jq -c '.[]' converts it" }
+        if line[0] == UInt8(ascii: "[") { return "a JSON array begins here, \(form)" }
         if line[0] != UInt8(ascii: "{") { return form }
+        var last = line.count - 1
+        while offsetOfText(in: line, from: last) == nil { last -= 1 }
+        for offset in 1..<max(1, last) where line[offset] == UInt8(ascii: "\r") && line[offset - 1] == UInt8(ascii: "}")
+        {
+            return "a carriage return without a line feed separates the lines: tr '\\r' '\\n' converts them"
+        }
+        if line[last] == UInt8(ascii: ",") { return "the line ends with a comma, \(form): sed 's/,$//' removes it" }
         return offsetOfText(in: line, from: 1) == nil
             ? "a JSON object continues on the next line, \(form): jq -c . converts it" : nil
     }

@@ -110,8 +110,7 @@ struct AuditRecord {
     }
 
     var client: Client
-    /// The name of the request's token.
-    var token: String?
+    var identity = Identity.anonymous
     /// Nil, like `path`, if the connection was refused before a request arrived.
     var method: RequestMethod?
     /// The route as written in docs/http-api.md.
@@ -121,7 +120,7 @@ struct AuditRecord {
     var status: HTTPStatus?
     /// Why the request failed.
     var reason: String?
-    /// How many denied requests have no line, since the previous one that has.
+    /// How many failed requests have no line, since the previous one that has.
     var omitted = 0
 
     /// The record as JSON, with control characters escaped, so that it is one line.
@@ -130,7 +129,9 @@ struct AuditRecord {
         line.writeField("client", client.address)
         line.writeField("certificate", client.certificate)
         line.writeField("fingerprint", client.fingerprint)
-        line.writeField("token", token)
+        line.writeField("token", identity.token?.name)
+        if identity.isRoot { line.writeString(",\"root\":true") }
+        line.writeField("claimed_token", identity.claimedName)
         line.writeField("method", method?.rawValue)
         line.writeField("route", path)
         switch subject {

@@ -116,6 +116,7 @@ package struct FileDump {
         case .configuration: "the configuration"
         case .clock: "the clock"
         case .lease(let lease): "lease \(lease)"
+        case .leaseOffset: "the offset of lease ids"
         case .leasedKey(let lease, let key): "key \(quoted(key)) of lease \(lease)"
         case .deadline(let deadline): "deadline \(text(of: deadline))"
         case .firstRun(let key): "idempotency key \(quoted(key))"

@@ -98,6 +98,8 @@ extension FileDump {
             do throws(WireError) {
                 switch try LeaseCommand(from: entry.payload) {
                 case .grant(let milliseconds): out(start + "grant a lease of \(milliseconds) ms")
+                case .grantChosen(let etcdID, let milliseconds):
+                    out(start + "grant a lease of \(milliseconds) ms with the etcd id \(Int64(bitPattern: etcdID))")
                 case .renew(let leases): out(start + "renew leases \(leases.map(String.init).joined(separator: ", "))")
                 case .end(let lease): out(start + "end lease \(lease)")
                 }
@@ -137,8 +139,10 @@ extension FileDump {
                 case .number(let number, let comparison, let operands):
                     "\(number) \(comparison) \(operands.map(String.init).joined(separator: ", "))"
                 case .value(let comparison, let value): "value \(comparison) \(quoted(value))"
+                case .counter(let comparison, let number): "number \(comparison) \(number)"
                 }
-            out("    if \(quoted(condition.key)) has \(test)")
+            let end = condition.end.map { $0.isEmpty ? " and on" : " up to \(quoted($0))" } ?? ""
+            out("    if \(quoted(condition.key))\(end) has \(test)")
         }
         for (word, operations) in [("then", transaction.then), ("else", transaction.otherwise)] {
             for operation in operations {

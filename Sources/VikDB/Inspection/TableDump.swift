@@ -103,7 +103,7 @@ extension FileDump {
         let end =
             switch head.ending {
             case .at(let time): ", ends at \(time) ms"
-            case .withLease(let lease): ", ends with lease \(lease)"
+            case .withLease(let lease): ", ends with lease \(LeaseID.from(etcdID: lease))"
             case .after, nil: ""
             }
         return "put \(quoted(ValueHead.value(of: value))), created by entry \(head.created), write \(head.writes)" + end
@@ -117,7 +117,9 @@ extension FileDump {
         case .lease:
             LeaseRecord(value).map {
                 "put \($0.milliseconds) ms to live, ends at \($0.deadline) ms" + Self.text(ofOwner: $0.owner)
+                    + ($0.etcdID.map { ", etcd id \(Int64(bitPattern: $0))" } ?? "")
             }
+        case .leaseOffset: LeaseRecord.offset(value).map { "put \($0)" }
         case .firstRun, .ownedFirstRun: IdempotencyRecord(value).map { "put entry \($0.index)" }
         case .idempotencyKey:
             RememberedKey(value).map { "put \(quoted($0.key)), at \($0.time) ms" + Self.text(ofOwner: $0.owner) }

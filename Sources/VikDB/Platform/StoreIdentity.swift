@@ -128,7 +128,7 @@ package final class StoreIdentity: Sendable {
     }
 
     /// Whether `directory` belongs, or once belonged, to a store.
-    static func isIn(_ directory: String, _ fileSystem: any FileSystem) -> Bool {
+    package static func isIn(_ directory: String, _ fileSystem: any FileSystem) -> Bool {
         fileSystem.exists(directory + "/" + fileName)
     }
 

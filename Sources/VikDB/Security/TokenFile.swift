@@ -9,9 +9,11 @@ package enum TokenFile {
     private static let minDistinctBytes = 9
     private static let advice = #"make one with: echo "root.$(vikdb secret)""#
 
-    /// Reads `-root-token-file`. Returns nil if it is empty.
+    /// Reads `-root-token-file`. Returns nil if it is empty, or has only comments.
     package static func rootToken(at path: String) throws(PrivateFile.Failure) -> Token? {
-        try word(in: PrivateFile.read(path, maxBytes: maxBytes)).map(rootToken)
+        let lines = SavedText.plain(try PrivateFile.read(path, maxBytes: maxBytes)).split { "\r\n".utf8.contains($0) }
+        let active = lines.filter { $0.first { !" \t".utf8.contains($0) } != UInt8(ascii: "#") }
+        return try word(in: Array(active.joined(separator: [UInt8(ascii: "\n")]))).map(rootToken)
     }
 
     package static func rootToken(_ text: [UInt8]) throws(PrivateFile.Failure) -> Token {
@@ -33,22 +35,32 @@ package enum TokenFile {
     /// The token of a command-line client: from `path`, or else from the environment. It may be for a proxy, so it can
     /// have any form.
     package static func clientToken(at path: String?) throws(PrivateFile.Failure) -> String? {
-        func variable(_ name: String) -> String? {
-            getenv(name).map { String(cString: $0) }.flatMap { $0.isEmpty ? nil : $0 }
-        }
-        let text = path == nil ? variable("VIKDB_TOKEN") : nil
+        let file = clientFile(at: path)
         // The flag's value is not quoted, since it may be a token that was given by mistake.
-        let origin = path != nil ? "-token-file" : text != nil ? "VIKDB_TOKEN" : "VIKDB_TOKEN_FILE"
+        let origin = path != nil ? "-token-file" : file == nil ? "VIKDB_TOKEN" : "VIKDB_TOKEN_FILE"
         do throws(PrivateFile.Failure) {
-            var bytes = Array((text ?? "").utf8)
-            let file = text == nil ? path ?? variable("VIKDB_TOKEN_FILE") : nil
-            if let file { bytes = try PrivateFile.readUnchecked(file, maxBytes: maxBytes) }
-            let token = try word(in: bytes)
-            guard token != nil || file == nil else { throw PrivateFile.Failure(description: "the file is empty") }
-            return token.map { String(decoding: $0, as: UTF8.self) }
+            guard let file else { return try text(in: Array((variable("VIKDB_TOKEN") ?? "").utf8)) }
+            guard let token = try text(in: PrivateFile.readUnchecked(file, maxBytes: maxBytes)) else {
+                throw PrivateFile.Failure(description: "the file is empty")
+            }
+            return token
         } catch {
             throw PrivateFile.Failure(description: "\(origin): \(error)")
         }
+    }
+
+    /// The file that ``clientToken(at:)`` reads, if it reads one.
+    package static func clientFile(at path: String?) -> String? {
+        path ?? (variable("VIKDB_TOKEN") == nil ? variable("VIKDB_TOKEN_FILE") : nil)
+    }
+
+    /// The one word in a file, as editors save it; nil if there is none.
+    package static func text(in file: [UInt8]) throws(PrivateFile.Failure) -> String? {
+        try word(in: file).map { String(decoding: $0, as: UTF8.self) }
+    }
+
+    private static func variable(_ name: String) -> String? {
+        getenv(name).map { String(cString: $0) }.flatMap { $0.isEmpty ? nil : $0 }
     }
 
     private static func word(in file: [UInt8]) throws(PrivateFile.Failure) -> [UInt8]? {

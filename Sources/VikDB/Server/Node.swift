@@ -141,14 +141,14 @@ extension Node {
         return (ProbeText.live(self.status).isPassed, ProbeText.ready(status).isPassed, words)
     }
 
-    /// This node's status or metrics for clients of other members, exactly as its own clients see them. Nil for any
-    /// other subject.
+    /// This node's report for clients of other members, exactly as its own clients see it. Nil for a change.
     func text(about subject: PeerRequest.Subject) -> ByteBuffer? {
         switch subject {
         case .status: Response.clusterStatus(status.told).body
         case .metrics:
             ByteBuffer(
                 string: MetricsText(status.told, counters, metrics, droppedAuditLines: api.auditLog?.droppedLines).text)
+        case .tokenUse(let ids): tokens.usage.report(on: ids).text
         case .change: nil
         }
     }

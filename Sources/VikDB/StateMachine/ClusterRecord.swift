@@ -10,6 +10,8 @@ package enum ClusterRecord: Equatable {
     case leasedKey(LogIndex, [UInt8])
     /// A ``LeaseRecord``.
     case lease(LogIndex)
+    /// What is added to the index of a grant to give the lease's id. It survives a restore, so ids keep rising.
+    case leaseOffset
     /// A ``ClusterClock``.
     case clock
     /// An item in the list of deadlines, which is ordered by time. It too may be stale.
@@ -43,6 +45,7 @@ package enum ClusterRecord: Equatable {
         case leasedKey = 0x6b
         case lease = 0x6c
         case idempotencyMemory = 0x6d
+        case leaseOffset = 0x6f
         case tokenPolicy = 0x70
         case idempotencyShare = 0x73
         case clock = 0x74
@@ -60,6 +63,7 @@ package enum ClusterRecord: Equatable {
         case .deadline(let deadline): deadline.bytes(after: [Tag.deadline.rawValue])
         case .leasedKey(let lease, let key): Self.key(.leasedKey, lease) + key
         case .lease(let lease): Self.key(.lease, lease)
+        case .leaseOffset: [Tag.leaseOffset.rawValue]
         case .clock: [Tag.clock.rawValue]
         case .firstRun(let key): [Tag.firstRun.rawValue] + key
         case .idempotencyKey(let index): Self.key(.idempotencyKey, index)
@@ -90,6 +94,7 @@ package enum ClusterRecord: Equatable {
             guard let deadline = Deadline(bytes(from: 1)) else { return nil }
             self = .deadline(deadline)
         case .lease where key.count == 9: self = .lease(number)
+        case .leaseOffset where key.count == 1: self = .leaseOffset
         case .leasedKey where 10...9 + WireLimits.maxKeyBytes ~= key.count:
             self = .leasedKey(number, [UInt8](bytes(from: 9)))
         case .firstRun where 2...1 + IdempotencyKey.maxBytes ~= key.count: self = .firstRun([UInt8](bytes(from: 1)))
@@ -118,6 +123,7 @@ package enum ClusterRecord: Equatable {
         case .configuration: true
         case .deadline, .leasedKey, .ownedIdempotencyKey: value.isEmpty
         case .lease: LeaseRecord(value) != nil
+        case .leaseOffset: LeaseRecord.offset(value) != nil
         case .clock: ClusterClock(value) != nil
         case .firstRun, .ownedFirstRun: IdempotencyRecord(value) != nil
         case .idempotencyKey: RememberedKey(value) != nil
@@ -134,7 +140,8 @@ package enum ClusterRecord: Equatable {
         case .deadline(let deadline):
             if case .key(let key) = deadline.subject { (key, .at(deadline.time)) } else { nil }
         case .leasedKey(let lease, let key): (key, .withLease(lease))
-        case .configuration, .lease, .clock, .firstRun, .idempotencyKey, .idempotencyMemory, .ownedFirstRun,
+        case .configuration, .lease, .leaseOffset, .clock, .firstRun, .idempotencyKey, .idempotencyMemory,
+            .ownedFirstRun,
             .ownedIdempotencyKey, .idempotencyShare, .token, .tokenPolicy:
             nil
         }
@@ -146,6 +153,8 @@ package enum ClusterRecord: Equatable {
         case .firstRun: IdempotencyRecord(value)?.level ?? .idempotencyKeys
         case .configuration: .first
         case .ownedFirstRun, .ownedIdempotencyKey, .idempotencyShare, .token, .tokenPolicy: .tokens
+        case .leaseOffset: .leaseIDs
+        case .lease where value.count == LeaseRecord.maxBytes: .leaseIDs
         case .lease where value.count > LeaseRecord.ownerlessBytes: .tokens
         case .idempotencyKey where RememberedKey.hasOwner(value): .tokens
         case .deadline where key[2 + MemoryLayout<UInt64>.size] == Deadline.idempotencyKind: .idempotencyKeys
@@ -163,6 +172,13 @@ package enum ClusterRecord: Equatable {
     static let deadlinesEnd = [Tag.deadline.rawValue + 1]
     /// The key prefix of all keys attached to leases.
     static let leasedKeys = [Tag.leasedKey.rawValue]
+}
+
+extension Ending? {
+    /// Whether a key with this expiry is the one that a record's ``ClusterRecord/attachment`` describes.
+    func matches(_ attachment: Ending) -> Bool {
+        if let lease = attachment.lease { self?.lease == lease } else { self == attachment }
+    }
 }
 
 extension StorageError {
@@ -207,67 +223,6 @@ package struct ClusterClock: Equatable, Sendable {
             max(time, served) <= WireLimits.maxTime
         else { return nil }
         (self.time, self.term, self.served) = (time, term, served)
-    }
-}
-
-/// A lease. A renewal changes only this record, so the list of deadlines may hold an earlier deadline.
-package struct LeaseRecord: Equatable {
-    static let maxKeys: UInt64 = 1_000
-    /// The size of the encoding, which an owner extends.
-    static let ownerlessBytes = 48
-    /// Counting the keys costs reads, so a recount happens only after this many added keys or this many entries.
-    private static let addedBetweenCounts: UInt64 = 100
-    private static let entriesBetweenCounts: LogIndex = 1_000
-
-    /// Its time to live, in milliseconds.
-    package let milliseconds: UInt64
-    /// The token that granted it, if any.
-    package let owner: TokenID?
-    package internal(set) var deadline: UInt64
-    package internal(set) var listedDeadline: UInt64
-    /// An upper bound on the number of attached keys.
-    var keys: UInt64 = 0
-    /// The result of the last count, and the entry that made it; 0 if there was none.
-    private var countedKeys: UInt64 = 0
-    private var countedAt: LogIndex = 0
-
-    init(_ milliseconds: UInt64, from time: UInt64, owner: TokenID?) {
-        self.milliseconds = milliseconds
-        self.owner = owner
-        deadline = time + milliseconds
-        listedDeadline = deadline
-    }
-
-    func mayCountKeys(at index: LogIndex) -> Bool {
-        countedAt == 0 || index >= countedAt + Self.entriesBetweenCounts
-            || countedKeys + Self.addedBetweenCounts <= Self.maxKeys
-    }
-
-    mutating func countedKeys(_ count: Int, at index: LogIndex) {
-        keys = min(UInt64(count), Self.maxKeys)
-        (countedKeys, countedAt) = (keys, index)
-    }
-
-    var bytes: [UInt8] {
-        let fields = [UInt8](bigEndian: milliseconds, deadline, listedDeadline, keys, countedKeys, countedAt)
-        return owner.map { fields + [UInt8](bigEndian: $0) } ?? fields
-    }
-
-    /// Returns nil if the encoding is invalid.
-    package init?(_ bytes: some Collection<UInt8>) {
-        guard bytes.count == Self.ownerlessBytes || bytes.count == Self.ownerlessBytes + 8 else { return nil }
-        func number(_ place: Int) -> UInt64 { bytes.dropFirst(8 * place).prefix(8).reduce(0) { $0 << 8 | UInt64($1) } }
-        milliseconds = number(0)
-        deadline = number(1)
-        listedDeadline = number(2)
-        keys = number(3)
-        countedKeys = number(4)
-        countedAt = number(5)
-        owner = bytes.count > Self.ownerlessBytes ? number(6) : nil
-        guard WireLimits.lifetimes.contains(milliseconds), max(deadline, listedDeadline) <= 2 * WireLimits.maxTime,
-            max(keys, countedKeys) <= Self.maxKeys, countedAt <= WireLimits.maxIndex,
-            1...WireLimits.maxIndex ~= owner ?? 1
-        else { return nil }
     }
 }
 

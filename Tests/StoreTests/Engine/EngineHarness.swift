@@ -25,6 +25,7 @@ struct Model {
         case .noOp, .cleanup: break
         case .configuration:
             configuration = StoredValue(bytes: Array(entry.payload.readableBytesView), version: entry.index)
+            cluster.configuration = try? Configuration(from: entry.payload)
         case .command:
             try Command.forEachOperation(in: entry.payload) { _, key, value in
                 cluster.values[Array(key)] = value.map { StoredValue(bytes: Array($0), version: entry.index) }

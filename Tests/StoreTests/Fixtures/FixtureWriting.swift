@@ -7,7 +7,7 @@ import VikWire
 
 /// Writes fixtures in the current formats after a format has changed. It is not part of a normal test run.
 ///
-///     VIK_NEW_FIXTURES=store-log1-tables8-manifest1 swift test --filter FixtureWriting
+///     VIK_NEW_FIXTURES=store-log1-tables9-manifest1 swift test --filter FixtureWriting
 ///
 /// Existing fixtures are never overwritten.
 struct FixtureWriting {
@@ -312,12 +312,15 @@ final class StoreMaker {
 
     private static func proposal(_ index: LogIndex, term: Term, _ model: ClusterModel) -> Proposal {
         var random = SplitMix64(seed: index)
+        // A test starts a node on the store, and expects to find the leased keys.
+        let lasting = model.leases.filter { $0.value.milliseconds > 15_000 }.keys
         return switch index % 10 {
-        case 2, 7: Proposal(transaction(index, lease: model.leases.keys.max()))
+        case 2, 7: Proposal(transaction(index, lease: lasting.max()))
         case 0 where index % 20 == 0: Proposal(counting(index))
         case 1 where index % 30 == 11: owned(once(command(index), index))
         case 1: once(command(index), index)
         case 3 where index % 20 == 13: Proposal(tokenCommand(index))
+        case 4 where index == 24: Proposal(LeaseCommand.grantChosen(etcdID: .max, milliseconds: 600_000))
         case 4 where index % 20 == 4: Proposal(LeaseCommand.random(on: model, &random))
         case 6: Proposal(ClockEntry.random(on: model, in: term, &random))
         case 8 where index % 20 == 8: owned(Proposal(LeaseCommand.grant(milliseconds: 1_000 * index)))
@@ -383,6 +386,12 @@ final class StoreMaker {
                 .put(key: Array("often".utf8), value: []),
                 .deleteRange(start: Array("key1".utf8), end: Array("key2".utf8), limit: 2),
             ])
+        if index % 40 == 22 {
+            transaction.conditions += [
+                .init(key: Array("counter".utf8), .counter(.less, 1)),
+                .init(key: Array("key".utf8), end: Array("kez".utf8), .number(.version, .less, [index])),
+            ]
+        }
         if index % 3 == 0 {
             let key = Array("request \(index % 9)".utf8)
             transaction.idempotencyKey = IdempotencyKey(key, for: transaction.encoded())

@@ -67,7 +67,8 @@ import VikDB
 
     /// The error identifies invalid input and says how to convert it to lines.
     @Test(arguments: [
-        ("[", "jq -c '.[]'"), ("[" + pair + "]", "jq -c '.[]'"), ("{", "jq -c ."), (pair + ",", "nothing after"),
+        ("[", "JSON array"), ("{", "jq -c ."), (pair + ",", "ends with a comma"),
+        (pair + "\r" + pair, "carriage return"),
         ("users/1\tAda", #"{"key":"<base64>","value":"<base64>"}"#),
         (#"{"key":"YQ==","version":7}"#, #""value" is missing"#),
         (#"{"key":"a b","value":"MQ=="}"#, #""key" is not"#), (#"{"key":"YQ==","value":"MQ=="#, "where the line ends"),

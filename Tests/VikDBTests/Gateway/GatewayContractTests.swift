@@ -85,7 +85,8 @@ import VikWire
             let client = gateway.client()
             #expect(
                 client.request("GET", "/health")?.text
-                    == #"{"status":"healthy","memtable_size":11,"wal_size":12,"sstable_count":13,"role":"leader"}"#)
+                    == #"{"status":"healthy","memtable_size":11,"wal_size":12,"sstable_count":13,"role":"leader","#
+                    + #""health":"true"}"#)
             #expect(
                 client.request("GET", "/cluster/status")?.text
                     == #"{"replication":true,"is_leader":true,"term":3,"node_id":"node1","role":"leader","#

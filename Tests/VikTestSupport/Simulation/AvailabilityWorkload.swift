@@ -186,7 +186,7 @@ final class AvailabilityWorkload {
 
     private func grantLease(for time: UInt64, then: @escaping (LogIndex) -> Void) {
         insist("a grant", { (.lease(.grant(milliseconds: time / 1_000)), nil) }) { outcome in
-            if case .written(let lease, _) = outcome { then(lease) }
+            if case .written(let index, .leased(.granted(let lease))) = outcome { then(lease ?? index) }
         }
     }
 

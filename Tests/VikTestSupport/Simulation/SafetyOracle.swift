@@ -142,7 +142,7 @@ struct SafetyOracle {
         case .command: try model.apply(entry.payload, at: index)
         case .transaction: try model.decide(entry.payload, at: index, configuration?.level ?? .first)
         case .clock: try model.advance(entry.payload, in: term, at: index)
-        case .lease: try model.carryOut(entry.payload, at: index)
+        case .lease: try model.carryOut(entry.payload, at: index, configuration)
         case .token: try model.changeTokens(entry.payload, at: index)
         case .configuration: try recordConfiguration(entry)
         }
@@ -222,7 +222,9 @@ struct TrueLifetimes {
             if case .forbidden = model.leaseOutcomes[entry.index] { return }
             let renewed: [LogIndex]
             switch try? LeaseCommand(from: entry.payload) {
-            case .grant: renewed = [entry.index]
+            case .grant, .grantChosen:
+                guard case .granted(let id) = model.leaseOutcomes[entry.index] else { return }
+                renewed = [id ?? entry.index]
             case .renew(let ids): renewed = ids
             case .end, nil: renewed = []
             }

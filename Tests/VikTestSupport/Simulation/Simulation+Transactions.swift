@@ -37,6 +37,12 @@ extension Simulation {
         case 3: transaction.otherwise = [.put(key: other, value: value())]
         default: break
         }
+        if oracle.configuration?.level ?? .first >= .leaseIDs, chance(20) {
+            // No client writes a counter, so it is 0.
+            let counter = Transaction.Condition(key: Array("counter".utf8), .counter(.greater, chance(80) ? -1 : 0))
+            let range = Transaction.Condition(key: other, end: [], .number(.writes, .less, [draw(1...8)]))
+            transaction.conditions.append(chance(50) ? counter : range)
+        }
         if chance(30) {
             var since: LogIndex = 0
             // Every log begins with a configuration.
@@ -68,9 +74,10 @@ extension Simulation {
 
     /// Most renewals find their lease alive, because clients renew in time.
     func issueLease(client: Int, at node: SimulatedNode) {
-        let known = clients.leases.suffix(8)
+        let (known, hasLeaseIDs) = (clients.leases.suffix(8), oracle.configuration?.level ?? .first >= .leaseIDs)
         let command: LeaseCommand =
             switch Int.random(in: 0..<10, using: &random) {
+            case 2 where hasLeaseIDs: .grantChosen(etcdID: .randomEtcdID(&random), milliseconds: draw(1_000...2_000))
             case 0..<3: .grant(milliseconds: draw(1_000...2_000))
             case 9: .end(known.randomElement(using: &random) ?? 1)
             default: .renew(known.isEmpty ? [1] : Array(known))
@@ -83,11 +90,11 @@ extension Simulation {
         clients.leaderHint = request.node.position
         switch result {
         // Other clients' leases must not be revoked by chance.
-        case .granted: if request.client < profile.clientCount { clients.leases.append(version) }
+        case .granted(let id): if request.client < profile.clientCount { clients.leases.append(id ?? version) }
         case .renewed(_, let gone):
             guard case .renew(let leases) = command else { return }
             coverage[.leasesRenewed] += leases.count - gone.count
-        case .ended, .forbidden: break
+        case .ended, .forbidden, .exists: break
         }
     }
 

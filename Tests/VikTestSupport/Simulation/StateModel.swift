@@ -78,7 +78,9 @@ struct StateModel {
         times.append((index, newest.time))
     }
 
-    mutating func carryOut(_ payload: ByteBuffer, at index: LogIndex) throws(Violation) {
+    mutating func carryOut(_ payload: ByteBuffer, at index: LogIndex, _ configuration: Configuration?) throws(Violation)
+    {
+        newest.configuration = configuration
         guard let (result, outcome, ended) = try? newest.apply(lease: payload, at: index) else {
             throw Violation("committed lease command \(index) does not decode")
         }

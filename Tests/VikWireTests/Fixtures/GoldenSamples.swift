@@ -152,7 +152,7 @@ enum GoldenSamples {
             ("configuration-alone", .configuration(alone)),
             ("configuration-fifteen", .configuration(fifteen)),
         ] + messages + ofVersion2 + questions + ofVersion3 + ofVersion4 + ofVersion5 + ofVersion6 + ofVersion7
-        + health
+        + health + ofVersion8
 
     private static let ofVersion2: [(name: String, value: GoldenValue)] = {
         let key = Array("key1".utf8)
@@ -244,7 +244,7 @@ enum GoldenSamples {
                     .forwardedWrite(
                         ForwardedWrite(id: transfer, kind: .lease, payload: LeaseCommand.renew([812]).encoded())))
             ),
-            ("forwarded-reply-granted", reply(.leased(1_003, .granted))),
+            ("forwarded-reply-granted", reply(.leased(1_003, .granted(id: nil)))),
             ("forwarded-reply-renewed", reply(.leased(1_003, .renewed(milliseconds: 30_000, gone: [813])))),
             ("forwarded-reply-ended", reply(.leased(1_003, .ended(keys: 2)))),
             ("forwarded-reply-no-lease", reply(.leased(1_003, .ended(keys: nil)))),
@@ -390,6 +390,40 @@ enum GoldenSamples {
                 "ask-with-stamp",
                 .message(.peerRequest(PeerRequest(id: 7, .change(.remove(nodeName: "node4")), stamp: stamp)))
             ),
+        ]
+    }()
+
+    private static let ofVersion8: [(name: String, value: GoldenValue)] = {
+        func entry(_ proposal: Proposal) -> GoldenValue {
+            .entry(Entry(index: 1_003, term: 7, kind: proposal.kind, payload: proposal.payload))
+        }
+        func reply(_ outcome: ForwardedReply.Outcome) -> GoldenValue {
+            .message(.forwardedReply(ForwardedReply(id: transfer, outcome: outcome)))
+        }
+        let key = Array("key1".utf8)
+        let transaction = Transaction(
+            conditions: [
+                .init(key: key, .counter(.greater, -5)), .init(key: key, end: [], .number(.version, .less, [9])),
+                .init(key: key, end: [0xFF], .value(.equal, [1])),
+            ], then: [.increment(key: key, by: 1)])
+        let reads = TransactionReads(
+            then: [.init(KeyRange(prefix: key), isKeysOnly: true, place: 1)],
+            otherwise: [.init(KeyRange(start: key, end: []), isKeysOnly: false, place: 0)], maxBytes: 1 << 20)
+        let item = RangePage.Item(key: key, StoredValue(bytes: [1], version: 1_002, ending: .withLease(.max)))
+        return [
+            ("entry-counter-and-ranges", entry(Proposal(transaction))),
+            ("entry-lease-chosen", entry(Proposal(.grantChosen(etcdID: .max, milliseconds: 30_000)))),
+            ("configuration-level-8", .configuration(configuration.raising(to: .leaseIDs))),
+            (
+                "forwarded-ranges",
+                .message(
+                    .forwardedWrite(
+                        ForwardedWrite(id: transfer, kind: .transaction, payload: transaction.encoded(), reads: reads)))
+            ),
+            ("forwarded-reply-ranges", reply(.decided(1_003, Decision(.then), [.range([item]), .range([])]))),
+            ("forwarded-reply-granted-id", reply(.leased(1_003, .granted(id: 48_151_623_420_815)))),
+            ("forwarded-reply-lease-exists", reply(.leased(1_003, .exists))),
+            ("ask-token-use", .message(.peerRequest(PeerRequest(id: 7, .tokenUse([12, 40]))))),
         ]
     }()
 

@@ -18,7 +18,7 @@ struct GoldenTests {
     /// Each version's file holds the values added in that version.
     private static let golden = [
         "protocol-1", "protocol-2", "protocol-2-questions", "protocol-3", "protocol-4", "protocol-5", "protocol-6",
-        "protocol-7", "protocol-7-health",
+        "protocol-7", "protocol-7-health", "protocol-8",
     ].flatMap(GoldenFile.read)
 
     @Test func theFileHasAllOfThem() {
@@ -48,9 +48,10 @@ struct GoldenTests {
     private static func withoutLaterFields(_ description: String) -> String {
         let fields = [
             "lease: 0", "ending: nil", "firstRun: 0", "idempotencyKey: nil", "isBlind: false", "isExactReplay: false",
-            "numbers: []", "isExpedited: false",
+            "numbers: []", "isExpedited: false", "end: nil", "isKeysOnly: false",
         ]
         return fields.reduce(description) { $0.replacing(", " + $1, with: "") }
+            .replacing("granted(id: nil)", with: "granted")
     }
 
     /// Fixtures are never regenerated, so they describe two message types by earlier names.

@@ -184,6 +184,7 @@ private func describe(_ message: Message) -> String {
             switch question.subject {
             case .status: "status"
             case .metrics: "metrics"
+            case .tokenUse(let tokens): "the use of tokens \(tokens)"
             case .change(.setMember(let nodeName, let address, let becomesVoter)):
                 "add \(nodeName) at \(address)\(becomesVoter ? " as a voter" : "")"
             case .change(.promote(let nodeName)): "promote \(nodeName)"

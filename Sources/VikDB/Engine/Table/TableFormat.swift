@@ -49,8 +49,10 @@ struct TableFooter: Equatable {
     static let versionWithCounters: UInt32 = 7
     /// The version of tables with tokens, or with leases or idempotency keys that belong to one.
     static let versionWithTokens: UInt32 = 8
+    /// The version of tables with the offset of lease ids, or with an etcd id that differs from its lease's id.
+    static let versionWithLeaseIDs: UInt32 = 9
     /// The newest version.
-    static let version = versionWithTokens
+    static let version = versionWithLeaseIDs
     private static let checksummedBytes = 48
     static let magic: UInt64 = 0x5649_4b54_4142_4c45
 

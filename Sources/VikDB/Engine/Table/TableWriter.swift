@@ -83,7 +83,8 @@ final class TableWriter {
             case .idempotencyKeys: version = max(version, TableFooter.versionWithIdempotencyKeys)
             case .cleanup: version = max(version, TableFooter.versionWithDigests)
             case .counters: version = max(version, TableFooter.versionWithCounters)
-            case .tokens: version = TableFooter.versionWithTokens
+            case .tokens: version = max(version, TableFooter.versionWithTokens)
+            case .leaseIDs: version = TableFooter.versionWithLeaseIDs
             }
         }
     }

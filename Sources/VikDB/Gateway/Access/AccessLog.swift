@@ -1,5 +1,6 @@
 import Logging
 import NIOCore
+import VikWire
 
 /// Counts one event loop's denials, and logs a limited number of them and each use of the root token. Bound to that
 /// loop.
@@ -22,6 +23,7 @@ final class AccessLog {
 
     /// Called once for each request with a valid token.
     func noteUse(of identity: Identity, route: String, from address: SocketAddress?) {
+        identity.usage?.noteUse()
         if warnsOfPlainHTTP {
             warnsOfPlainHTTP = false
             logger.warning("tokens arrive over plain HTTP, where the network can read them; set -tls-cert-file")
@@ -36,7 +38,7 @@ final class AccessLog {
         at now: UInt64
     ) {
         service.observe(failure.code == .unauthorized ? .unauthorized : .forbidden, isRejected: isRejected)
-        guard let omitted = warnings.admit("\(address?.ipAddress ?? "") \(identity.name ?? "") \(route)", at: now)
+        guard let omitted = warnings.admit("\(address?.ipAddress ?? "") \(identity.label) \(route)", at: now)
         else {
             return
         }
@@ -47,14 +49,15 @@ final class AccessLog {
             isRejected ? "denied a request" : "would deny a request if tokens were enforced", metadata: metadata)
     }
 
-    /// - Returns: nil if the audit log has no room for this denial; otherwise how many it has omitted since the last.
+    /// - Returns: nil if the audit log has no room for this line; otherwise how many it has omitted since the last.
     func admitAuditLine(of identity: Identity, from address: String, at now: UInt64) -> Int? {
-        auditLines.admit("\(address) \(identity.name ?? "")", at: now)
+        auditLines.admit("\(address) \(identity.label)", at: now)
     }
 
     private static func metadata(_ identity: Identity, _ route: String, _ address: SocketAddress?) -> Logger.Metadata {
         var metadata: Logger.Metadata = ["route": "\(route)", "address": "\(address?.ipAddress ?? "unknown")"]
-        metadata["token"] = identity.name.map { "\($0)" }
+        metadata["token"] = identity.token.map { "\($0.name)" }
+        metadata["claimed_token"] = identity.claimedName.map { "\($0)" }
         return metadata
     }
 }

@@ -18,14 +18,26 @@ final class Identity: Sendable {
     let token: Token?
     /// Set only if a token has this name. Any other name may be a secret in the wrong place, and is never logged.
     let name: String?
+    /// Which of the token's secrets was sent, and the record of its use. The root token has no record.
+    let secretPosition: Int
+    let usage: SecretUsage?
 
-    fileprivate init(_ kind: Kind, name: String? = nil, token: Token? = nil) {
+    fileprivate init(
+        _ kind: Kind, name: String? = nil, token: Token? = nil, secretPosition: Int = 0, usage: SecretUsage? = nil
+    ) {
+        self.secretPosition = secretPosition
+        self.usage = usage
         self.kind = kind
         self.name = name
         self.token = token
     }
 
     var isRoot: Bool { token?.id == Token.rootID }
+    var isAdmin: Bool { token?.rights.isAdmin == true }
+    /// The name of a token whose secret the client did not know.
+    var claimedName: String? { token == nil ? name : nil }
+    /// Tells clients apart in limits, so that a wrong secret does not use up the real holder's share.
+    var label: String { token.map { "\($0.id)" } ?? "?" + (name ?? "") }
 }
 
 /// Finds the tokens of one event loop's requests. Bound to that loop.
@@ -81,9 +93,12 @@ final class Authenticator {
         let named = [root?.current ?? nil, tokens.token(named: credentials.name)].compactMap(\.self).filter {
             $0.name == credentials.name
         }
-        let token = named.first {
-            $0.secrets.contains { $0.secret == digest || acceptsSessions && $0.session == digest }
+        for token in named {
+            let position = token.secrets.firstIndex { $0.secret == digest || acceptsSessions && $0.session == digest }
+            guard let position else { continue }
+            let usage = token.id == Token.rootID ? nil : tokens.usage.secret(token.secrets[position], of: token.id)
+            return Identity(.valid, name: token.name, token: token, secretPosition: position, usage: usage)
         }
-        return Identity(token == nil ? .invalid : .valid, name: named.first?.name, token: token)
+        return Identity(.invalid, name: named.first?.name)
     }
 }

@@ -14,6 +14,8 @@ final class RequestAccess {
     /// token.
     var operatorRefusals: (byAddress: HTTPFailure?, byToken: HTTPFailure?)
     private(set) var identity = Identity.anonymous
+    /// Who acted. A request may outlast its token, which must not make it anonymous afterwards.
+    private(set) var actor = Identity.anonymous
     /// The last step that was allowed, before ``seal(_:)``.
     private(set) var step: RequestStep?
     /// How often the node has caught up for this request.
@@ -29,6 +31,8 @@ final class RequestAccess {
     private var generation: Authenticator.Generation?
     /// The tokens that last allowed the route. It is checked with the head and again with the body.
     private var routeAllowedIn: Authenticator.Generation?
+    /// The denial that stands unless the node turns out to be behind.
+    private var openDenial: HTTPFailure?
     private var isUseNoted = false
     private var isObserved = false
 
@@ -40,9 +44,6 @@ final class RequestAccess {
     }
 
     var stamp: AuthorizationStamp { AuthorizationStamp(token: identity.token?.id ?? 0, version: policy.version) }
-
-    /// Whether anyone could have sent the request, or it was denied, so that its audit lines must be limited.
-    var isSuspect: Bool { denial != nil || policy.mode == .enforce && identity.token == nil }
 
     private var principal: Principal? {
         guard policy.version > 0, let token = identity.token else { return nil }
@@ -65,41 +66,53 @@ final class RequestAccess {
     {
         if case .open = endpoint.access { return .allowed }
         refresh()
-        let mayBeBehind = mayWait && (identity.kind == .invalid || identity.kind == .valid)
+        openDenial = nil
+        func verdict(on denial: HTTPFailure) throws(HTTPFailure) -> Verdict {
+            guard mayWait, identity.kind == .invalid || identity.kind == .valid else { throw denial }
+            openDenial = denial
+            return .needsCatchUp
+        }
         if policy.mode != .off, let denial = denialByRights(step, handler) {
-            if policy.mode == .enforce {
-                guard mayBeBehind else { throw denial }
-                return .needsCatchUp
-            }
+            if policy.mode == .enforce { return try verdict(on: denial) }
             if !exchange(&isObserved, with: true) { note(denial, isRejected: false) }
         }
-        let isAboutTokens = endpoint.traits.contains(.concernsTokens)
-        let goesByToken = policy.mode == .enforce || isAboutTokens && identity.isRoot
-        if let refusal = goesByToken ? operatorRefusals.byToken : operatorRefusals.byAddress { throw refusal }
-        if isAboutTokens {
-            if mayBeBehind, identity.kind == .invalid { return .needsCatchUp }
+        // An admin token counts in every mode, or a remote admin who ends enforcement could not begin it again.
+        let needsToken = policy.mode == .enforce || operatorRefusals.byAddress != nil
+        if policy.mode == .enforce || needsToken && identity.isAdmin {
+            if let refusal = operatorRefusals.byToken { throw refusal }
+        } else if let refusal = operatorRefusals.byAddress {
+            guard operatorRefusals.byToken == nil else { throw refusal }
+            return try verdict(on: refusal)
+        }
+        if endpoint.traits.contains(.concernsTokens) {
+            if mayWait, identity.kind == .invalid { return .needsCatchUp }
             if case .write(let proposal, _) = step, let command = try? TokenCommand(from: proposal.payload),
-                let denial = denialOfLockout(by: command)
+                let denial = command == .setMode(.enforce)
+                    ? denialOfEnforcing() : needsToken ? denialOfLockout(by: command) : nil
             {
-                guard mayBeBehind else { throw denial }
-                return .needsCatchUp
+                return try verdict(on: denial)
             }
         }
         if let step { self.step = step }
         return .allowed
     }
 
-    /// Keeps an admin token in existence: only an admin may begin enforcement, and then it cannot remove itself.
+    /// Keeps an admin who depends on a token from taking away the rights or the secret that it is using.
     private func denialOfLockout(by command: TokenCommand) -> HTTPFailure? {
+        guard let token = identity.token, !identity.isRoot, token.name == command.name else { return nil }
+        let advice: String
         switch command {
-        case .setMode(.enforce): return denialOfEnforcing()
         case .update(_, let rights) where rights.isAdmin: return nil
-        case .update(let name, _), .delete(let name):
-            guard policy.mode == .enforce, !identity.isRoot, identity.token?.name == name else { return nil }
-            return HTTPFailure(
-                .conflict, "token \"\(name)\" cannot delete itself or give up admin; use another admin token")
+        case .update, .delete: advice = "cannot delete itself or give up admin; use another admin token"
+        // This node may not have applied the rotation yet.
+        case .finishRotation where !token.isRotating: advice = "is not being rotated"
+        case .finishRotation where identity.secretPosition == 0:
+            advice = "cannot finish its own rotation with the old secret; use the new one, or cancel the rotation"
+        case .cancelRotation where identity.secretPosition == 1:
+            advice = "cannot cancel its own rotation with the new secret; use the old one, or finish the rotation"
         default: return nil
         }
+        return HTTPFailure(.conflict, "token \"\(token.name)\" \(advice)")
     }
 
     private func denialOfEnforcing() -> HTTPFailure? {
@@ -124,8 +137,11 @@ final class RequestAccess {
         let current = authenticator.refresh()
         guard current != generation else { return }
         (generation, policy) = (current, authenticator.policy)
-        guard policy.version > 0 || endpoint.traits.contains(.concernsTokens) else { return }
+        guard policy.version > 0 || endpoint.refusalOfOthers != nil || endpoint.traits.contains(.concernsTokens) else {
+            return
+        }
         identity = authenticator.identity(of: context.authorization, isEtcd: context.isEtcd)
+        if identity.kind == .valid || actor.kind != .valid { actor = identity }
         guard identity.kind == .valid, !exchange(&isUseNoted, with: true) else { return }
         context.host.accessLog.noteUse(of: identity, route: endpoint.path, from: address)
     }
@@ -168,6 +184,7 @@ final class RequestAccess {
             }
             lease.keys?.removeAll { !readable.contains($0) }
             return .lease(lease)
+        // `next` may be another token's lease, so no response may show it; see ``LeaseListing``.
         case .leases(let leases, let next):
             return .leases(leases.filter { [principal] in principal?.controlsLease(of: $0.owner) == true }, next: next)
         default: return result
@@ -176,9 +193,11 @@ final class RequestAccess {
 
     /// Counts and logs the request's failure if its token was the cause.
     func noteEnd(with failure: HTTPFailure) {
-        guard failure.code == .unauthorized || failure.code == .forbidden && policy.mode == .enforce else { return }
-        denial = failure
-        note(failure, isRejected: true)
+        // Another fault of the request must not hide that its token would have been denied.
+        let cause = 400..<500 ~= failure.status.rawValue ? openDenial ?? failure : failure
+        guard cause.code == .unauthorized || cause.code == .forbidden && policy.mode == .enforce else { return }
+        denial = cause
+        note(cause, isRejected: true)
     }
 
     private func note(_ failure: HTTPFailure, isRejected: Bool) {

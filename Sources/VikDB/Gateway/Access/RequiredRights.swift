@@ -19,9 +19,9 @@ extension Rights {
 
     /// Both branches count, so that the response does not depend on the data.
     func missing(for transaction: Transaction, _ reads: TransactionReads?) -> String? {
-        transaction.conditions.firstResult { missing(toRead: $0.key) }
-            ?? reads?.then.firstResult { missing(toRead: $0.key) }
-            ?? reads?.otherwise.firstResult { missing(toRead: $0.key) }
+        transaction.conditions.firstResult { missing(toRead: $0.key, to: $0.end) }
+            ?? reads?.then.firstResult { missing(toRead: $0.key, to: $0.end) }
+            ?? reads?.otherwise.firstResult { missing(toRead: $0.key, to: $0.end) }
             ?? transaction.then.firstResult(missing(for:)) ?? transaction.otherwise.firstResult(missing(for:))
     }
 
@@ -67,6 +67,11 @@ extension Rights {
 
     private func missing(toRead key: [UInt8]) -> String? {
         readable.contains(key) ? nil : "read " + Self.quoted(key)
+    }
+
+    /// - Parameter end: nil for a single key.
+    private func missing(toRead key: [UInt8], to end: [UInt8]?) -> String? {
+        if let end { missing(toRead: KeyRange(start: key, end: end)) } else { missing(toRead: key) }
     }
 
     private func missing(toRead range: KeyRange) -> String? {

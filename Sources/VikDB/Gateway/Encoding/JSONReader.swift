@@ -336,6 +336,11 @@ struct ByteStrings {
         bytes[(position == 0 ? 0 : ends[position - 1])..<ends[position]]
     }
 
+    mutating func append(_ string: [UInt8]) {
+        bytes += string
+        ends.append(bytes.count)
+    }
+
     /// Appends the bytes of a JSON string of standard Base64. `name` is the string's name in messages.
     ///
     /// - Throws: a 400 if it is not Base64, a 413 if it has more bytes than `limit`.

@@ -85,9 +85,9 @@ extension ByteBuffer {
         case .after(let milliseconds):
             writeStaticString(#","expires_in":"#)
             writeString(String(Seconds.roundedUp(milliseconds: milliseconds)))
-        case .withLease(let lease):
+        case .withLease(let etcdID):
             writeStaticString(#","lease":"#)
-            writeString(String(lease))
+            writeString(String(LeaseID.from(etcdID: etcdID)))
         case .at: preconditionFailure("clients do not know the clock")
         case nil: break
         }

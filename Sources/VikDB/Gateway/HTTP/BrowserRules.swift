@@ -93,11 +93,16 @@ package struct RequestSource: Equatable, Sendable {
     package var isCrossOrigin = false
     /// The request has a header that only browsers send. `Sec-Fetch-Mode` does not count, because Node.js sends it.
     package var isBrowser = false
+    /// The request is a browser's navigation or a page's script. Over plain HTTP they may have no other telling header.
+    var isNavigationOrScript = false
     package var isForwarded = false
     /// The browser asks whether the page may send a request (a CORS preflight).
     package var isPreflight = false
 
     package init() {}
+
+    /// Whether a Basic challenge could open a dialog, after which the browser would send the token unasked.
+    var mayShowDialog: Bool { isBrowser || isNavigationOrScript }
 
     /// Records a header field if it is relevant to the sender.
     mutating func note(_ name: Span<UInt8>, _ value: Span<UInt8>) {
@@ -116,6 +121,9 @@ package struct RequestSource: Equatable, Sendable {
             isBrowser = true
             // "none" is the address bar.
             if !value.isEqual(to: "same-origin"), !value.isEqual(to: "none") { isCrossOrigin = true }
+        case 16 where name.isEqualIgnoringCase("x-requested-with"),
+            25 where name.isEqualIgnoringCase("upgrade-insecure-requests"):
+            isNavigationOrScript = true
         case 29 where name.isEqualIgnoringCase("access-control-request-method"):
             isPreflight = true
         default:

@@ -91,13 +91,18 @@ extension HTTPConnection {
         answer(response(to: failure), closes: failure.closes, because: failure.message)
     }
 
-    private func response(to failure: HTTPFailure) -> Response { isEtcd ? .etcdFailed(failure) : .failed(failure) }
+    private func response(to failure: HTTPFailure) -> Response {
+        var response: Response = isEtcd ? .etcdFailed(failure) : .failed(failure)
+        response.offersBasic = response.status == .unauthorized && !mayShowDialog
+        return response
+    }
 
     private func answer(
         _ response: Response, withoutValues: (() -> Response)? = nil, closes: Bool = false,
         because reason: String? = nil
     ) {
         stopCheckingToken()
+        if isEtcd { request?.cleanUp() }
         guard source == nil, case .respond(let framing) = report(.answer(closes: closes)) else { return close() }
         if let client { request?.audit(by: client, response.status, because: reason) }
         if let timer, let request { loop.note(timer, request.method, request.endpoint, response.status) }
@@ -223,6 +228,11 @@ extension HTTPConnection: WatcherConnection {
     func end(_ outcome: Result<WatchResult, HTTPFailure>) {
         guard let slot, request != nil else { return }
         loop.feed.remove(slot)
-        advance { request throws(HTTPFailure) in try request.step(after: outcome.get()) }
+        // A waiter that has left must not go on to take a lock.
+        let isTooLate = request?.isForLeader == true && hasGivenUp
+        advance { request throws(HTTPFailure) in
+            guard !isTooLate else { throw .givenUp }
+            return try request.step(after: outcome.get())
+        }
     }
 }

@@ -36,6 +36,8 @@ final class HTTPConnection: ChannelDuplexHandler {
     private var pieces = (count: 0, bytes: 0)
     /// The request's origin, if that origin may read the response.
     var allowedOrigin: String?
+    /// See ``RequestSource/mayShowDialog``.
+    var mayShowDialog = false
     /// The request in progress is a write whose header fields were rejected.
     var isRefusedWrite = false
     var isHTTP10 = false
@@ -157,6 +159,7 @@ final class HTTPConnection: ChannelDuplexHandler {
             }
         }
         if case .backup(let id)? = source { loop.service.abandonBackup(id) }
+        if isEtcd { request?.cleanUp() }
         _ = takeBody()
         if let slot { loop.remove(slot: slot) }
         slot = nil
@@ -224,7 +227,11 @@ final class HTTPConnection: ChannelDuplexHandler {
         switch error {
         case let error as HTTPParserError: malformation = .unparsable(error)
         case let error as SecureChannelError:
-            if let client { loop.auditLog?.write(AuditRecord(client: client, reason: error.description)) }
+            if let client,
+                let omitted = loop.accessLog.admitAuditLine(of: .anonymous, from: client.address, at: loop.now)
+            {
+                loop.auditLog?.write(AuditRecord(client: client, reason: error.description, omitted: omitted))
+            }
             return close()
         default: return close()
         }
@@ -334,6 +341,7 @@ final class HTTPConnection: ChannelDuplexHandler {
             }
             awaitsContinue = fields.expectsContinue && fields.hasBody
             allowedOrigin = loop.options.browserRules.allowedOrigin(of: fields.source)
+            mayShowDialog = fields.source.mayShowDialog
         }
         if case .failure = fields {
             let target = try? RequestTarget.originForm(head.uri).target

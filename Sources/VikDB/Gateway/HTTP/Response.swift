@@ -31,6 +31,8 @@ struct Response {
     var allow: String?
     var location: String?
     var retriesSoon = false
+    /// Whether a 401 also offers Basic, for which some clients wait before they send credentials.
+    var offersBasic = false
     /// The version of the key, as its entity tag.
     var version: LogIndex?
     /// The cluster's level, for clients that check it before they write.
@@ -108,7 +110,7 @@ struct Response {
     private mutating func prependKeyFields(readAt index: LogIndex?) {
         switch ending {
         case .after(let milliseconds): prepend("Vik-Expires-In: \(Seconds.roundedUp(milliseconds: milliseconds))\r\n")
-        case .withLease(let lease): prepend("Vik-Lease: \(lease)\r\n")
+        case .withLease(let etcdID): prepend("Vik-Lease: \(LeaseID.from(etcdID: etcdID))\r\n")
         case .at, nil: break
         }
         if let index { prepend("Vik-Index: \(index)\r\n") }
@@ -178,6 +180,7 @@ struct Response {
         case .json, .text, .document, .backup: prepend(common.bytes)
         }
         if status.hasBody { prependContentType() }
+        if offersBasic { prepend("WWW-Authenticate: Basic realm=\"vikdb\"\r\n") }
         prepend(status.line)
         if framing.omitsBody { body.moveWriterIndex(to: body.writerIndex - length) }
         return body

@@ -32,6 +32,8 @@ struct ClientRequest {
     private let authenticator: Authenticator
     /// Nil while nothing needs checking: the cluster has no tokens, and the request has none and is no operator's.
     private var access: RequestAccess?
+    /// Whether the node was asked for a write, a change of the cluster or a backup.
+    private var hasActed = false
 
     /// - Parameter isEtcd: whether the target belongs to ``EtcdRoutes``.
     /// - Throws: an error response if the path is unknown or does not support the method.
@@ -126,7 +128,8 @@ struct ClientRequest {
                 takesLong: endpoint.traits.contains(.readsEverything))
         }
         guard fields.contentLength ?? 0 <= limit.bytes else { throw limit.failure }
-        return HTTPExchange.Terms(maxBody: limit.bytes, keepsBody: true)
+        return HTTPExchange.Terms(
+            maxBody: limit.bytes, keepsBody: true, takesLong: endpoint.traits.contains(.readsEverything))
     }
 
     /// - Throws: a 400 if the preconditions are malformed, or if the request is not for a single key.
@@ -223,16 +226,24 @@ struct ClientRequest {
         switch step {
         case .respond: pending = nil
         case .write(let proposal, let then):
-            pending = .write(then)
+            (pending, hasActed) = (.write(then), true)
             if context.mayBeForwarded || context.isIdempotent { retries = WriteRetries(proposal, at: context.host.now) }
         case .query(_, _, _, let then): pending = .read(then)
-        case .administer(_, _, _, let then): pending = .change(then)
+        case .administer(_, _, _, let then): (pending, hasActed) = (.change(then), true)
         case .report(_, _, let then): pending = .report(then)
         case .watch(_, let head, let then): pending = .watch(head: head, then)
-        case .backUp(_, let head): pending = .backup(head: head)
+        case .backUp(_, let head): (pending, hasActed) = (.backup(head: head), true)
         case .catchUp: break
         }
         return step
+    }
+
+    /// Call this when the request ends, even if its client has left. Nobody waits for the outcome.
+    func cleanUp() {
+        guard let transaction = handler.takeCleanup() else { return }
+        var proposal = context.forwarding(Proposal(transaction))
+        proposal.stamp = access?.stamp ?? .none
+        context.host.service.write(proposal, for: Caller(ReplySink { _ in }, token: 0))
     }
 
     // MARK: Tokens
@@ -373,18 +384,20 @@ struct ClientRequest {
         guard let log = context.host.auditLog else { return }
         let isIncluded =
             status == .forbidden || endpoint.isForOperators || endpoint.traits.contains(.isAudited)
-            || log.includesWrites && endpoint.isWrite
+            || log.includesWrites && endpoint.isWrite && (hasActed || status != .ok)
         guard isIncluded || access?.denial != nil else { return }
         var record = AuditRecord(
-            client: client, token: access?.identity.name, method: method, path: endpoint.path, subject: handler.subject,
+            client: client, identity: access?.actor ?? .anonymous, method: method, path: endpoint.path,
+            subject: handler.subject,
             status: status, reason: reason)
         // A stream may be denied after its head was sent.
         if let denial = access?.denial, status == .ok || status == nil {
             (record.status, record.reason) = (denial.status, denial.message)
         }
-        if let access, access.isSuspect {
+        // Anybody can send a request that is rejected before it acts.
+        if !hasActed || access?.denial != nil {
             let host = context.host
-            guard let omitted = host.accessLog.admitAuditLine(of: access.identity, from: client.address, at: host.now)
+            guard let omitted = host.accessLog.admitAuditLine(of: record.identity, from: client.address, at: host.now)
             else { return }
             (record.omitted, record.reason) = (
                 omitted, record.reason.map { String($0.prefix(AccessLog.maxReasonCharacters)) }

@@ -6,6 +6,9 @@ struct Written {
     let version: LogIndex
     let result: CommandResult
 
+    /// The id of the lease, if the write was a grant without an idempotency key and succeeded.
+    var grantedLease: LogIndex? { if case .leased(.granted(let id)) = result { id ?? version } else { nil } }
+
     /// The result of a write that was proposed as a transaction.
     ///
     /// - Throws: the response if it was rejected as a whole.

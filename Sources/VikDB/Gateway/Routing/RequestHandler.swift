@@ -18,6 +18,9 @@ protocol RequestHandler {
 
     /// - Throws: an error response if the body is invalid for the endpoint.
     mutating func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep
+
+    /// For etcd's routes: returns, once, a transaction that removes what the request has stored for its own duration.
+    func takeCleanup() -> Transaction?
 }
 
 extension RequestHandler {
@@ -26,6 +29,7 @@ extension RequestHandler {
     var allBranches: (transaction: Transaction, reads: TransactionReads)? { nil }
 
     func refusal(_ limits: GatewayLimits) -> HTTPFailure? { nil }
+    func takeCleanup() -> Transaction? { nil }
 }
 
 /// What a request does next: respond, or ask the node and continue with a result of the matching type.
@@ -134,6 +138,17 @@ struct RequestContext {
     var identity: Identity {
         host.authenticator.refresh()
         return host.authenticator.identity(of: authorization, isEtcd: isEtcd)
+    }
+
+    /// The node's status, for a request that needs a feature of `level`.
+    ///
+    /// - Throws: the response if the cluster has not reached that level.
+    @discardableResult
+    func require(_ level: Level) throws(HTTPFailure) -> NodeStatus {
+        let status = host.service.status
+        guard status.level < level else { return status }
+        // Until it has caught up with a leader, a node does not know the level.
+        throw .read(refused: status.leaderID == nil || status.isCatchingUp ? .noQuorum : .notEnabled, mayBeStale: false)
     }
 
     /// The client's wishes, with the node's default consistency.

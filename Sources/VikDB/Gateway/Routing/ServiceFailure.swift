@@ -107,8 +107,8 @@ extension HTTPFailure {
         case .notANumber:
             HTTPFailure(
                 .conflict,
-                "a value to increment is not a whole decimal number of 64 bits, so nothing was changed; it must have "
-                    + "no spaces and no newline",
+                "a value to increment or compare is not a whole decimal number of 64 bits, so nothing was changed; "
+                    + "it must have no spaces and no newline",
                 outcome: .notApplied)
         case .overflow:
             HTTPFailure(.conflict, "an increment would overflow 64 bits, so nothing was changed", outcome: .notApplied)
@@ -139,7 +139,7 @@ extension HTTPFailure {
     static var manyDeletedKeys: HTTPFailure {
         .tryAgain(
             .overloaded,
-            "a range that the transaction deletes has too many recently deleted keys; try again "
+            "a range of the transaction has too many recently deleted keys; try again "
                 + "later, or delete it in parts with DELETE /kv/range")
     }
 

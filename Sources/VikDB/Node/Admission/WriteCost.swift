@@ -35,13 +35,16 @@ struct WriteCost {
             guard let transaction = try? Transaction(from: proposal.payload) else { break }
             let branches = [transaction.then, transaction.otherwise]
             work += transaction.conditions.count * Self.perLookup + branches.joined().reduce(0) { $0 + Self.of($1) }
+            let reads = proposal.reads.map { $0.then + $0.otherwise } ?? []
+            work +=
+                (transaction.conditions.count { $0.end != nil } + reads.count { $0.end != nil }) * Self.perRangeDelete
             deadlines = branches.reduce(0) { max($0, $1.count(where: \.mayAddDeadline)) }
             isRenewal = deadlines == 0 && branches.joined().contains { if case .touch = $0 { true } else { false } }
         case .lease:
             switch try? LeaseCommand(from: proposal.payload) {
             case .renew(let leases): (work, isReserved, isRenewal) = (leases.count * Self.perLookup, true, true)
             case .end: (work, isReserved) = (Self.perRevocation, true)
-            case .grant, nil: break
+            case .grant, .grantChosen, nil: break
             }
         case .token: isReserved = true
         case .noOp, .configuration, .clock, .cleanup: break

@@ -52,7 +52,10 @@ final class PinnedViews: Sendable {
         _ pin: Pin, _ range: RangeQuery, for token: TokenID, current: EngineView, now: UInt64
     ) throws(StorageError) -> ReadOutcome {
         guard case .kept(let id) = pin else { return try answerFirst(range, for: token, current, now: now) }
-        guard let view = state.withLock({ $0.pinned[id]?.view }) else { return .notServed(.gone) }
+        guard let pinned = state.withLock({ $0.pinned[id] }) else { return .notServed(.gone) }
+        // Another token could otherwise end the scan. A read without a token means that tokens are not enforced.
+        guard pinned.token == token || pinned.token == 0 || token == 0 else { return .notServed(.gone) }
+        let view = pinned.view
         var page = try view.with(current.state.access).page(range)
         let isKept = state.withLock { state in
             state.pinned[id]?.usedAt = now

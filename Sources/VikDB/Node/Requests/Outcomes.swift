@@ -25,7 +25,7 @@ package enum AdminOutcome: Sendable {
 }
 
 package enum ReportOutcome: Sendable {
-    /// Another member's status or metrics.
+    /// Another member's status, metrics or use of tokens.
     case report(ByteBuffer)
     case noReport(AdminRefusal)
 }

@@ -6,9 +6,15 @@ package protocol TokenDirectory: AnyObject, Sendable {
     var version: LogIndex { get }
     var policy: TokenPolicy { get }
     var count: Int { get }
+    var usage: TokenUsage { get }
 
     func token(named name: String) -> Token?
+    func name(of id: TokenID) -> String?
 }
+
+/// For the gateway, which names none of the state machine's types.
+typealias SecretUsage = TokenUsage.Secret
+typealias UsageReport = TokenUsageReport
 
 extension TokenRegistry: TokenDirectory {}
 

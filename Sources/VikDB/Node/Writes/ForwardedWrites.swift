@@ -146,7 +146,7 @@ extension Proposal {
         case .leased(_, let outcome):
             guard kind == .lease, let command = try? LeaseCommand(from: payload) else { return false }
             return switch (command, outcome) {
-            case (.grant, .granted), (.end, .ended): true
+            case (.grant, .granted), (.grantChosen, .granted), (.grantChosen, .exists), (.end, .ended): true
             case (.renew, .forbidden), (.end, .forbidden): level == .tokens
             case (.renew(let leases), .renewed(_, let gone)): gone.count <= leases.count
             default: false

@@ -44,6 +44,6 @@ extension LeaseState {
     fileprivate init(id: LogIndex, _ record: LeaseRecord, at time: UInt64, keys: [[UInt8]]? = nil) {
         self.init(
             id: id, milliseconds: record.milliseconds, left: record.deadline - min(record.deadline, time), keys: keys)
-        owner = record.owner
+        (owner, etcdID) = (record.owner, record.etcdID ?? id)
     }
 }

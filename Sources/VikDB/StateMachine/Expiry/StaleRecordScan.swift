@@ -34,7 +34,7 @@ package struct StaleRecordScan: Sendable {
             }
             examined += 1
             bytes += key.count
-            if let (name, ending) = record.attachment, try view.ending(of: name) != ending {
+            if let (name, ending) = record.attachment, try !view.ending(of: name).matches(ending) {
                 stale += 1
                 if extendsRange {
                     ranges[ranges.count - 1].last = key

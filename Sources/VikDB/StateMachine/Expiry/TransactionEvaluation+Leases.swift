@@ -1,3 +1,4 @@
+import NIOCore
 import VikWire
 
 /// Expiring keys and leases. They expire only when an entry is applied, never during a read, flush or merge.
@@ -46,12 +47,12 @@ extension TransactionEvaluation {
         case .unlimited: ending = nil
         case .limited(let milliseconds): ending = .at(time + milliseconds)
         case .leased(let id):
-            ending = .withLease(id)
             if let principal, let lease = try lease(id), !principal.mayUseLease(of: lease.owner) {
                 return .failure(LeaseRefusal(outcome: .leaseForbidden, lease: id))
             }
-            if before == ending { return .success(before) }
+            if before?.lease == id { return .success(before) }
             if let refusal = try add(key, to: id) { return .failure(refusal) }
+            ending = .withLease(try lease(id)?.etcdID ?? id)
         }
         try unlist(key, before)
         if case .at(let time) = ending { list(Deadline(time, .key(key))) }
@@ -61,7 +62,8 @@ extension TransactionEvaluation {
     private mutating func unlist(_ key: [UInt8], _ ending: Ending?) throws(StorageError) {
         switch ending {
         case .at(let time): set(.deadline(Deadline(time, .key(key))), nil)
-        case .withLease(let id):
+        case .withLease(let etcdID):
+            let id = LeaseID.from(etcdID: etcdID)
             set(.leasedKey(id, key), nil)
             guard var lease = try lease(id) else { return }
             lease.keys -= min(lease.keys, 1)
@@ -102,7 +104,7 @@ extension TransactionEvaluation {
         let listed = Set(living).union(added.map { Array($0.key.dropFirst(start.count)) })
         let count = listed.count { key in
             guard let write = newestWrite(of: key) else { return true }
-            return write.value?.ending == .withLease(id)
+            return write.value?.ending?.lease == id
         }
         lease.countedKeys(count, at: index)
     }
@@ -113,10 +115,14 @@ extension TransactionEvaluation {
     mutating func carryOut(_ command: LeaseCommand) throws(StorageError) -> LeaseOutcome {
         switch command {
         case .grant(let milliseconds):
-            let lease = LeaseRecord(milliseconds, from: time, owner: principal?.token)
-            set(.lease(index), lease.bytes)
-            list(Deadline(lease.deadline, .lease(index)))
-            return .granted
+            let id = try nextLeaseID()
+            grant(id ?? index, milliseconds)
+            return .granted(id: id)
+        case .grantChosen(let etcdID, let milliseconds):
+            let id = LeaseID.from(etcdID: etcdID)
+            guard try lease(id) == nil else { return .exists }
+            grant(id, milliseconds, etcdID: etcdID == id ? nil : etcdID)
+            return .granted(id: id)
         case .renew(let ids):
             var (shortest, gone): (UInt64?, [LogIndex]) = (nil, [])
             records.reserveCapacity(ids.count)
@@ -140,6 +146,37 @@ extension TransactionEvaluation {
             }
             return .ended(keys: try end(id)?.count)
         }
+    }
+
+    private mutating func grant(_ id: LogIndex, _ milliseconds: UInt64, etcdID: UInt64? = nil) {
+        let lease = LeaseRecord(milliseconds, from: time, owner: principal?.token, etcdID: etcdID)
+        set(.lease(id), lease.bytes)
+        list(Deadline(lease.deadline, .lease(id)))
+    }
+
+    /// An id above all generated ones that no client has chosen; nil where the entry's index is the id.
+    private mutating func nextLeaseID() throws(StorageError) -> LogIndex? {
+        guard level >= .leaseIDs else { return nil }
+        let stored = try record(.leaseOffset)
+        let known: UInt64? = if let stored { try Self.leaseOffset(stored) } else { try firstLeaseOffset() }
+        guard var offset = known else { return nil }
+        while try lease(index + offset) != nil { offset = LeaseID.offset(after: offset, at: index) }
+        if case let bytes = [UInt8](bigEndian: offset), bytes != stored { set(.leaseOffset, bytes) }
+        return index + offset
+    }
+
+    private static func leaseOffset(_ stored: [UInt8]) throws(StorageError) -> UInt64 {
+        guard let offset = LeaseRecord.offset(stored) else { throw .damagedRecord("the offset of lease ids") }
+        return offset
+    }
+
+    /// Nil for an engine that belongs to no cluster.
+    private mutating func firstLeaseOffset() throws(StorageError) -> UInt64? {
+        guard let stored = try record(.configuration) else { return nil }
+        guard let configuration = try? Configuration(from: ByteBuffer(bytes: stored)) else {
+            throw .damagedRecord("the configuration")
+        }
+        return LeaseID.firstOffset(in: configuration.clusterID)
     }
 
     /// - Returns: the keys deleted with the lease; nil if there is no such lease.
@@ -166,7 +203,7 @@ extension TransactionEvaluation {
         var (living, others): ([[UInt8]], [[UInt8]]) = ([], [])
         for record in listed {
             let key = Array(record.dropFirst(start.count))
-            if try find(key, bytes: 0)?.ending == .withLease(id) { living.append(key) } else { others.append(key) }
+            if try find(key, bytes: 0)?.ending?.lease == id { living.append(key) } else { others.append(key) }
         }
         return (living, others)
     }
@@ -186,7 +223,7 @@ extension TransactionEvaluation {
             // Ranges may overlap.
             for record in stored where records[record.key] == nil {
                 guard let known = ClusterRecord(record.key), let (key, ending) = known.attachment,
-                    try find(key, bytes: 0)?.ending != ending
+                    try !(find(key, bytes: 0)?.ending).matches(ending)
                 else { continue }
                 // The lease's count stays an upper bound: a recount may have subtracted this key already.
                 set(known, nil)

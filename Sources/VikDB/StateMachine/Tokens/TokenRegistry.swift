@@ -6,6 +6,7 @@ import VikWire
 package final class TokenRegistry: Sendable {
     private let table = Mutex(TokenTable())
     private let newestVersion = Atomic<LogIndex>(0)
+    package let usage = TokenUsage()
 
     package init() {}
 
@@ -15,7 +16,7 @@ package final class TokenRegistry: Sendable {
     package var count: Int { table.withLock { $0.count } }
 
     package func token(named name: String) -> Token? { table.withLock { $0[name] } }
-    func name(of id: TokenID) -> String? { table.withLock { $0.name(of: id) } }
+    package func name(of id: TokenID) -> String? { table.withLock { $0.name(of: id) } }
 
     /// Whether a request with this stamp would still be allowed.
     package func honors(_ stamp: AuthorizationStamp) -> Bool {
@@ -25,7 +26,10 @@ package final class TokenRegistry: Sendable {
     package func apply(_ command: TokenCommand, at index: LogIndex) -> TokenOutcome {
         table.withLock { table in
             defer { newestVersion.store(index, ordering: .releasing) }
-            return table.apply(command, at: index)
+            let before = command.name.flatMap { table[$0] }
+            let outcome = table.apply(command, at: index)
+            if let before { usage.keep(table[before.name]?.secrets ?? [], of: before.id) }
+            return outcome
         }
     }
 

@@ -9,17 +9,18 @@ import VikWire
 /// lease ended.
 ///
 ///     offset size
-///     0      1    layout: 1, or 3 with metadata
+///     0      1    layout: 1, 3 with metadata, or 4 with an etcd id above 2^62 among it
 ///     1      1    outcome, see ``Decision/Outcome``
 ///     2      2    number of deletions, then for each:
 ///     0      2    number of keys, then for each its length (2) and bytes
-///     then in layout 3
+///     then in layouts 3 and 4
 ///     0      2    number of puts and increments, then for each: created (8), writes (8), kind of expiry (1), and the
 ///                 TTL in milliseconds or the lease (8) unless that kind is 0
 ///     0      2    number of increments, then for each its result (8)
 struct TransactionEffects: Equatable {
     private static let layout: UInt8 = 1
     private static let layoutWithMetadata: UInt8 = 3
+    private static let layoutWithEtcdIDs: UInt8 = 4
 
     private enum ExpiryKind: UInt8 {
         case never = 0
@@ -41,6 +42,7 @@ struct TransactionEffects: Equatable {
         switch stored.first {
         case layout: TableFooter.versionWithHeads
         case trimmed[0]: TableFooter.versionWithDigests
+        case layoutWithEtcdIDs: TableFooter.versionWithLeaseIDs
         default: TableFooter.versionWithCounters
         }
     }
@@ -59,7 +61,7 @@ struct TransactionEffects: Equatable {
     init?(_ stored: UnsafeRawBufferPointer) {
         var bytes = ByteBuffer(bytes: stored)
         guard let (layout, outcome, count) = bytes.readMultipleIntegers(as: (UInt8, UInt8, UInt16).self),
-            layout == Self.layout || layout == Self.layoutWithMetadata,
+            [Self.layout, Self.layoutWithMetadata, Self.layoutWithEtcdIDs].contains(layout),
             let outcome = Decision.Outcome(rawValue: outcome)
         else { return nil }
         self.outcome = outcome
@@ -83,7 +85,7 @@ struct TransactionEffects: Equatable {
         for _ in 0..<putCount {
             guard let (created, writes, rawKind) = bytes.readMultipleIntegers(as: (UInt64, UInt64, UInt8).self),
                 let kind = ExpiryKind(rawValue: rawKind), let number: UInt64 = kind == .never ? 0 : bytes.readInteger(),
-                number <= WireLimits.maxIndex
+                kind == .lease || number <= WireLimits.maxIndex
             else { return false }
             let ending: Ending? = kind == .never ? nil : kind == .ttl ? .after(number) : .withLease(number)
             puts.append(KeyMetadata(created: created, writes: writes, ending: ending))
@@ -139,7 +141,10 @@ struct TransactionEffects: Equatable {
     func encoded() -> [UInt8] {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(8 + 25 * puts.count + 8 * numbers.count)
-        bytes.append(puts.isEmpty ? Self.layout : Self.layoutWithMetadata)
+        let hasLargeID = puts.contains {
+            if case .withLease(let id) = $0.ending { id > WireLimits.maxIndex } else { false }
+        }
+        bytes.append(puts.isEmpty ? Self.layout : hasLargeID ? Self.layoutWithEtcdIDs : Self.layoutWithMetadata)
         bytes.append(outcome.rawValue)
         func append(number: UInt64) { withUnsafeBytes(of: number.bigEndian) { bytes.append(contentsOf: $0) } }
         func append(_ count: Int) {

@@ -50,6 +50,8 @@ struct TransactionEvaluation {
     /// The results of the transaction's reads.
     var results: [ReadAlong] = []
     private(set) var resultBytes = 0
+    /// The keys of the ranges among them.
+    private var resultKeys = 0
     /// The metadata of the key after each put and increment, for watchers. Empty below ``/VikWire/Level/counters``.
     private(set) var puts: [KeyMetadata] = []
 
@@ -66,20 +68,14 @@ struct TransactionEvaluation {
     mutating func decide(
         _ transaction: Transaction, _ along: TransactionReads? = nil
     ) throws(StorageError) -> Decision {
-        var decision = Decision(.then)
-        for condition in transaction.conditions {
-            let found = try find(condition.key, bytes: condition.test.neededBytes)
-            guard !condition.test.holds(for: found) else { continue }
-            decision = Decision(.otherwise, found: found?.version ?? 0)
-            if case .withLease(let lease) = found?.ending { decision.lease = lease }
-            break
-        }
+        var decision = try test(transaction.conditions)
+        guard !decision.outcome.isRejection else { return decision }
         let operations = decision.outcome == .then ? transaction.then : transaction.otherwise
         var deletedKeys = 0
         var readsAlong = (decision.outcome == .then ? along?.then : along?.otherwise)?[...] ?? []
         for (ordinal, operation) in zip(UInt32(0)..., operations) {
             while let read = readsAlong.first, read.place <= ordinal {
-                try readAlong(readsAlong.removeFirst().key, along)
+                try readAlong(readsAlong.removeFirst(), along)
             }
             switch operation {
             case .put(let key, let value, _) where transaction.isBlind:
@@ -113,7 +109,7 @@ struct TransactionEvaluation {
                 decision.deletions.append(Decision.Deletion(keys: keys, next: next))
             }
         }
-        for read in readsAlong { try readAlong(read.key, along) }
+        for read in readsAlong { try readAlong(read, along) }
         return decision
     }
 
@@ -144,7 +140,7 @@ struct TransactionEvaluation {
         guard version ?? stored.version == stored.version else {
             return Decision(.versionDiffers, found: stored.version)
         }
-        if case .withLease(let lease) = stored.ending {
+        if let lease = stored.ending?.lease {
             return Decision(.keyLeased, found: stored.version, lease: lease)
         }
         // Only a lease can refuse a key.
@@ -161,11 +157,29 @@ struct TransactionEvaluation {
         return decision
     }
 
-    private mutating func readAlong(_ key: [UInt8], _ along: TransactionReads?) throws(StorageError) {
-        guard resultBytes < along?.maxBytes ?? 0 else { return results.append(.omitted) }
-        let value = try find(key, bytes: .max)?.told(at: time)
+    private mutating func readAlong(_ read: TransactionReads.Read, _ along: TransactionReads?) throws(StorageError) {
+        let maxBytes = along?.maxBytes ?? 0
+        guard resultBytes < maxBytes else { return results.append(.omitted) }
+        if let range = read.range { return results.append(try items(range, read.isKeysOnly, maxBytes: maxBytes)) }
+        let value = try find(read.key, bytes: .max)?.told(at: time)
         resultBytes += value?.bytes.count ?? 0
-        results.append(resultBytes <= along?.maxBytes ?? 0 ? .value(value) : .omitted)
+        results.append(resultBytes <= maxBytes ? .value(value) : .omitted)
+    }
+
+    private mutating func items(_ range: KeyRange, _ isKeysOnly: Bool, maxBytes: Int) throws(StorageError) -> ReadAlong
+    {
+        let keys = try keys(from: range.start, to: range.end, atMost: max(0, level.maxRangeKeys + 1 - resultKeys))
+        resultKeys += keys.count
+        guard resultKeys <= level.maxRangeKeys else { return .omitted }
+        var items: [RangePage.Item] = []
+        for key in keys {
+            guard var value = try find(key, bytes: isKeysOnly ? 0 : .max)?.told(at: time) else { continue }
+            if isKeysOnly { value.bytes = [] }
+            resultBytes += ReadAlong.itemOverhead + key.count + value.bytes.count
+            guard resultBytes <= maxBytes else { return .omitted }
+            items.append(RangePage.Item(key: key, value))
+        }
+        return .range(items)
     }
 
     mutating func write(_ key: [UInt8], _ value: StoredValue?, _ ordinal: UInt32) {
@@ -234,7 +248,7 @@ struct TransactionEvaluation {
     }
 
     /// The first keys that exist in `[start, end)`, in ascending order.
-    private mutating func keys(
+    mutating func keys(
         from start: [UInt8], to end: [UInt8], atMost limit: Int
     ) throws(StorageError) -> [[UInt8]] {
         let written = newestWrites
@@ -289,39 +303,5 @@ struct TransactionEvaluation {
         if !cursor.isPaused { reached = cursor.isValid ? [UInt8](cursor.userKey) : [] }
         // A single pause may be due to scattered deleted keys.
         if steps > gaps.minSteps { gaps.insert(from: start, to: reached, steps: steps) }
-    }
-}
-
-extension Transaction.Test {
-    /// How many bytes of a value the test needs. One more than the operand has is enough to tell which is longer.
-    var neededBytes: Int {
-        if case .value(_, let operand) = self { operand.count + 1 } else { 0 }
-    }
-
-    /// - Parameter found: nil if there is no such key.
-    func holds(for found: StoredValue?) -> Bool {
-        switch self {
-        case .number(let number, let comparison, let operands):
-            let left =
-                switch number {
-                case .version: found?.version ?? 0
-                case .created: found?.created ?? 0
-                case .writes: found?.writes ?? 0
-                }
-            return switch comparison {
-            case .equal: operands.contains(left)
-            case .notEqual: !operands.contains(left)
-            case .less: left < operands[0]
-            case .greater: left > operands[0]
-            }
-        case .value(let comparison, let right):
-            guard let left = found?.bytes else { return false }
-            return switch comparison {
-            case .equal: left == right
-            case .notEqual: left != right
-            case .less: left.precedes(right)
-            case .greater: right.precedes(left)
-            }
-        }
     }
 }

@@ -39,7 +39,8 @@ import VikTestSupport
             case (.delete, "/kv/:key"), (.delete, "/raw/:key"): Sample(need: .write)
             case (.post, "/raw/:key"): Sample(need: .readAndWrite, target: path + "?increment=1")
             case (_, "/lease"), (_, "/lease/renew"), (_, "/lease/:id"), (_, "/auth/self"), (_, "/cluster/status"),
-                (.get, "/cluster/members"), (_, "/cluster/members/:id/status"), (_, "/v3/maintenance/status"):
+                (.get, "/cluster/members"), (_, "/cluster/members/:id/status"), (_, "/v3/maintenance/status"),
+                (_, "/v3/maintenance/alarm"):
                 Sample(need: .token)
             case (_, let path) where path.hasPrefix("/v3/lease/"): Sample(need: .token)
             case (_, "/metrics"), (_, "/cluster/members/:id/metrics"): Sample(need: .metrics)
@@ -47,10 +48,13 @@ import VikTestSupport
             case (_, "/v3/kv/put"): Sample(need: .write, body: etcdKey)
             case (_, "/v3/kv/deleterange"): Sample(need: .readAndWrite, body: etcdKey)
             case (_, "/v3/kv/txn"): Sample(need: .write, body: #"{"success":[{"request_put":\#(etcdKey)}]}"#)
+            // Without a lease that exists, so that it does not stay locked.
+            case (_, "/v3/lock/lock"): Sample(need: .readAndWrite, body: #"{"name":"\#(key)","lease":999}"#)
+            case (_, "/v3/lock/unlock"): Sample(need: .readAndWrite, body: #"{"key":"\#(base64("app/k/1"))"}"#)
             case (_, "/v3/watch"): Sample(need: .read, body: #"{"create_request":\#(etcdKey)}"#)
             case (.post, "/cluster/members"), (.delete, "/cluster/members/:id"), (_, "/cluster/members/:id/promote"),
                 (_, "/cluster/leader"), (_, "/cluster/state-hash"), (_, "/cluster/backup"), (_, "/maintenance/merge"),
-                (_, "/auth/mode"):
+                (_, "/auth/mode"), (_, "/v3/maintenance/defragment"), (_, "/v3/maintenance/hash"):
                 Sample(need: .admin)
             case (_, let path) where path.hasPrefix("/auth/tokens"): Sample(need: .admin)
             default: nil

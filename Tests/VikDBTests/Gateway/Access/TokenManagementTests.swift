@@ -118,15 +118,18 @@ import VikWire
         }
     }
 
-    @Test func anAdminTokenReplacesTheLoopbackRuleOnlyUnderEnforcement() throws {
-        try TokenNode.run(mode: "observe") { node in
-            func status(_ path: String, as token: String) throws -> Int {
-                try node.send("GET", path, as: token, headers: ["X-Forwarded-For: 192.0.2.1"]).status
+    @Test func aRemoteAdminCanReturnToEnforcementFromEveryMode() throws {
+        try TokenNode.run { node in
+            func set(_ mode: String, as token: String?) throws -> Int {
+                let remote = ["X-Forwarded-For: 192.0.2.1"]
+                return try node.send("PUT", "/auth/mode", #"{"mode":"\#(mode)"}"#, as: token, headers: remote).status
             }
-            #expect(try status("/auth/tokens", as: node.admin) == 403)
-            #expect(try status("/auth/tokens", as: TokenNode.root) == 200)
-            try node.setMode("enforce")
-            #expect(try status("/cluster/state-hash", as: node.admin) == 200)
+            let others = [nil, "admin.wrong", try node.create("app", "read:", "write:")]
+            for mode in ["observe", "off"] {
+                #expect(try set(mode, as: node.admin) == 200)
+                #expect(try others.map { try set("off", as: $0) } == [403, 403, 403])
+                #expect(try set("enforce", as: node.admin) == 200)
+            }
         }
     }
 
@@ -151,6 +154,88 @@ import VikWire
             #expect(try node.status("PUT", "/auth/tokens/admin", #"{"allow":["read:"]}"#, as: node.admin) == 409)
             #expect(try node.status("PUT", "/auth/tokens/admin", #"{"allow":["admin"]}"#, as: node.admin) == 200)
             #expect(try node.status("DELETE", "/auth/tokens/admin", as: node.create("other", "admin")) == 200)
+        }
+    }
+
+    @Test func anAdminCannotDropTheSecretThatItIsUsing() throws {
+        try TokenNode.run { node in
+            let path = "/auth/tokens/admin/rotation"
+            let new = try #require(try node.send("POST", path, as: node.admin).json["token"] as? String)
+            #expect(try node.status("POST", path + "/finish", as: node.admin) == 409)
+            #expect(try node.status("DELETE", path, as: new) == 409)
+            #expect(try node.status("POST", path + "/finish", as: new) == 200)
+        }
+    }
+
+    @Test func creatingATokenWithAGivenSecretCanBeRepeated() throws {
+        try TokenNode.run { node in
+            let (secret, other) = ("k3J9xQ2mVb7Lr0ZtWc5Hn8Ye1UaP4sGd", "Zt0rL7bVm2Qx9J3kdGs4PaU1eY8nH5cW")
+            func create(_ secret: String, _ right: String = "read:") throws -> HTTPAnswer {
+                let body = #"{"name":"app","allow":["\#(right)"],"secret":"\#(secret)"}"#
+                return try node.send("POST", "/auth/tokens", body, as: node.admin)
+            }
+            let answers = [
+                try create(String(repeating: "hunter2", count: 6)), try create(secret), try create("app." + secret),
+                try create(other), try create(secret, "admin"),
+            ]
+            #expect(answers.map(\.status) == [400, 200, 200, 409, 409])
+            #expect(try node.send("GET", "/auth/self", as: "app." + secret).json["allow"] as? [String] == ["read:"])
+            #expect(try !(answers.map(\.text) + node.log + node.audit()).contains { $0.contains(secret) })
+        }
+    }
+
+    @Test func lastUseIsTrackedForEachSecretWithoutAWrite() throws {
+        try TokenNode.run { node in
+            func list() throws -> (used: [Bool], index: Int?) {
+                let json = try node.send("GET", "/auth/tokens?last_used=true&from=app", as: node.admin).json
+                let times = try #require((json["tokens"] as? [[String: Any]])?.first?["last_used"] as? [Any])
+                let now = Int(Date.now.timeIntervalSince1970)
+                return (times.map { ($0 as? Int).map { abs($0 - now) < 60 } ?? false }, json["index"] as? Int)
+            }
+            _ = try node.create("app")
+            let new = try node.send("POST", "/auth/tokens/app/rotation", as: node.admin).json["token"] as? String
+            try node.send("GET", "/auth/self", as: "app.wrong")
+            let before = try list()
+            try node.send("GET", "/auth/self", as: new)
+            #expect(try before.used == [false, false] && list() == ([false, true], before.index))
+            try node.send("POST", "/auth/tokens/app/rotation/finish", as: node.admin)
+            #expect(try list().used == [true])
+        }
+    }
+
+    @Test(arguments: [
+        ("Accept: */*", true), ("Sec-Fetch-Site: same-origin", false), ("X-Requested-With: vikdb", false),
+        ("Upgrade-Insecure-Requests: 1", false),
+    ])
+    func basicIsOfferedExceptToBrowsers(header: String, isOffered: Bool) throws {
+        try TokenNode.run { node in
+            let challenge = try #require(
+                try node.send("GET", "/raw/k", as: nil, headers: [header]).headers["www-authenticate"])
+            #expect(challenge.contains("Bearer") && challenge.contains("Basic") == isOffered)
+        }
+    }
+
+    @Test func malformedAdminRequestsWithoutTheRightAreCountedAndFloodNoLog() throws {
+        try TokenNode.run { node in
+            let (client, headers) = (node.node.client(), ["Authorization: Bearer " + (try node.create("app"))])
+            for _ in 0..<100 {
+                _ = client.request("POST", "/cluster/members", "{}", headers: headers, contentType: "text/plain")
+            }
+            #expect(try node.metric(#"vikdb_auth_failures_total{reason="forbidden",action="rejected"}"#) == 100)
+            #expect(try 10...20 ~= node.audit().count { $0.contains("/cluster/members") })
+        }
+    }
+
+    @Test(arguments: ["off", "observe", "enforce"]) func auditLogNamesOnlyAProvenTokenAsTheActor(mode: String) throws {
+        try TokenNode.run(mode: mode) { node in
+            for (key, token) in [("a", "admin.wrong"), ("b", node.admin), ("c", TokenNode.root)] {
+                try node.send("PUT", "/raw/" + key, "", as: token)
+            }
+            let lines = try node.audit().filter { $0.contains(#""route":"/raw/"#) }
+            try #require(lines.count == 3)
+            #expect(lines[0].contains(#""claimed_token":"admin""#) && !lines[0].contains(#""token":"#))
+            #expect(lines[1].contains(#""token":"admin""#) && !lines[1].contains("root"))
+            #expect(lines[2].contains(#""token":"root","root":true"#))
         }
     }
 
@@ -198,6 +283,16 @@ import VikWire
             #expect(node.log.count { $0.contains("root token") } == 3)
             node.rootToken.replace(with: nil)
             #expect(try node.status("GET", "/auth/tokens", as: TokenNode.root) == 401)
+        }
+    }
+
+    @Test func theRootTokenIsAnAdminBeforeAnyTokenExists() throws {
+        let token = Rotating<Token?>(try TokenFile.rootToken(Array(TokenNode.root.utf8)))
+        try withNode {
+            $0.rootToken = token
+        } _: { node in
+            let headers = ["X-Forwarded-For: 192.0.2.1", "Authorization: Bearer " + TokenNode.root]
+            #expect(node.client().request("GET", "/cluster/state-hash", headers: headers)?.status == 200)
         }
     }
 

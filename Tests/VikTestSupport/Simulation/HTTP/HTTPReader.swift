@@ -28,6 +28,7 @@ final class HTTPReader {
         var calls = [
             HTTPCall("GET", "/lease/\(workload.model.newest.leases.keys.max() ?? 1)"),
             HTTPCall("GET", "/lease?limit=2"),
+            HTTPCall("GET", "/kv/range?separator=/&limit=2"),
             HTTPCall("POST", "/kv/range", #"{"prefix":"\#("b/".base64)","order":"desc","limit":5}"#),
             HTTPCall("GET", "/kv/range?count_only=true&consistency=stale"),
             HTTPCall("POST", "/kv/txn", #"{"then":[{"op":"get","key":"\#(key)"}]}"#),

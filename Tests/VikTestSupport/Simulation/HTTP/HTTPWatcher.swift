@@ -258,7 +258,7 @@ extension KeyMetadata {
         let fields = #","created":\#(created),"writes":\#(writes)"#
         return switch ending {
         case .after(let milliseconds): fields + #","expires_in":\#((milliseconds + 999) / 1_000)"#
-        case .withLease(let lease): fields + #","lease":\#(lease)"#
+        case .withLease(let lease): fields + #","lease":\#(LeaseID.from(etcdID: lease))"#
         case .at, nil: fields
         }
     }

@@ -283,7 +283,7 @@ final class HTTPWorkload {
         if process.board.metrics.pinnedStates > 0 { return "pinned states" }
         // The configuration, the clock and the summary of idempotency keys remain.
         let records = (try? ClusterModel(of: process.engine))?.records ?? .max
-        return records > 3 && level >= .cleanup ? "\(records) records" : nil
+        return records > 4 && level >= .cleanup ? "\(records) records" : nil
     }
 }
 

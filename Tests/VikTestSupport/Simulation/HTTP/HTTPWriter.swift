@@ -109,7 +109,10 @@ final class HTTPWriter {
 
     private func check(_ response: SimulatedResponse, to write: Write, floor: LogIndex) {
         write.isAcknowledged = true
-        let version = response.number("version") ?? response.number("id") ?? 0
+        let grant = response.number("id").map { id in
+            workload.model.leaseOutcomes.first { $0.value == .granted(id: id) }?.key ?? id
+        }
+        let version = response.number("version") ?? grant ?? 0
         workload.acknowledged = max(workload.acknowledged, version)
         let changes = workload.changes(at: version)
         if version <= floor, !response.body.contains("replayed") {

@@ -30,8 +30,8 @@ extension HTTPFailure {
             .forbidden,
             access == .nobody
                 ? "tokens are managed at the node's -admin-addr, not here"
-                : "until tokens are enforced, they are managed from a node's own machine, at its -admin-addr, or with its "
-                    + "root token")
+                : "until tokens are enforced, they are managed from a node's own machine, at its -admin-addr, or with "
+                    + "an admin or root token")
     }
 
     static func adminForbidden(_ access: AdminAccess, knowsLeader: Bool) -> HTTPFailure {

@@ -38,12 +38,21 @@ struct AdministrationHandler: RequestHandler {
         let request = try AdminBody.request(route, body)
         if context.host.auditLog != nil { subject = AuditRecord.Subject(request) ?? subject }
         return .administer(request, forwards: context.mayBeForwarded) { outcome, context throws(HTTPFailure) in
-            switch outcome {
-            case .changed(let index): return .respond(.changed(index: index))
-            case .notChanged(let refusal):
-                throw .admin(refused: refusal, at: context.host.options.adminAccess, redirect: context.redirection)
-            case .unknown(let reason): throw .admin(unknown: reason)
-            }
+            .respond(.changed(index: try outcome.index(context)))
+        }
+    }
+}
+
+extension AdminOutcome {
+    /// The index at which the change took effect.
+    ///
+    /// - Throws: the response if it did not, or may not have.
+    func index(_ context: RequestContext) throws(HTTPFailure) -> LogIndex {
+        switch self {
+        case .changed(let index): return index
+        case .notChanged(let refusal):
+            throw .admin(refused: refusal, at: context.host.options.adminAccess, redirect: context.redirection)
+        case .unknown(let reason): throw .admin(unknown: reason)
         }
     }
 }

@@ -80,7 +80,7 @@ extension ByteBuffer {
         writeProtoField("create_revision", metadata?.created ?? 0)
         writeProtoField("mod_revision", version)
         writeProtoField("version", metadata?.writes ?? 0)
-        if case .withLease(let lease) = metadata?.ending { writeProtoField("lease", lease) }
+        if case .withLease(let lease) = metadata?.ending { writeString(#","lease":"\#(Int64(bitPattern: lease))""#) }
         if hasValue { writeStaticString(#","value":""#) }
     }
 

@@ -30,7 +30,7 @@ struct EtcdLeaseHandler: RequestHandler {
             }
         }
         try context.requireEtcdSupport()
-        if id > 0 { subject = .leases([LogIndex(id)]) }
+        if id != 0 { subject = .leases([LogIndex(etcdLease: id)]) }
         return switch route {
         case .grant: try Self.grant(id, seconds, context)
         case .revoke: Self.revoke(id, context)
@@ -43,16 +43,22 @@ struct EtcdLeaseHandler: RequestHandler {
     private static func grant(_ id: Int64, _ seconds: Int64, _ context: RequestContext) throws(HTTPFailure)
         -> RequestStep
     {
-        guard id == 0 else { throw .etcdUnsupported("lease IDs chosen by the client") }
+        if id != 0 { try context.require(.leaseIDs) }
         let seconds = max(UInt64(clamping: seconds), WireLimits.lifetimes.lowerBound / 1_000)
         guard seconds <= WireLimits.lifetimes.upperBound / 1_000 else {
             throw .etcd(.outOfRange, "etcdserver: too large lease TTL")
         }
-        let command = LeaseCommand.grant(milliseconds: seconds * 1_000)
+        let command: LeaseCommand =
+            id == 0
+            ? .grant(milliseconds: seconds * 1_000)
+            : .grantChosen(etcdID: UInt64(bitPattern: id), milliseconds: seconds * 1_000)
         return .write(context.forwarding(Proposal(command))) { written, context throws(HTTPFailure) in
-            .respond(
+            guard let granted = written.grantedLease else {
+                throw .etcd(.failedPrecondition, "etcdserver: lease already exists")
+            }
+            return .respond(
                 try .etcd(at: written.version, context) { bytes in
-                    bytes.writeProtoField("ID", written.version)
+                    bytes.writeLeaseID(id == 0 ? Int64(granted) : id)
                     bytes.writeProtoField("TTL", seconds)
                 })
         }
@@ -105,13 +111,15 @@ struct EtcdLeaseHandler: RequestHandler {
     }
 
     private static func list() -> RequestStep {
-        .read(.leases(from: 0, limit: maxListed), .linearizable) { read, context throws(HTTPFailure) in
-            guard read.value.next == nil else {
+        LeaseListing.read(from: 0, limit: maxListed, .linearizable) { read, context throws(HTTPFailure) in
+            guard read.next == nil else {
                 throw .etcd(.resourceExhausted, "there are more than \(maxListed) leases; page through GET /lease")
             }
             return .respond(
                 try .etcd(at: read.index, context) { bytes in
-                    bytes.writeProtoList("leases", read.value.leases) { $1.writeString(#"{"ID":"\#($0.id)"}"#) }
+                    bytes.writeProtoList("leases", read.leases) {
+                        $1.writeString(#"{"ID":"\#(Int64(bitPattern: $0.etcdID))"}"#)
+                    }
                 })
         }
     }

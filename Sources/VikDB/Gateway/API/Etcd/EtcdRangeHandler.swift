@@ -132,6 +132,6 @@ extension ByteBuffer {
 extension StoredValue? {
     /// The range that has only this key.
     func items(at key: [UInt8]) -> [RangePage.Item] {
-        map { [RangePage.Item(key: key, value: $0.bytes, version: $0.version, metadata: $0.metadata)] } ?? []
+        map { [RangePage.Item(key: key, $0)] } ?? []
     }
 }

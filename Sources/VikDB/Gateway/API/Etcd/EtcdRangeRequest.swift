@@ -19,6 +19,11 @@ struct EtcdKeys {
 
     var isSingle: Bool { end.isEmpty }
 
+    /// A read of these keys in a transaction.
+    func read(at place: Int, isKeysOnly: Bool = false) -> TransactionReads.Read {
+        isSingle ? .init(key: key, place: place) : .init(range, isKeysOnly: isKeysOnly, place: place)
+    }
+
     /// The same keys, with bounds no longer than a key may be. It is empty if its end does not follow its start.
     var range: KeyRange {
         if end == [0] { return KeyRange(start: key, end: []) }
@@ -81,7 +86,7 @@ struct EtcdRangeRequest {
 
     /// Whether the result can be chosen only after all keys of the range have been read.
     var needsAllKeys: Bool { !isCountOnly && (sortTarget != .key || modified != (0, 0) || created != (0, 0)) }
-    var needsValues: Bool { !isKeysOnly || sortTarget == .value }
+    var needsValues: Bool { !isCountOnly && (!isKeysOnly || sortTarget == .value) }
 
     /// - Throws: etcd's error if the request asks for another revision than the one that was read.
     func check(readAt index: LogIndex) throws(HTTPFailure) {

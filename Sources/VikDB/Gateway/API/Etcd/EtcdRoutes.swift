@@ -44,9 +44,22 @@ enum EtcdRoutes {
         add("lease/keepalive", .token, .write, write.union(.isEtcdKeepAlive)) { EtcdLeaseHandler(.keepAlive) }
         add("lease/timetolive", .token) { EtcdLeaseHandler(.timeToLive) }
         add("lease/leases", .token) { EtcdLeaseHandler(.list) }
-        add("watch", .token) { EtcdWatchHandler() }
+        add(
+            "watch", .token,
+            body: { BodyLimit(bytes: 2 * $0.maxRangeBodyBytes, cause: GatewayLimits.readKey) }
+        ) { EtcdWatchHandler() }
         add("cluster/member/list", .open) { EtcdClusterHandler.members }
         add("maintenance/status", .token) { EtcdClusterHandler.status }
+        add("maintenance/alarm", .token) { EtcdMaintenanceHandler.alarm }
+        add("maintenance/defragment", .admin(HTTPFailure.maintenanceForbidden), .maintenance) {
+            EtcdMaintenanceHandler.defragment
+        }
+        add("maintenance/hash", .admin(HTTPFailure.stateHashForbidden), .read, [.readsEverything, .ignoresContentType])
+        {
+            EtcdMaintenanceHandler.hash
+        }
+        add("lock/lock", .token, .write, write) { EtcdLockHandler(.lock) }
+        add("lock/unlock", .token, .write, write) { EtcdLockHandler(.unlock) }
         add("auth/status", .open) { EtcdClusterHandler.authenticationStatus }
         add("auth/authenticate", .open) { EtcdAuthenticationHandler() }
         return endpoints
@@ -88,10 +101,7 @@ extension RequestContext {
     /// - Throws: the response if the cluster does not record it yet.
     @discardableResult
     func requireEtcdSupport() throws(HTTPFailure) -> NodeStatus {
-        let status = host.service.status
-        guard status.level < .counters else { return status }
-        // Until it has caught up with a leader, a node does not know the level.
-        throw .read(refused: status.leaderID == nil || status.isCatchingUp ? .noQuorum : .notEnabled, mayBeStale: false)
+        try require(.counters)
     }
 
     /// etcd's clients cannot follow redirects, and have no idempotency keys.

@@ -28,26 +28,25 @@ struct EtcdTransactionHandler: RequestHandler {
         }
         if route == .transaction { self.request = request }
         if context.host.auditLog?.includesWrites == true { subject = Self.subject(of: request) }
-        try context.requireEtcdSupport()
+        try context.require(parser.readRanges > 0 ? .leaseIDs : .counters)
         return try EtcdTransactionRun(request, isBare: route != .transaction).attempt(context)
     }
 
     /// A nested transaction is proposed with only the operations that its comparisons choose.
     var allBranches: (transaction: Transaction, reads: TransactionReads)? {
         guard let request else { return nil }
-        var (operations, keys) = ([Transaction.Operation](), [[UInt8]]())
+        var (operations, reads) = ([Transaction.Operation](), [TransactionReads.Read]())
         for operation in request.allOperations {
             switch operation {
-            case .range(let range): keys.append(range.keys.key)
+            case .range(let range): reads.append(range.keys.read(at: 0))
             case .put(let put):
                 operations.append(.put(key: put.key, value: []))
-                if put.returnsPrevious { keys.append(put.key) }
+                if put.returnsPrevious { reads.append(.init(key: put.key, place: 0)) }
             case .delete(let keys, _):
                 operations.append(.deleteRange(start: keys.range.start, end: keys.range.end, limit: nil))
             case .transaction: break
             }
         }
-        let reads = keys.map { TransactionReads.Read(key: $0, place: 0) }
         return (Transaction(then: operations), TransactionReads(then: reads, maxBytes: 0))
     }
 
@@ -70,10 +69,13 @@ struct EtcdTransactionHandler: RequestHandler {
 /// Carries out an ``EtcdTransactionPlan``, and plans again if a key that it depends on has changed meanwhile.
 private struct EtcdTransactionRun {
     private static let maxAttempts = 32
+    private static let tooMuchToRead = HTTPFailure.etcd(
+        .resourceExhausted,
+        "a txn may read \(WireLimits.maxReadAlongBytes) bytes, and \(Level.newest.maxRangeKeys) keys by range")
 
     private let request: EtcdTransactionRequest
     private let isBare: Bool
-    private let dependencies: [[UInt8]]
+    private let dependencies: [TransactionReads.Read]
     private var attempts = 0
 
     init(_ request: EtcdTransactionRequest, isBare: Bool) {
@@ -88,16 +90,12 @@ private struct EtcdTransactionRun {
         guard attempts < Self.maxAttempts else {
             throw .etcd(.unavailable, "other clients kept changing the compared keys, so nothing was done; try again")
         }
-        let reads = TransactionReads(
-            then: dependencies.map { TransactionReads.Read(key: $0, place: 0) }, maxBytes: WireLimits.maxReadAlongBytes)
+        let reads = TransactionReads(then: dependencies, maxBytes: WireLimits.maxReadAlongBytes)
         return .read(.transaction(Transaction(then: []), reads), .linearizable) { read, context throws(HTTPFailure) in
             var values = EtcdTransactionPlan.Values()
-            for (key, result) in zip(dependencies, read.value.reads) {
-                guard case .value(let value) = result else {
-                    throw .etcd(
-                        .resourceExhausted, "the compared keys have more than \(reads.maxBytes) bytes of values")
-                }
-                values[key] = value
+            for (dependency, result) in zip(dependencies, read.value.reads) {
+                guard let items = result.items(at: dependency.key) else { throw Self.tooMuchToRead }
+                for item in items { values[item.key] = item.storedValue }
             }
             return try run(EtcdTransactionPlan(request, values), context)
         }
@@ -107,18 +105,32 @@ private struct EtcdTransactionRun {
         let (transaction, reads) = (plan.transaction, plan.reads)
         guard plan.writes else {
             return .read(.transaction(transaction, reads), .linearizable) { read, context throws(HTTPFailure) in
-                try finish(plan, read.value.decision, read.value.reads, at: read.index, context)
+                guard !read.value.reads.contains(.omitted) else { throw Self.tooMuchToRead }
+                return try finish(plan, read.value.decision, read.value.reads, at: read.index, context)
             }
         }
         guard transaction.encodedBytes <= WireLimits.maxEntryPayloadBytes else {
             throw .tooLarge("the transaction has too many bytes of keys and values", context.limits.batch)
         }
-        return try .afterScanning(plan.deletedRanges[...], context) { context in
-            .write(context.forwarding(Proposal(transaction, reads: reads.isEmpty ? nil : reads))) {
+        return try .afterScanning(plan.ranges[...], context) { context throws(HTTPFailure) in
+            let write = RequestStep.write(context.forwarding(Proposal(transaction, reads: reads.isEmpty ? nil : reads)))
+            {
                 written, context throws(HTTPFailure) in
                 guard case .decided(let decision, let reads) = written.result else { throw .unexpectedResult }
                 return try finish(plan, decision, reads, at: written.version, context)
             }
+            return [reads.then, reads.otherwise].reduce(write) { Self.ifResultsFit(of: $1, then: $0) }
+        }
+    }
+
+    /// Tries a branch's reads of ranges beforehand, because afterwards its writes would have taken effect.
+    private static func ifResultsFit(of branch: [TransactionReads.Read], then step: RequestStep) -> RequestStep {
+        guard branch.contains(where: { $0.range != nil }) else { return step }
+        var reads = TransactionReads(then: branch, maxBytes: WireLimits.maxReadAlongBytes)
+        for position in branch.indices { reads.then[position].place = 0 }
+        return .read(.transaction(Transaction(then: []), reads), .stale) { read, _ throws(HTTPFailure) in
+            guard !read.value.reads.contains(.omitted) else { throw tooMuchToRead }
+            return step
         }
     }
 
@@ -126,6 +138,12 @@ private struct EtcdTransactionRun {
         _ plan: EtcdTransactionPlan, _ decision: Decision, _ reads: [ReadAlong], at revision: LogIndex,
         _ context: RequestContext
     ) throws(HTTPFailure) -> RequestStep {
+        if decision.outcome == .refused, plan.transaction.conditions.contains(where: { $0.end != nil }) {
+            throw .etcd(
+                .resourceExhausted,
+                "a txn may compare \(Level.newest.maxRangeKeys) keys and \(Level.newest.maxRangeBytes) bytes by range, "
+                    + "and delete as many keys; nothing was changed")
+        }
         if let refusal = HTTPFailure.refusal(decision) {
             throw refusal.code == .tooLarge ? .etcd(.resourceExhausted, refusal.message) : refusal
         }

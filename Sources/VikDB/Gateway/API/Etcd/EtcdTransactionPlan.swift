@@ -12,9 +12,9 @@ struct EtcdTransactionPlan {
     /// One of the `responses` of a branch.
     private enum Item {
         case range(EtcdRangeRequest)
-        /// The key, if the client wants what it held before.
+        /// With the keys, if the client wants what they held before.
         case put(previous: [UInt8]?)
-        case delete(previous: [UInt8]?)
+        case delete(previous: EtcdKeys?)
         case transaction(succeeded: Bool, [Item])
     }
 
@@ -30,19 +30,25 @@ struct EtcdTransactionPlan {
     private var then = Branch()
     private var otherwise = Branch(succeeded: false)
     /// The ranges of more than one key that it may delete.
-    private(set) var deletedRanges: [KeyRange] = []
+    private var deletedRanges: [KeyRange] = []
 
     /// The keys that must be read before `request` can be planned; empty if it translates directly.
-    static func dependencies(of request: EtcdTransactionRequest) -> [[UInt8]] {
-        var (keys, isDirect) = ([[UInt8]](), true)
+    static func dependencies(of request: EtcdTransactionRequest) -> [TransactionReads.Read] {
+        var (keys, ranges, isDirect) = (Set<[UInt8]>(), [TransactionReads.Read](), true)
         func visit(_ request: EtcdTransactionRequest) {
             for comparison in request.comparisons {
-                keys.append(comparison.key)
-                if case .lease = comparison { isDirect = false }
+                if comparison.condition == nil { isDirect = false }
+                if comparison.keys.isSingle {
+                    keys.insert(comparison.keys.key)
+                } else if case let read = comparison.keys.read(at: 0, isKeysOnly: !comparison.needsValues),
+                    !ranges.contains(read)
+                {
+                    ranges.append(read)
+                }
             }
             for operation in request.success + request.failure {
                 if case .put(let put) = operation, put.ignoresValue || put.ignoresLease {
-                    keys.append(put.key)
+                    keys.insert(put.key)
                     isDirect = false
                 } else if case .transaction(let nested) = operation {
                     if !nested.comparisons.isEmpty { isDirect = false }
@@ -51,12 +57,16 @@ struct EtcdTransactionPlan {
             }
         }
         visit(request)
-        return isDirect ? [] : Set(keys).sorted { $0.precedes($1) }
+        guard !isDirect else { return [] }
+        // Of several reads of a key, the last counts.
+        let withValues =
+            ranges.filter { !$0.isKeysOnly } + keys.sorted { $0.precedes($1) }.map { .init(key: $0, place: 0) }
+        return ranges.filter(\.isKeysOnly) + withValues
     }
 
     /// Plans a request without dependencies.
     init(_ request: EtcdTransactionRequest) throws(HTTPFailure) {
-        for case .condition(let condition) in request.comparisons { conditions.append(condition) }
+        conditions = request.comparisons.compactMap(\.condition)
         then = try branch(request.success, succeeded: true, [:])
         if !conditions.isEmpty { otherwise = try branch(request.failure, succeeded: false, [:]) }
     }
@@ -78,18 +88,41 @@ struct EtcdTransactionPlan {
 
     var writes: Bool { !then.operations.isEmpty || !otherwise.operations.isEmpty }
 
+    /// The ranges of more than one key that it may compare, read or delete.
+    var ranges: [KeyRange] {
+        let all = deletedRanges + conditions.compactMap(\.range) + (then.reads + otherwise.reads).compactMap(\.range)
+        return all.reduce(into: []) { if !$0.contains($1) { $0.append($1) } }
+    }
+
     /// Returns whether the comparisons hold, and adds the conditions under which that stays so. Where it can, it guards
     /// the result and not the key's version, so that clients who write the key do not make each other start over.
     private mutating func decide(_ comparisons: [EtcdTransactionRequest.Comparison], _ values: Values) -> Bool {
-        let failed = comparisons.first { !$0.holds(for: values[$0.key]) }
-        for comparison in failed.map({ [$0] }) ?? comparisons {
-            var test: Transaction.Test?
-            if case .condition(let condition) = comparison {
-                test = failed == nil ? condition.test : condition.test.negation
+        var guards: [Transaction.Condition] = []
+        for comparison in comparisons {
+            let (key, range) = (comparison.keys.key, comparison.keys.range)
+            let keys = comparison.keys.isSingle ? [key] : values.keys.filter(range.contains).sorted { $0.precedes($1) }
+            let newest = keys.compactMap { values[$0]?.version }.max() ?? 0
+            let hasNoNewKeys = Transaction.Condition(key: key, end: range.end, .number(.version, .less, [newest + 1]))
+            // An empty range counts as one missing key.
+            if keys.isEmpty, !comparison.holds(for: nil) {
+                conditions.append(hasNoNewKeys)
+                return false
             }
-            conditions.append(.init(key: comparison.key, test ?? .unchanged(values[comparison.key])))
+            if let failed = keys.first(where: { !comparison.holds(for: values[$0]) }) {
+                // A key of a range must go on existing.
+                let negation = comparison.keys.isSingle ? comparison.condition?.test.negation : nil
+                conditions.append(.init(key: failed, negation ?? .unchanged(values[failed])))
+                return false
+            }
+            if let condition = comparison.condition {
+                guards.append(condition)
+            } else {
+                guards += keys.prefix(1).map { .init(key: $0, .unchanged(values[$0])) }
+                if !comparison.keys.isSingle { guards.append(hasNoNewKeys) }
+            }
         }
-        return failed == nil
+        conditions += guards
+        return true
     }
 
     private mutating func branch(
@@ -104,18 +137,16 @@ struct EtcdTransactionPlan {
     private mutating func add(
         _ operations: [EtcdTransactionRequest.Operation], to branch: inout Branch, _ values: Values
     ) throws(HTTPFailure) -> [Item] {
-        func read(_ key: [UInt8], if isWanted: Bool = true) -> [UInt8]? {
-            if isWanted { branch.reads.append(TransactionReads.Read(key: key, place: branch.operations.count)) }
-            return isWanted ? key : nil
-        }
         var items: [Item] = []
         for operation in operations {
+            let place = branch.operations.count
             switch operation {
             case .range(let request):
-                _ = read(request.keys.key)
+                branch.reads.append(request.keys.read(at: place, isKeysOnly: !request.needsValues))
                 items.append(.range(request))
             case .put(let put):
-                items.append(.put(previous: read(put.key, if: put.returnsPrevious)))
+                if put.returnsPrevious { branch.reads.append(.init(key: put.key, place: place)) }
+                items.append(.put(previous: put.returnsPrevious ? put.key : nil))
                 if put.ignoresValue || put.ignoresLease {
                     let test =
                         put.ignoresValue
@@ -124,7 +155,8 @@ struct EtcdTransactionPlan {
                 }
                 branch.operations.append(try Self.operation(put, before: values[put.key]))
             case .delete(let keys, let returnsPrevious):
-                items.append(.delete(previous: read(keys.key, if: returnsPrevious)))
+                if returnsPrevious { branch.reads.append(keys.read(at: place)) }
+                items.append(.delete(previous: returnsPrevious ? keys : nil))
                 // Even one key is deleted as a range, so that a missing key yields no count and no event.
                 let range = keys.range
                 branch.operations.append(.deleteRange(start: range.start, end: range.end, limit: nil))
@@ -158,8 +190,8 @@ struct EtcdTransactionPlan {
         let revision: LogIndex
 
         mutating func read(_ key: [UInt8]) throws(HTTPFailure) -> [RangePage.Item] {
-            guard case .value(let value) = reads.popFirst() else { throw .etcdValuesOmitted }
-            return value.items(at: key)
+            guard let items = reads.popFirst()?.items(at: key) else { throw .etcdValuesOmitted }
+            return items
         }
     }
 
@@ -184,9 +216,9 @@ struct EtcdTransactionPlan {
             guard let key, let previous = try results.read(key).first else { return }
             bytes.writeProtoName("prev_kv")
             bytes.writeKeyValue(previous)
-        case .delete(let key):
+        case .delete(let keys):
             bytes.writeProtoField("deleted", UInt64(results.deletions.popFirst()?.count ?? 0))
-            if let key { bytes.writeProtoList("prev_kvs", try results.read(key)) { $1.writeKeyValue($0) } }
+            if let keys { bytes.writeProtoList("prev_kvs", try results.read(keys.key)) { $1.writeKeyValue($0) } }
         case .transaction(let succeeded, let items):
             bytes.writeProtoField("succeeded", succeeded)
             try bytes.writeProtoList("responses", items) { item, bytes throws(HTTPFailure) in
@@ -202,6 +234,19 @@ struct EtcdTransactionPlan {
                 try writeFields(of: item, &results, into: &bytes)
                 bytes.writeStaticString("}}")
             }
+        }
+    }
+}
+
+extension ReadAlong {
+    /// Nil if the result was omitted.
+    ///
+    /// - Parameter key: the key that was read, unless it was a range.
+    func items(at key: [UInt8]) -> [RangePage.Item]? {
+        switch self {
+        case .value(let value): value.items(at: key)
+        case .range(let items): items
+        case .omitted: nil
         }
     }
 }
@@ -232,8 +277,8 @@ extension HTTPFailure {
 }
 
 extension LogIndex {
-    /// Maps ids that no lease can have to one that is valid in the log, and never granted.
+    /// Maps 0, which no lease can have, to an id that is valid in the log and never granted.
     init(etcdLease id: Int64) {
-        self = id > 0 ? Swift.min(LogIndex(id), WireLimits.maxIndex) : WireLimits.maxIndex
+        self = id == 0 ? WireLimits.maxIndex : LeaseID.from(etcdID: UInt64(bitPattern: id))
     }
 }

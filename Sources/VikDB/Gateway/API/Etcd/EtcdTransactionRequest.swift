@@ -19,29 +19,30 @@ struct EtcdTransactionRequest {
         var ignoresLease = false
     }
 
-    enum Comparison {
-        case condition(Transaction.Condition)
-        /// The engine cannot evaluate this one.
-        case lease(key: [UInt8], Transaction.Comparison, Int64)
-
-        var key: [UInt8] {
-            switch self {
-            case .condition(let condition): condition.key
-            case .lease(let key, _, _): key
-            }
+    /// It must hold for all of its keys that exist, or for a missing key if none does.
+    struct Comparison {
+        enum Test {
+            case native(Transaction.Test)
+            /// The engine cannot evaluate this one.
+            case lease(Transaction.Comparison, Int64)
         }
 
+        let keys: EtcdKeys
+        let test: Test
+
+        var condition: Transaction.Condition? {
+            guard case .native(let test) = test else { return nil }
+            return Transaction.Condition(key: keys.key, end: keys.isSingle ? nil : keys.range.end, test)
+        }
+
+        var needsValues: Bool { if case .native(.value) = test { true } else { false } }
+
         func holds(for value: StoredValue?) -> Bool {
-            switch self {
-            case .condition(let condition): return condition.test.holds(for: value)
-            case .lease(_, let comparison, let operand):
-                let lease: Int64 = if case .withLease(let id) = value?.ending { Int64(id) } else { 0 }
-                return switch comparison {
-                case .equal: lease == operand
-                case .notEqual: lease != operand
-                case .less: lease < operand
-                case .greater: lease > operand
-                }
+            switch test {
+            case .native(let test): return test.holds(for: value)
+            case .lease(let comparison, let operand):
+                let lease: Int64 = if case .withLease(let id) = value?.ending { Int64(bitPattern: id) } else { 0 }
+                return comparison.holds(lease, operand)
             }
         }
     }
@@ -60,11 +61,14 @@ struct EtcdTransactionRequest {
 struct EtcdTransactionParser {
     /// Comparisons and operations at all depths. Each may need a read and a guard in one entry.
     private static let maxItems = WireLimits.maxOperationsPerCommand / 2
+    private static let maxReadRanges = 16
 
     private let limits: GatewayLimits
     private var items = 0
     private var dataBytes = 0
     private var deletedRanges = 0
+    /// The ranges of several keys that are read or compared.
+    private(set) var readRanges = 0
 
     init(_ limits: GatewayLimits) {
         self.limits = limits
@@ -94,6 +98,13 @@ struct EtcdTransactionParser {
         }
     }
 
+    private mutating func count(reading keys: EtcdKeys) throws(HTTPFailure) {
+        if !keys.isSingle { readRanges += 1 }
+        guard readRanges <= Self.maxReadRanges else {
+            throw .etcd(.resourceExhausted, "a txn may read or compare \(Self.maxReadRanges) ranges of keys")
+        }
+    }
+
     private mutating func count(bytes: Int) throws(HTTPFailure) {
         dataBytes += bytes
         guard dataBytes <= limits.maxBatchBytes else {
@@ -113,7 +124,7 @@ struct EtcdTransactionParser {
                 }
                 try count(after: operations.count)
                 switch name {
-                case "request_range": operations.append(try Self.range(&reader))
+                case "request_range": operations.append(try range(&reader))
                 case "request_put": operations.append(try put(&reader))
                 case "request_delete_range": operations.append(try delete(&reader))
                 default: operations.append(.transaction(try transaction(&reader)))
@@ -128,9 +139,10 @@ struct EtcdTransactionParser {
         return operations
     }
 
-    private static func range(_ reader: inout ProtoJSONReader) throws(HTTPFailure) -> EtcdTransactionRequest.Operation {
+    private mutating func range(_ reader: inout ProtoJSONReader) throws(HTTPFailure) -> EtcdTransactionRequest.Operation
+    {
         let request = try EtcdRangeRequest(from: &reader)
-        guard request.keys.isSingle else { throw .etcdUnsupported("reading several keys with one range in a txn") }
+        try count(reading: request.keys)
         // Its entry will have a later revision than any that the client can know.
         guard !request.hasRevision else { throw .etcdCompacted }
         return .range(request)
@@ -163,12 +175,12 @@ struct EtcdTransactionParser {
         }
         guard !keys.key.isEmpty else { throw .etcdKeyMissing }
         guard !keys.isSingle else { return .delete(keys, returnsPrevious: returnsPrevious) }
-        guard !returnsPrevious else { throw .etcdUnsupported("prev_kv when deleting a range of keys") }
+        if returnsPrevious { try count(reading: keys) }
         deletedRanges += 1
         guard deletedRanges <= GatewayLimits.deletedRanges.value else {
             throw .etcd(.resourceExhausted, "a txn may delete \(GatewayLimits.deletedRanges.value) ranges of keys")
         }
-        return .delete(keys, returnsPrevious: false)
+        return .delete(keys, returnsPrevious: returnsPrevious)
     }
 
     private mutating func comparison(
@@ -190,15 +202,15 @@ struct EtcdTransactionParser {
             }
         }
         guard !keys.key.isEmpty else { throw .etcdKeyMissing }
-        guard keys.isSingle else { throw .etcdUnsupported("comparing a range of keys") }
+        try count(reading: keys)
         try count(bytes: keys.key.count + value.count)
         let comparison = [Transaction.Comparison.equal, .greater, .less, .notEqual][result]
         switch target {
-        case 3: return .condition(.init(key: keys.key, .value(comparison, value)))
-        case 4: return .lease(key: keys.key, comparison, numbers[target])
+        case 3: return .init(keys: keys, test: .native(.value(comparison, value)))
+        case 4: return .init(keys: keys, test: .lease(comparison, numbers[target]))
         default:
             let number = [Transaction.Number.writes, .created, .version][target]
-            return .condition(.init(key: keys.key, Self.test(number, comparison, numbers[target])))
+            return .init(keys: keys, test: .native(Self.test(number, comparison, numbers[target])))
         }
     }
 

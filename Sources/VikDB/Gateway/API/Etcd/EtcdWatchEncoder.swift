@@ -11,22 +11,41 @@ struct EtcdWatchEncoder: ChangeEncoder {
     private let options: EtcdWatchOptions
     /// Its revision is the node's applied index.
     private let node: EtcdHeader
+    private let isChunked: Bool
+    /// The watch that the next message is for.
+    var watchID: Int64 = 0
     private(set) var bytes = ByteBuffer()
 
-    init(_ options: EtcdWatchOptions, _ node: EtcdHeader) {
+    init(_ options: EtcdWatchOptions, _ node: EtcdHeader, isChunked: Bool? = nil) {
         self.options = options
         self.node = node
+        self.isChunked = isChunked ?? options.isChunked
     }
 
-    mutating func created(at revision: LogIndex) { write(result(at: revision, #","created":true}}"# + "\n")) }
+    /// Replies to the request's messages.
+    mutating func begin(at current: LogIndex) {
+        for reply in options.replies {
+            switch reply {
+            case .created(let id, let start):
+                write(to: id, at: start == 0 ? current : min(current, start - 1), #","created":true"#)
+            case .rejected(let reason):
+                write(to: -1, at: current, #","created":true,"canceled":true,"cancel_reason":"\#(reason)""#)
+            case .canceled(let id): write(to: id, at: current, #","canceled":true"#)
+            }
+        }
+    }
 
-    mutating func progress(at revision: LogIndex) { write(result(at: revision, "}}\n")) }
+    mutating func progress(at revision: LogIndex) {
+        for watch in options.watches where watch.reportsProgress { write(to: watch.id, at: revision, "") }
+    }
 
-    /// Writes the last message of a stream.
+    /// Writes the last messages of a stream.
     mutating func end(_ reason: WatchEnd, at revision: LogIndex) {
         if reason == .gone {
             // Clients watch from there next. The oldest entry could be gone by then, and the next one cannot.
-            write(result(at: revision, #","canceled":true,"compact_revision":"\#(node.revision + 1)"}}"# + "\n"))
+            for watch in options.watches {
+                write(to: watch.id, at: revision, #","canceled":true,"compact_revision":"\#(node.revision + 1)""#)
+            }
         } else if reason == .forbidden {
             let codes = #""code":7,"grpc_code":7,"http_code":403,"http_status":"Forbidden""#
             write(ByteBuffer(string: #"{"error":{\#(codes),"message":"etcdserver: permission denied"}}"# + "\n"))
@@ -35,27 +54,32 @@ struct EtcdWatchEncoder: ChangeEncoder {
             let codes = #""code":14,"grpc_code":14,"http_code":503,"http_status":"Service Unavailable""#
             write(ByteBuffer(string: #"{"error":{\#(codes),"message":"\#(why)"}}"# + "\n"))
         }
-        if options.isChunked { bytes.writeStaticString("0\r\n\r\n") }
+        if isChunked { bytes.writeStaticString("0\r\n\r\n") }
     }
 
     private func result(at revision: LogIndex, _ rest: String) -> ByteBuffer {
         var (message, header) = (ByteBuffer(staticString: #"{"result":"#), node)
         header.revision = revision
         header.open(&message)
-        if options.id != 0 { message.writeString(#","watch_id":"\#(options.id)""#) }
+        if watchID != 0 { message.writeString(#","watch_id":"\#(watchID)""#) }
         message.writeString(rest)
         return message
     }
 
+    private mutating func write(to watch: Int64, at revision: LogIndex, _ fields: String) {
+        watchID = watch
+        write(result(at: revision, fields + "}}\n"))
+    }
+
     private mutating func write(_ message: ByteBuffer) {
-        bytes.writeImmutableBuffer(options.isChunked ? message.asChunk(isLast: false) : message)
+        bytes.writeImmutableBuffer(isChunked ? message.asChunk(isLast: false) : message)
     }
 
     // MARK: Events
 
     mutating func beginEntry(_ id: LogIndex, _ changes: some Sequence<Change>) {
         let start = result(at: id, #","events":["#)
-        if options.isChunked {
+        if isChunked {
             var (size, scratch) = (start.readableBytes + Self.eventsEnd.utf8CodeUnitCount, Self(options, node))
             for (position, change) in changes.enumerated() {
                 scratch.bytes.clear()
@@ -80,7 +104,7 @@ struct EtcdWatchEncoder: ChangeEncoder {
 
     mutating func finishEntry() {
         bytes.writeStaticString(Self.eventsEnd)
-        if options.isChunked { bytes.writeStaticString("\r\n") }
+        if isChunked { bytes.writeStaticString("\r\n") }
     }
 }
 

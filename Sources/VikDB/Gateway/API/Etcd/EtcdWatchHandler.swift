@@ -1,59 +1,71 @@
 import NIOCore
 import VikWire
 
-/// `POST /v3/watch`, with one `create_request`.
+/// `POST /v3/watch`. Its messages are read before the stream begins, since HTTP/1.1 clients cannot send more later.
 struct EtcdWatchHandler: RequestHandler {
     func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
-        var (keys, options) = (EtcdKeys?.none, EtcdWatchOptions(isChunked: !context.isHTTP10))
+        var options = EtcdWatchOptions(isChunked: !context.isHTTP10)
         try ProtoJSONReader.read(body) { reader throws(HTTPFailure) in
-            try reader.object { name, reader throws(HTTPFailure) in
-                switch name {
-                case "create_request": keys = try Self.read(&reader, into: &options)
-                case "cancel_request", "progress_request": throw .etcdUnsupported(name)
-                default: try reader.skip()
-                }
-            }
+            repeat { try Self.readMessage(&reader, into: &options) } while reader.hasMessage()
         }
-        guard var keys else { throw .malformed("\"create_request\" is missing") }
         let status = try context.requireEtcdSupport()
-        // The smallest key.
-        if keys.key.isEmpty { keys.key = [0] }
-        guard !keys.range.isEmpty else { return .respond(Self.emptyRange(status)) }
+        guard !options.watches.isEmpty else {
+            var encoder = EtcdWatchEncoder(options, EtcdHeader(status, revision: status.appliedIndex), isChunked: false)
+            encoder.begin(at: status.appliedIndex)
+            var response = Response(.ok)
+            response.body.writeImmutableBuffer(encoder.bytes)
+            return .respond(response)
+        }
         var request = WatchRequest()
-        (request.filter, request.format) = (WatchFilter(keys.range), .etcd(options))
+        (request.filter, request.format) = (WatchFilter(options.watches.map(\.range)), .etcd(options))
         var head = Response(.ok, bodyCapacity: 0)
         head.content = .changes(request.format)
         return .watch(request, head: head) { _, _ throws(HTTPFailure) in throw .unexpectedResult }
     }
 
-    private static func read(
-        _ reader: inout ProtoJSONReader, into options: inout EtcdWatchOptions
-    ) throws(HTTPFailure) -> EtcdKeys {
-        var keys = EtcdKeys()
+    private static func readMessage(_ reader: inout ProtoJSONReader, into options: inout EtcdWatchOptions)
+        throws(HTTPFailure)
+    {
+        let before = options.replies.count
+        try reader.object { name, reader throws(HTTPFailure) in
+            guard options.replies.count < EtcdWatchOptions.maxMessages else {
+                throw .etcd(.resourceExhausted, "a request may have \(EtcdWatchOptions.maxMessages) messages")
+            }
+            switch name {
+            case "create_request": options.create(try watch(&reader))
+            case "cancel_request":
+                var id: Int64 = 0
+                try reader.object { name, reader throws(HTTPFailure) in
+                    if name == "watch_id" { id = try reader.integer(name) } else { try reader.skip() }
+                }
+                guard options.cancel(id) else { throw .etcdUnsupported("canceling another request's watch") }
+            case "progress_request": throw .etcdUnsupported(name)
+            default: try reader.skip()
+            }
+        }
+        guard options.replies.count > before else { throw .malformed("\"create_request\" is missing") }
+    }
+
+    private static func watch(_ reader: inout ProtoJSONReader) throws(HTTPFailure) -> EtcdWatchOptions.Watch {
+        var (keys, watch) = (EtcdKeys(), EtcdWatchOptions.Watch())
         try reader.object { name, reader throws(HTTPFailure) in
             switch name {
-            case "start_revision": options.startRevision = LogIndex(clamping: try reader.integer(name))
-            case "watch_id": options.id = try reader.integer(name)
-            case "progress_notify": options.reportsProgress = try reader.boolean()
+            case "start_revision": watch.startRevision = LogIndex(clamping: try reader.integer(name))
+            case "watch_id": watch.id = try reader.integer(name)
+            case "progress_notify": watch.reportsProgress = try reader.boolean()
             case "prev_kv": if try reader.boolean() { throw .etcdUnsupported("prev_kv in a watch") }
             case "filters":
                 try reader.array { reader throws(HTTPFailure) in
                     let omitsPuts = try reader.enumeration(name, ["NOPUT", "NODELETE"]) == 0
-                    if omitsPuts { options.omitsPuts = true } else { options.omitsDeletes = true }
+                    if omitsPuts { watch.omitsPuts = true } else { watch.omitsDeletes = true }
                 }
             // `fragment` only permits splitting a message.
             default: try keys.read(name, &reader)
             }
         }
-        return keys
-    }
-
-    private static func emptyRange(_ status: NodeStatus) -> Response {
-        var response = Response(.ok)
-        response.write(#"{"result":"#)
-        EtcdHeader(status, revision: status.appliedIndex).open(&response.body)
-        response.write(#","watch_id":"-1","created":true,"canceled":true,"#)
-        response.write(#""cancel_reason":"mvcc: watcher range is empty"}}\#n"#)
-        return response
+        // The smallest key.
+        if keys.key.isEmpty { keys.key = [0] }
+        watch.range = keys.range
+        return watch
     }
 }

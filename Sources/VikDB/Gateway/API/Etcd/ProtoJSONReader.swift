@@ -1,7 +1,8 @@
 import NIOCore
 
 /// Reads a protocol buffer message in its JSON form, as leniently as etcd does: names in either spelling, numbers in
-/// quotes or not, enums by name or number, and both Base64 alphabets. Unknown fields and nulls are skipped.
+/// quotes or not, enums by name or number, and both Base64 alphabets with line breaks. Unknown fields and nulls are
+/// skipped.
 struct ProtoJSONReader {
     /// Enough for ten nested transactions.
     private static let maxDepth = 32
@@ -23,10 +24,13 @@ struct ProtoJSONReader {
         let body = start.peek(body.readableBytesUInt8Span) == nil ? ByteBuffer(staticString: "{}") : body
         var reader = ProtoJSONReader(body: body)
         let message = try read(&reader)
-        guard reader.peek() != UInt8(ascii: "{") else { throw .etcdUnsupported("several messages in one request") }
+        guard !reader.hasMessage() else { throw .etcdUnsupported("several messages in one request to this route") }
         try reader.json.end(body.readableBytesUInt8Span)
         return message
     }
+
+    /// Whether another message follows.
+    mutating func hasMessage() -> Bool { peek() == UInt8(ascii: "{") }
 
     /// Calls `field` with the name of each field in snake case. It reads the value, or calls ``skip()``.
     mutating func object(
@@ -86,13 +90,24 @@ struct ProtoJSONReader {
         let body = body
         let bytes = body.readableBytesUInt8Span
         return try json.withText(of: try json.readString(bytes), in: bytes) { text throws(HTTPFailure) in
-            let count = try? Base64.decodedCount(text, .either)
-            guard count ?? 0 <= limit.value else { throw .tooLarge("\"\(name)\" is \(count ?? 0) bytes", limit) }
-            do throws(Base64.Failure) {
-                return try Base64.decode(text, .either)
-            } catch {
-                throw .malformed("\"\(name)\" is not Base64: \(error.sentence)")
+            if let decoded = try? Self.decode(text, name, limit) { return decoded }
+            // Perl and Ruby wrap lines by default.
+            let digits = text.withUnsafeBufferPointer {
+                $0.filter { $0 != UInt8(ascii: "\n") && $0 != UInt8(ascii: "\r") }
             }
+            return try Self.decode(digits.span, name, limit)
+        }
+    }
+
+    private static func decode(
+        _ text: Span<UInt8>, _ name: String, _ limit: GatewayLimits.Limit
+    ) throws(HTTPFailure) -> [UInt8] {
+        let count = try? Base64.decodedCount(text, .either)
+        guard count ?? 0 <= limit.value else { throw .tooLarge("\"\(name)\" is \(count ?? 0) bytes", limit) }
+        do throws(Base64.Failure) {
+            return try Base64.decode(text, .either)
+        } catch {
+            throw .malformed("\"\(name)\" is not Base64: \(error.sentence)")
         }
     }
 

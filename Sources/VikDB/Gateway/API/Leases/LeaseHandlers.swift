@@ -22,7 +22,7 @@ struct LeaseHandler: RequestHandler {
         switch command {
         case .renew(let leases): .leases(leases)
         case .end(let lease): .leases([lease])
-        case .grant, nil: nil
+        case .grant, .grantChosen, nil: nil
         }
     }
 
@@ -80,9 +80,9 @@ struct LeaseHandler: RequestHandler {
         let (version, result) = (written.version, written.result)
         var response = Response(.ok)
         switch (try Self.outcome(in: result, of: command), command) {
-        case (.granted, .grant(let milliseconds)):
+        case (.granted(let id), .grant(let milliseconds)):
             response.write(#"{"success":true,"id":"#)
-            response.write(version)
+            response.write(id ?? version)
             response.write(#","ttl":"#)
             response.write(seconds: milliseconds)
             response.write(#","renew_in":"#)
@@ -139,7 +139,7 @@ struct LeaseStateHandler: RequestHandler {
         guard let state = read.value else { throw .leaseNotFound(lease) }
         var response = Response(.ok)
         response.write(#"{"success":true,"#)
-        response.write(state)
+        response.write(state, ownersIn: context.ownerNames)
         response.write(#","keys":["#)
         for (position, key) in (state.keys ?? []).enumerated() {
             response.write(position == 0 ? "\"" : ",\"")
@@ -182,18 +182,16 @@ struct LeaseListHandler: RequestHandler {
     }
 
     func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
-        .read(.leases(from: first, limit: limit), context.readOptions(parameters), then: respond)
+        LeaseListing.read(from: first, limit: limit, context.readOptions(parameters), then: respond)
     }
 
-    private func respond(to read: Served<(leases: [LeaseState], next: LogIndex?)>, _ context: RequestContext)
-        -> RequestStep
-    {
-        let (leases, next) = read.value
+    private func respond(to read: LeaseListing, _ context: RequestContext) -> RequestStep {
+        let (leases, next, owners) = (read.leases, read.next, context.ownerNames)
         var response = Response(.ok, bodyCapacity: 128 + 64 * leases.count)
         response.write(#"{"success":true,"leases":["#)
         for (position, lease) in leases.enumerated() {
             response.write(position == 0 ? "{" : ",{")
-            response.write(lease)
+            response.write(lease, ownersIn: owners)
             response.write("}")
         }
         response.write(#"],"index":"#)
@@ -221,12 +219,21 @@ extension Response {
     }
 
     /// The fields of a lease.
-    fileprivate mutating func write(_ lease: LeaseState) {
+    fileprivate mutating func write(_ lease: LeaseState, ownersIn tokens: (any TokenDirectory)?) {
         write(#""id":"#)
         write(lease.id)
         write(#","ttl":"#)
         write(seconds: lease.milliseconds)
         write(#","expires_in":"#)
         write(Seconds.roundedUp(milliseconds: lease.left))
+        guard let tokens, let owner = lease.owner else { return }
+        write(#","owner":"#)
+        // No token's name has parentheses.
+        writeQuoted(owner == Token.rootID ? "(root)" : tokens.name(of: owner) ?? "(deleted)")
     }
+}
+
+extension RequestContext {
+    /// Nil unless the request may learn the names of tokens.
+    fileprivate var ownerNames: (any TokenDirectory)? { identity.isAdmin ? host.service.tokens : nil }
 }

@@ -52,6 +52,8 @@ extension Response {
         response.write(UInt64(status.tableCount))
         response.write(#","role":"#)
         response.writeQuoted(status.isReplicated ? status.role.rawValue : "single-node")
+        // For etcd's clients and probes.
+        response.write(trouble == nil ? #","health":"true""# : #","health":"false""#)
         if let trouble {
             response.write(#","error":"#)
             response.writeQuoted(trouble)

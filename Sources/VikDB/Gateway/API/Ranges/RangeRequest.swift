@@ -11,6 +11,8 @@ package struct RangeRequest: Equatable {
     package var parameters = ReadParameters()
     package var isDescending = false
     package var content = RangeQuery.Content.keysAndValues
+    /// Set if the client has given a separator.
+    package private(set) var folder: Folder?
     /// All pages read the same state as the first.
     var isSnapshot = false
     /// Identifies that state on subsequent pages.
@@ -25,7 +27,8 @@ package struct RangeRequest: Equatable {
 
     /// The parameters common to all range requests, then those specific to each method.
     private static let common = ["start", "end", "prefix", "limit", "encoding"]
-    private static let ofGet = ReadParameters.names + ["order", "keys_only", "count_only", "snapshot", "pin"]
+    private static let ofGet =
+        ReadParameters.names + ["order", "keys_only", "count_only", "snapshot", "pin", "separator"]
     private static let ofDelete = ["all", "forward"]
 
     /// Reads the query of `GET /kv/range` or `DELETE /kv/range`.
@@ -39,7 +42,7 @@ package struct RangeRequest: Equatable {
         while let parameter = try parameters.next(in: query) {
             let value = parameter.value
             switch parameter.name {
-            case "start", "end", "prefix":
+            case "start", "end", "prefix", "separator":
                 bounds[parameter.name] = value
                 if parameter.hasBarePlus { ambiguous = parameter.name }
             case "order":
@@ -79,7 +82,8 @@ package struct RangeRequest: Equatable {
             try Self.check(name, key)
             bounds[name] = key
         }
-        try setBounds(start: bounds["start"], end: bounds["end"], prefix: bounds["prefix"])
+        try setBounds(
+            start: bounds["start"], end: bounds["end"], prefix: bounds["prefix"], separator: bounds["separator"])
     }
 
     /// Reads the query of `DELETE /kv/range`.
@@ -103,11 +107,21 @@ package struct RangeRequest: Equatable {
         self.content = content
     }
 
-    /// - Throws: a 400 if a prefix is combined with another bound.
-    mutating func setBounds(start: [UInt8]?, end: [UInt8]?, prefix: [UInt8]?) throws(HTTPFailure) {
-        let range = try KeyRange(start: start, end: end, prefix: prefix)
-        self.start = range.start
-        self.end = range.end
+    /// - Throws: a 400 if the separator is invalid, or a prefix without one is combined with another bound.
+    mutating func setBounds(start: [UInt8]?, end: [UInt8]?, prefix: [UInt8]?, separator: [UInt8]?) throws(HTTPFailure) {
+        guard let separator else {
+            let range = try KeyRange(start: start, end: end, prefix: prefix)
+            (self.start, self.end) = (range.start, range.end)
+            return
+        }
+        guard 1...Folder.maxSeparatorBytes ~= separator.count else {
+            throw .malformed("\"separator\" is \(separator.count) bytes, expected 1 to \(Folder.maxSeparatorBytes)")
+        }
+        // Later pages need both: the prefix says where subfolders begin, and the bounds say what is left.
+        let whole = KeyRange(prefix: prefix ?? [])
+        folder = Folder(prefix: whole.start, separator: separator)
+        self.start = [whole.start, start ?? []].max { $0.precedes($1) } ?? []
+        self.end = [whole.end, end ?? []].filter { !$0.isEmpty }.min { $0.precedes($1) } ?? []
     }
 
     private static func flag(_ parameter: QueryParameters.Parameter) throws(HTTPFailure) -> Bool {
@@ -120,10 +134,13 @@ package struct RangeRequest: Equatable {
     var deletionLimit: Int { limit ?? WireLimits.maxOperationsPerCommand }
 
     func query(_ limits: GatewayLimits) -> TypedQuery<RangePage> {
-        let range = RangeQuery(
+        // Each subfolder costs a seek.
+        let maxCount = folder == nil ? Self.maxCount : limits.maxRangeLimit
+        var range = RangeQuery(
             start: start, end: end,
-            limit: content == .count ? Self.maxCount : limit ?? min(limits.defaultRangeLimit, limits.maxRangeLimit),
+            limit: content == .count ? maxCount : limit ?? min(limits.defaultRangeLimit, limits.maxRangeLimit),
             maxBytes: limits.maxRangeBytes, isDescending: isDescending, content: content)
+        range.folder = folder
         return .page(range, pin: pin.map { .kept($0.id) } ?? (isSnapshot ? .new : nil))
     }
 
@@ -140,6 +157,12 @@ package struct RangeRequest: Equatable {
         if !end.isEmpty {
             buffer.writeStaticString("&end=")
             Base64.encodeForURL(end.span, into: &buffer)
+        }
+        if let folder {
+            buffer.writeStaticString("&prefix=")
+            Base64.encodeForURL(folder.prefix.span, into: &buffer)
+            buffer.writeStaticString("&separator=")
+            Base64.encodeForURL(folder.separator.span, into: &buffer)
         }
         if isDescending { buffer.writeStaticString("&order=desc") }
         switch content {
@@ -243,35 +266,35 @@ extension RequestBody {
         let bytes = body.readableBytesUInt8Span
         try refuseEmpty(bytes, expected: #"{"start_key": "<base64>", "end_key": "<base64>"}"#)
         var reader = JSONReader()
-        var seen: UInt8 = 0
+        var seen: UInt16 = 0
         var range = RangeRequest()
         range.parameters = parameters
         let names: [StaticString] = [
-            "start_key", "end_key", "prefix", "limit", "order", "keys_only", "count_only", "snapshot",
+            "start_key", "end_key", "prefix", "separator", "limit", "order", "keys_only", "count_only", "snapshot",
         ]
-        var bounds = [[UInt8]?](repeating: nil, count: 3)
+        var bounds = [[UInt8]?](repeating: nil, count: 4)
         try reader.beginObject(bytes)
         while let field = try reader.nextField(of: names, seen: &seen, in: bytes) {
             switch field {
-            case 0...2:
+            case 0...3:
                 var bound = ByteStrings()
                 let token = try reader.readString(bytes)
                 try bound.append(token, reader, bytes, GatewayLimits.readKey, name: "\"\(names[field])\"")
                 bounds[field] = bound.bytes
-            case 3: range.limit = try RangeRequest.checkedLimit(reader.readNumber(bytes), limits)
-            case 4:
+            case 4: range.limit = try RangeRequest.checkedLimit(reader.readNumber(bytes), limits)
+            case 5:
                 let order = try reader.readText(bytes)
                 guard order == "asc" || order == "desc" else {
                     throw .malformed("\"order\" is unknown, expected \"asc\" or \"desc\"")
                 }
                 range.isDescending = order == "desc"
-            case 5: if try reader.readBoolean(bytes) { try range.show(.keys) }
-            case 6: if try reader.readBoolean(bytes) { try range.show(.count) }
+            case 6: if try reader.readBoolean(bytes) { try range.show(.keys) }
+            case 7: if try reader.readBoolean(bytes) { try range.show(.count) }
             default: range.isSnapshot = try reader.readBoolean(bytes)
             }
         }
         try reader.end(bytes)
-        try range.setBounds(start: bounds[0], end: bounds[1], prefix: bounds[2])
+        try range.setBounds(start: bounds[0], end: bounds[1], prefix: bounds[2], separator: bounds[3])
         return range
     }
 }

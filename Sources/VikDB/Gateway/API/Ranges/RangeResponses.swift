@@ -28,6 +28,7 @@ extension Response {
                 separator = #",{"key":""#
             }
             response.write("]")
+            if request.folder != nil { response.write(prefixes: page.prefixes) }
         }
         response.write(#","index":"#)
         response.write(index)
@@ -47,6 +48,16 @@ extension Response {
         if let next { response.writeNext(next, of: request) }
         response.write("}")
         return response
+    }
+
+    private mutating func write(prefixes: [[UInt8]]) {
+        write(#","prefixes":["#)
+        for (position, prefix) in prefixes.enumerated() {
+            write(position == 0 ? "\"" : ",\"")
+            Base64.encode(prefix.span, into: &body)
+            write("\"")
+        }
+        write("]")
     }
 
     private mutating func writeNext(_ next: [UInt8], of request: RangeRequest) {

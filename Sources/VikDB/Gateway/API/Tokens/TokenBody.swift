@@ -17,15 +17,24 @@ enum TokenBody {
         return name
     }
 
-    /// - Parameter hasName: whether the body names the token. If not, the name returned is empty.
-    static func token(_ body: ByteBuffer, hasName: Bool) throws(HTTPFailure) -> (name: String, rights: Rights) {
+    /// - Parameter hasName: whether the body names the token, and may give its secret. If not, the name returned is
+    ///   empty.
+    static func token(
+        _ body: ByteBuffer, hasName: Bool
+    ) throws(HTTPFailure) -> (name: String, rights: Rights, secret: TokenSecret?) {
         let bytes = body.readableBytesUInt8Span
         let shape = hasName ? #"{"name": "…", \#(rightsShape)}"# : "{\(rightsShape)}"
         try RequestBody.refuseEmpty(bytes, expected: shape)
         var (reader, seen) = (JSONReader(), UInt8(0))
         var (name, rights) = ("", [Right]())
+        var secret: String?
+        let names: [StaticString] = hasName ? ["allow", "name", "secret"] : ["allow"]
         try reader.beginObject(bytes)
-        while let field = try reader.nextField(of: hasName ? ["allow", "name"] : ["allow"], seen: &seen, in: bytes) {
+        while let field = try reader.nextField(of: names, seen: &seen, in: bytes) {
+            if field == 2 {
+                secret = try reader.withText(of: try reader.readString(bytes), in: bytes) { String(copying: $0) }
+                continue
+            }
             if field == 1 {
                 let text = try reader.readString(bytes)
                 name = try reader.withText(of: text, in: bytes) { text throws(HTTPFailure) in try Self.name(text) }
@@ -41,7 +50,7 @@ enum TokenBody {
             }
         }
         try reader.end(bytes)
-        guard seen == (hasName ? 0b11 : 0b01) else {
+        guard seen & 0b11 == (hasName ? 0b11 : 0b01) else {
             throw .malformed("\"\(seen & 1 == 0 ? "allow" : "name")\" is missing, expected \(shape)")
         }
         let all = Rights(rights)
@@ -51,7 +60,16 @@ enum TokenBody {
                 "a token may have \(Rights.maxPrefixes) prefixes with \(Rights.maxPrefixBytes) bytes in total (fixed); use shorter prefixes that cover more keys"
             )
         }
-        return (name, all)
+        return (name, all, try secret.map { text throws(HTTPFailure) in try Self.secret(text, of: name) })
+    }
+
+    /// - Parameter text: the secret, or the whole token.
+    private static func secret(_ text: String, of name: String) throws(HTTPFailure) -> TokenSecret {
+        let secret = Array(text.utf8.dropFirst(text.hasPrefix(name + ".") ? name.utf8.count + 1 : 0))
+        if let weakness = SecretStrength.weakness(of: secret) {
+            throw .malformed("the secret is not accepted, because \(weakness); vikdb secret prints a random one")
+        }
+        return TokenSecret(text: secret)
     }
 
     private static func right(_ text: Span<UInt8>, at position: Int) throws(HTTPFailure) -> Right {

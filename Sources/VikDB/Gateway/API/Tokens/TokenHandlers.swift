@@ -28,6 +28,9 @@ struct TokenChangeHandler: RequestHandler {
         return .write(proposal) { written, _ throws(HTTPFailure) in
             guard case .token(let outcome) = written.result else { throw .unexpectedResult }
             let name = command.name ?? ""
+            if outcome == .exists, secret == nil, case .create(_, let hashes, let rights) = command {
+                return Self.confirm(name, hashes, rights)
+            }
             if let failure = Self.failure(outcome, name: name) { throw failure }
             guard let secret else { return .respond(.changed(index: written.version)) }
             var response = Response(.ok, bodyCapacity: 256)
@@ -41,13 +44,27 @@ struct TokenChangeHandler: RequestHandler {
         }
     }
 
-    /// A secret never leaves this node except in the response.
+    /// Makes it safe to repeat the creation of a token with a given secret.
+    private static func confirm(_ name: String, _ secret: SecretHashes, _ rights: Rights) -> RequestStep {
+        .read(.tokens(from: name, limit: 1), .linearizable) { read, _ throws(HTTPFailure) in
+            guard let token = read.value.tokens.first, token.name == name, token.secrets.contains(secret) else {
+                throw HTTPFailure(.conflict, "token \"\(name)\" exists with another secret; rotate or delete it")
+            }
+            guard Set(token.rights.all) == Set(rights.all) else {
+                throw HTTPFailure(.conflict, "token \"\(name)\" exists with other rights; update it")
+            }
+            return .respond(.changed(index: token.id))
+        }
+    }
+
+    /// - Returns: the command, and the secret if this node has made one. It leaves the node only in the response.
     private func command(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> (
         TokenCommand, TokenSecret?
     ) {
         switch action {
         case .create:
-            let (name, rights) = try TokenBody.token(body, hasName: true)
+            let (name, rights, given) = try TokenBody.token(body, hasName: true)
+            if let given { return (.create(name: name, given.hashes, rights), nil) }
             let secret = TokenSecret(random: context.host.service.randomSecret())
             return (.create(name: name, secret.hashes, rights), secret)
         case .beginRotation(let name):
@@ -96,57 +113,16 @@ struct OwnTokenHandler: RequestHandler {
     }
 }
 
-/// `GET /auth/tokens`.
-struct TokenListHandler: RequestHandler {
-    private static let maxLimit = 1_000
-
-    private var first = ""
-    private var limit = Self.maxLimit
-
-    init(query: Span<UInt8>) throws(HTTPFailure) {
-        var names = QueryParameters(["from", "limit"])
-        while let parameter = try names.next(in: query) {
-            guard parameter.name == "limit" else {
-                first = try TokenBody.name(parameter.value.span)
-                continue
-            }
-            guard let number = Int(String(decoding: parameter.value, as: UTF8.self)), 1...Self.maxLimit ~= number else {
-                throw .malformed("parameter \"limit\" is not a number from 1 to \(Self.maxLimit)")
-            }
-            limit = number
-        }
-    }
-
-    func serve(_ body: ByteBuffer, _ context: RequestContext) -> RequestStep {
-        .read(.tokens(from: first, limit: limit), .linearizable) { [limit] read, context in
-            var response = Response.withMode(context)
-            response.write(#","tokens":["#)
-            for (position, token) in read.value.tokens.enumerated() {
-                response.write(position == 0 ? "{" : ",{")
-                response.writeFields(of: token)
-                response.body.writeString(#","created":\#(token.id),"rotating":\#(token.isRotating)}"#)
-            }
-            response.write(#"],"index":"#)
-            response.write(read.index)
-            if let next = read.value.next {
-                response.body.writeString(#","next_path":"/auth/tokens?from=\#(next)&limit=\#(limit)""#)
-            }
-            response.write("}")
-            return .respond(response)
-        }
-    }
-}
-
 extension Response {
     /// An object that is still open.
-    fileprivate static func withMode(_ context: RequestContext) -> Response {
+    static func withMode(_ context: RequestContext) -> Response {
         var response = Response(.ok, bodyCapacity: 512)
         response.write(#"{"success":true,"mode":"#)
         response.writeQuoted(context.host.service.tokens.policy.mode.name)
         return response
     }
 
-    fileprivate mutating func writeFields(of token: Token?) {
+    mutating func writeFields(of token: Token?) {
         write(#""name":"#)
         writeQuoted(token?.name)
         write(#","allow":"#)

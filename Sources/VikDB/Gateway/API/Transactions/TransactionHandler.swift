@@ -8,6 +8,7 @@ struct TransactionHandler: RequestHandler {
 
     mutating func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
         let request = try TransactionRequest(body, context.limits)
+        if request.conditions.level == .leaseIDs { try context.require(.leaseIDs) }
         guard request.writes else { return Self.evaluate(request, context) }
         if context.host.auditLog?.includesWrites == true {
             subject = AuditRecord.Subject(request.then.operations + request.otherwise.operations)
@@ -44,8 +45,8 @@ struct TransactionHandler: RequestHandler {
 }
 
 extension RequestStep {
-    /// Scans the ranges that a transaction deletes before it is proposed, because every node that applies the entry has
-    /// to skip the tombstones already in them.
+    /// Scans the ranges of a transaction before it is proposed, because every node that applies the entry has to skip
+    /// the tombstones already in them.
     static func afterScanning(
         _ ranges: ArraySlice<KeyRange>, _ context: RequestContext,
         then propose: @escaping (RequestContext) throws(HTTPFailure) -> RequestStep

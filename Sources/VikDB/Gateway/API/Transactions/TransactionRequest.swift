@@ -119,14 +119,25 @@ private struct TransactionParser {
         var key: [UInt8]?
         var (target, comparison) = ("", "==")
         var operand: JSONReader.Scalar?
+        var negative: Int64?
         try reader.beginObject(bytes)
         while let field = try reader.nextField(of: ["key", "target", "op", "value"], seen: &seen, in: bytes) {
             switch field {
             case 0: key = try self.key("\(name).key", GatewayLimits.readKey, &reader, bytes)
             case 1: target = try reader.readText(bytes)
             case 2: comparison = try reader.readText(bytes)
+            case _ where reader.peek(bytes) == UInt8(ascii: "-"):
+                let digits = bytes.extracting(reader.readDigits(bytes)).withUnsafeBufferPointer { Array($0) }
+                negative = try IncrementHandler.amount(digits, name: "\(name).value")
             default: operand = try reader.readScalar(bytes)
             }
+        }
+        if let key, let negative {
+            guard target == "number" else {
+                throw .malformed(
+                    "\(name).value is negative, expected a whole number from 0 unless the target is \"number\"")
+            }
+            return Transaction.Condition(key: key, .counter(try Self.comparison(comparison, name), negative))
         }
         guard let key, let operand else {
             throw .malformed(
@@ -155,6 +166,8 @@ private struct TransactionParser {
         case ("version", .number(let number)): return .number(.version, comparison, [number])
         case ("created", .number(let number)): return .number(.created, comparison, [number])
         case ("writes", .number(let number)): return .number(.writes, comparison, [number])
+        case ("number", .number(let number)) where number <= Int64.max: return .counter(comparison, Int64(number))
+        case ("number", _): throw .malformed("\(name).value is not a whole number from \(Int64.min) to \(Int64.max)")
         case ("exists", .boolean(let exists)) where comparison == .equal || comparison == .notEqual:
             return .number(.version, exists == (comparison == .equal) ? .notEqual : .equal, [0])
         case ("value", .string(let token)):
@@ -167,7 +180,7 @@ private struct TransactionParser {
         default:
             throw .malformed(
                 "\(name).target is \(target.isEmpty ? "missing" : "unknown"), expected \"version\", \"created\", \"writes\", "
-                    + "\"value\" or \"exists\"")
+                    + "\"value\", \"number\" or \"exists\"")
         }
     }
 

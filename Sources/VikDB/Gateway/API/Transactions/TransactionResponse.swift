@@ -45,7 +45,7 @@ extension Response {
 
     private mutating func writeFields(of read: ReadAlong) {
         switch read {
-        case .omitted: write(#""omitted":true"#)
+        case .omitted, .range: write(#""omitted":true"#)
         case .value(nil): write(#""value":null,"version":0,"created":0,"writes":0"#)
         case .value(let value?):
             write(#""value":""#)

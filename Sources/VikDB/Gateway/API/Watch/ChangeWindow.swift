@@ -58,7 +58,7 @@ package final class ChangeWindow {
     /// The steps of a binary search.
     private static func depth(_ count: Int) -> Int { Int.bitWidth - count.leadingZeroBitCount }
 
-    private static func precedes(_ key: ByteBuffer, _ bound: [UInt8]) -> Bool {
+    static func precedes(_ key: ByteBuffer, _ bound: [UInt8]) -> Bool {
         bound.withUnsafeBytes { precedes(key, $0) }
     }
 

@@ -7,11 +7,18 @@ struct WatchFilter {
     /// What the ``FilterIndex`` lists for the ranges: single keys, and prefixes.
     fileprivate let terms: [KeyRange]
 
-    /// Any range that is not empty. It is indexed under the prefix that its keys share.
-    init(_ range: KeyRange) {
-        ranges = [range]
-        let isTerm = range.end == range.start + [0] || range == KeyRange(prefix: range.start)
-        terms = isTerm ? ranges : [KeyRange(prefix: zip(range.start, range.end).prefix { $0 == $1 }.map(\.0))]
+    /// Any ranges that are not empty. Each is indexed under the prefix that its keys share.
+    init(_ wanted: [KeyRange]) {
+        ranges = wanted.sorted { $0.start.precedes($1.start) }.reduce(into: []) { ranges, range in
+            guard let last = ranges.last, last.contains(range.start) else { return ranges.append(range) }
+            if !last.end.isEmpty, range.end.isEmpty || last.end.precedes(range.end) {
+                ranges[ranges.count - 1].end = range.end
+            }
+        }
+        terms = ranges.map { range in
+            let isTerm = range.end == range.start + [0] || range == KeyRange(prefix: range.start)
+            return isTerm ? range : KeyRange(prefix: zip(range.start, range.end).prefix { $0 == $1 }.map(\.0))
+        }
     }
 
     /// With neither prefixes nor keys, all keys match.

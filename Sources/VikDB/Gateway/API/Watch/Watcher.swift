@@ -43,12 +43,15 @@ package struct Watcher {
     private struct OpenLine {
         var change: Int
         var valueOffset: Int?
+        /// Each of etcd's watches has its own line for an entry: whose turn it is, and whether its line has begun.
+        var watch = 0
+        var hasBegun = true
     }
 
     /// A long poll's response ends with the line that takes it to this size.
     private static let pollBytes = 256 << 10
 
-    let request: WatchRequest
+    private(set) var request: WatchRequest
     private var phase = Phase.starting
     private var cluster: UInt64 = 0
     /// Whether any part of the stream has been sent.
@@ -107,10 +110,11 @@ package struct Watcher {
 
     /// etcd confirms a watch before it knows whether it has the history, and waits for a revision in the future.
     private mutating func start(_ options: EtcdWatchOptions, at current: LogIndex) -> Action {
-        let position = options.startRevision == 0 ? current : min(current, options.startRevision - 1)
-        phase = .following(position: position, nil)
+        var options = options
+        phase = .following(position: options.start(at: current), nil)
+        request.format = .etcd(options)
         var encoder = EtcdWatchEncoder(options, node)
-        encoder.created(at: position)
+        encoder.begin(at: current)
         return send(encoder)
     }
 
@@ -140,22 +144,56 @@ package struct Watcher {
     ///   - comparisons: incremented by an estimate of the work of matching.
     package mutating func render(_ window: ChangeWindow, partBytes: Int, comparisons: inout Int) -> Action {
         guard case .following(let position, let line) = phase, window.continues(position) else { return .none }
-        let first = window.firstChange(after: position) + (line?.change ?? 0)
-        let matches = window.matches(request.filter, from: first, comparisons: &comparisons)
+        let first = window.firstChange(after: position)
         if let options = request.etcd {
-            let wanted = matches.filter { options.wants(window.changes[$0], at: window.indexes[$0]) }
-            // etcd's events cannot do without the metadata.
-            guard wanted.allSatisfy({ window.changes[$0].value == nil || window.changes[$0].metadata != nil }) else {
-                return end(.gone, pause: 0)
-            }
-            var encoder = EtcdWatchEncoder(options, node)
-            phase = write(wanted, of: window, continuing: line, partBytes: partBytes, to: &encoder)
-            return send(encoder)
+            let matches = window.matches(request.filter, from: first, comparisons: &comparisons)
+            return render(matches[...], of: window, for: options, continuing: line, partBytes, &comparisons)
         }
+        let matches = window.matches(request.filter, from: first + (line?.change ?? 0), comparisons: &comparisons)
         var encoder = makeEncoder()
         phase = write(matches, of: window, continuing: line, partBytes: partBytes, to: &encoder)
         guard isPoll, encoder.count > 0, case .following(let id, _) = phase else { return send(encoder) }
         return .respond(WatchResult(id: id, lines: encoder.bytes))
+    }
+
+    /// Renders one message for each entry and each watch that wants any of its changes.
+    private mutating func render(
+        _ matches: ArraySlice<Int>, of window: ChangeWindow, for options: EtcdWatchOptions, continuing line: OpenLine?,
+        _ partBytes: Int, _ comparisons: inout Int
+    ) -> Action {
+        var (encoder, rest, line) = (EtcdWatchEncoder(options, node), matches, line)
+        while let index = rest.first.map({ window.indexes[$0] }) {
+            let entry = rest.prefix { window.indexes[$0] == index }
+            let (firstChange, firstWatch) = (window.firstChange(after: index - 1), line?.watch ?? 0)
+            var isStarted = line != nil
+            for (turn, watch) in options.watches.enumerated().dropFirst(firstWatch) {
+                let open = line.take().flatMap { $0.hasBegun ? $0 : nil }
+                let wanted = entry.filter {
+                    $0 >= firstChange + (open?.change ?? 0) && watch.wants(window.changes[$0], at: index)
+                }
+                comparisons += entry.count
+                // etcd's events cannot do without the metadata.
+                guard wanted.allSatisfy({ window.changes[$0].value == nil || window.changes[$0].metadata != nil })
+                else {
+                    guard encoder.count > 0 else { return end(.gone, pause: 0) }
+                    phase = .following(
+                        position: index - 1, isStarted ? OpenLine(change: 0, watch: turn, hasBegun: false) : nil)
+                    return send(encoder)
+                }
+                encoder.watchID = watch.id
+                let next = write(wanted, of: window, continuing: open, partBytes: partBytes, to: &encoder)
+                if case .following(index - 1, var stop) = next {
+                    if stop == nil, isStarted { stop = OpenLine(change: 0, hasBegun: false) }
+                    stop?.watch = turn
+                    phase = .following(position: index - 1, stop)
+                    return send(encoder)
+                }
+                isStarted = isStarted || !wanted.isEmpty
+            }
+            rest = rest[entry.endIndex...]
+        }
+        phase = .following(position: window.through, nil)
+        return send(encoder)
     }
 
     /// - Returns: the phase after the part.

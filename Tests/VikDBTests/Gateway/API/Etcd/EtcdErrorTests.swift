@@ -24,6 +24,7 @@ import VikWire
     }
 
     private static let put = #"{"key":"YQ=="}"#
+    private static let range = #"{"key":"YQ==","range_end":"Yg=="}"#
 
     @Test(arguments: [
         ("kv/put", "{", 3), ("kv/put", "{}", 3), ("kv/put", #"{"key":"!"}"#, 3), ("kv/put", put + "x", 3),
@@ -34,10 +35,11 @@ import VikWire
         ("kv/txn", #"{"success":[{"request_put":\#(put)},{"request_delete_range":\#(put)}]}"#, 3),
         ("kv/txn", #"{"success":[{"request_put":\#(put)},{"request_put":\#(put)}]}"#, 3),
         ("kv/txn", #"{"success":[{"request_range":{"key":"YQ==","revision":1}}]}"#, 11),
-        ("kv/txn", #"{"success":[{"request_range":{"key":"YQ==","range_end":"Yg=="}}]}"#, 12),
-        ("kv/txn", #"{"compare":[{"key":"YQ==","range_end":"Yg=="}]}"#, 12),
-        ("kv/deleterange", #"{"key":"YQ==","range_end":"Yg==","prev_kv":true}"#, 12),
-        ("lease/grant", #"{"TTL":5,"ID":7}"#, 12), ("lease/grant", #"{"TTL":"9223372036854775807"}"#, 11),
+        ("kv/txn", #"{"compare":[\#(String(repeating: range + ",", count: 16) + range)]}"#, 8),
+        ("maintenance/alarm", #"{"action":"ACTIVATE"}"#, 12), ("lock/lock", "{}", 3), ("lock/unlock", "{}", 3),
+        ("watch", #"{"cancel_request":{"watch_id":3}}"#, 12), ("watch", #"{"progress_request":{}}"#, 12),
+        ("watch", String(repeating: #"{"create_request":\#(put)}"#, count: 65), 8),
+        ("lease/grant", #"{"TTL":"9223372036854775807"}"#, 11),
         ("lease/keepalive", #"{"ID":1}{"ID":2}"#, 12), ("watch", "{}", 3),
         ("watch", #"{"create_request":{"prev_kv":true}}"#, 12), ("kv/compaction", "{}", 12),
         ("auth/authenticate", #"{"name":"root"}"#, 9),
@@ -133,6 +135,34 @@ import VikWire
             #expect(try code(of: client.request("POST", "/v3/kv/range", Self.put)) == 12)
             service.status.isCatchingUp = true
             #expect(try code(of: client.request("POST", "/v3/kv/range", Self.put)) == 14)
+        }
+    }
+
+    @Test(arguments: [
+        ("kv/txn", #"{"success":[{"request_range":\#(range)}]}"#), ("kv/txn", #"{"compare":[\#(range)]}"#),
+        ("kv/deleterange", #"{"key":"YQ==","range_end":"Yg==","prev_kv":true}"#), ("lease/grant", #"{"TTL":5,"ID":7}"#),
+    ])
+    func chosenIDsAndRangesInTransactionsNeedLevel8(route: String, body: String) throws {
+        try withGateway { service, client throws in
+            service.status.level = .tokens
+            #expect(try code(of: client.request("POST", "/v3/" + route, body)) == 12)
+            #expect(service.writes == 0)
+        }
+    }
+
+    @Test func base64MayHaveLineBreaks() throws {
+        try withGateway { service, client in
+            #expect(client.request("POST", "/v3/kv/put", #"{"key":"YQ==\n","value":"eHh4\r\neA==\n"}"#)?.status == 200)
+            #expect(service.contents[[0x61]]?.bytes == Array("xxxx".utf8))
+        }
+    }
+
+    @Test func fullDiskIsAnAlarmThatCannotBeCleared() throws {
+        try withGateway { service, client throws in
+            #expect(client.request("POST", "/v3/maintenance/alarm", "{}")?.json["alarms"] == nil)
+            service.status.isDiskFull = true
+            #expect(client.request("POST", "/v3/maintenance/alarm", "{}")?.text.contains("NOSPACE") == true)
+            #expect(try code(of: client.request("POST", "/v3/maintenance/alarm", #"{"action":"DEACTIVATE"}"#)) == 9)
         }
     }
 

@@ -89,6 +89,82 @@ import VikWire
         }
     }
 
+    @Test(arguments: ["7", "9007199254740993", "-1"]) func chosenLeaseIDIsKeptUnderV3(id: String) throws {
+        try withNode { node in
+            let grant = #"{"TTL":600,"ID":"\#(id)"}"#
+            #expect(try post(node, "lease/grant", grant)["ID"] as? String == id)
+            #expect(try post(node, "lease/grant", grant)["code"] as? Int == 9)
+            _ = try post(node, "kv/put", #"{"key":"YQ==","lease":"\#(id)"}"#)
+            #expect((try post(node, "kv/range", #"{"key":"YQ=="}"#)["kvs"] as? [[String: String]])?[0]["lease"] == id)
+            #expect(try post(node, "lease/leases", "{}")["leases"] as? [[String: String]] == [["ID": id]])
+
+            let native = try #require(node.client().request("GET", "/kv/YQ==")?.json["lease"] as? Int)
+            #expect(native < 1 << 53)
+            #expect(node.client().request("DELETE", "/lease/\(native)")?.status == 200)
+            #expect(try post(node, "kv/range", #"{"key":"YQ=="}"#)["kvs"] == nil)
+        }
+    }
+
+    @Test func transactionThatWouldReadTooManyKeysChangesNothing() throws {
+        try withNode { node in
+            let keys = (0..<1_000).map { base64("k\($0)") }
+            try node.write("POST", "/kv/batch", #"{"keys":\#(keys),"values":\#(keys)}"#)
+            let range = #"{"key":"aw==","range_end":"bA=="}"#
+            let put = #"{"request_put":{"key":"YQ=="}}"#
+            let reading = #"{"success":[\#(put),{"request_range":\#(range)}]}"#
+            #expect(try post(node, "kv/txn", reading)["succeeded"] as? Bool == true)
+            try node.write("DELETE", "/kv/YQ==")
+            try node.put("k", "")
+            let all = #"{"key":"aw==","range_end":"bA==","result":"GREATER"}"#
+            for body in [reading, #"{"compare":[\#(all)],"success":[\#(put)]}"#] {
+                #expect(try post(node, "kv/txn", body)["code"] as? Int == 8)
+                #expect(node.client().request("GET", "/kv/YQ==")?.status == 404)
+            }
+        }
+    }
+
+    @Test func rangeWithTooManyBytesIsNeitherComparedNorDeletedWithItsValues() throws {
+        try withNode { node in
+            let value = String(repeating: "x", count: 1 << 20)
+            for number in 0..<5 { try node.put("k\(number)", value) }
+            let range = #""key":"aw==","range_end":"bA==""#
+            let comparison = #"{"compare":[{\#(range),"target":"VALUE","value":"\#(base64(value))"}]}"#
+            #expect(try post(node, "kv/txn", comparison)["code"] as? Int == 8)
+            #expect(try post(node, "kv/deleterange", #"{\#(range),"prev_kv":true}"#)["code"] as? Int == 8)
+            let nested = #"{"success":[{"request_txn":{"compare":[{\#(range),"result":"GREATER"}]}}]}"#
+            #expect(try post(node, "kv/txn", nested)["succeeded"] as? Bool == true)
+            #expect(try post(node, "kv/deleterange", "{\(range)}")["deleted"] as? String == "5")
+        }
+    }
+
+    @Test func eachWatchOfARequestGetsItsOwnWholeMessages() throws {
+        try withNode { node in
+            let others = #"}}{"create_request":{"key":"Yg=="}}{"create_request":{"key":"YQ==","range_end":"Yw==""#
+            let watch = try watch(node, others)
+            #expect(watch.lines(3).allSatisfy { $0.hasSuffix(#""created":true}}"#) })
+            // Each message takes several parts.
+            let value = base64(String(repeating: "x", count: 300_000))
+            try node.write("POST", "/kv/batch", #"{"keys":["YQ==","Yg=="],"values":["\#(value)","\#(value)"]}"#)
+            let received = try watch.lines(3).map { line in
+                let json = try JSONSerialization.jsonObject(with: Data(line.utf8)) as? [String: [String: Any]]
+                let events = try #require(json?["result"]?["events"] as? [[String: [String: String]]])
+                return [json?["result"]?["watch_id"] as? String ?? "0"] + events.compactMap { $0["kv"]?["key"] }
+            }
+            #expect(received == [["0", "YQ=="], ["1", "Yg=="], ["2", "YQ==", "Yg=="]])
+        }
+    }
+
+    @Test func maintenanceRoutesAndHealthRespondAsEtcdsClientsExpect() throws {
+        try withNode { node in
+            let before = try #require(try post(node, "maintenance/hash", "{}")["hash"] as? Int)
+            try node.put("a", "")
+            #expect(try post(node, "maintenance/defragment", "{}")["header"] != nil)
+            #expect(try post(node, "maintenance/hash", "{}")["hash"] as? Int != before)
+            let health = node.client().request("GET", "/health")?.json
+            #expect(health?["health"] as? String == "true")
+        }
+    }
+
     @Test func onlyTheCurrentRevisionCanBeRead() throws {
         try withNode { node in
             let revision = try node.put("a", "")

@@ -1,0 +1,79 @@
+import VikWire
+
+/// One key of an import, as this program, Consul or etcd exports it. Its fields tell which.
+struct ImportRecord {
+    enum Source {
+        case native
+        /// The key is plain text, not Base64.
+        case consul
+        case etcd
+    }
+
+    private enum Field: Int {
+        case key, value, version, expiresIn, lease, created, writes, flags, createRevision, modRevision
+
+        static let names: [StaticString] = [
+            "key", "value", "version", "expires_in", "lease", "created", "writes", "flags", "create_revision",
+            "mod_revision",
+        ]
+    }
+
+    static let form = "expected {\"key\":\"<base64>\",\"value\":\"<base64>\"} in each line"
+
+    let key: JSONReader.Token
+    /// Nil for an empty value, which Consul and etcd leave out.
+    private(set) var value: JSONReader.Token?
+    private(set) var source = Source.native
+    /// The time to live.
+    private(set) var seconds: UInt64?
+    private(set) var isLeased = false
+    private(set) var hasFlags = false
+
+    init(_ text: Span<UInt8>) throws(HTTPFailure) {
+        var (reader, seen, key) = (JSONReader(), UInt16(0), JSONReader.Token?.none)
+        try reader.beginObject(text)
+        while let field = try reader.nextField(of: Field.names, seen: &seen, in: text).flatMap(Field.init) {
+            // Data frames write null for the gaps in a column.
+            if reader.skipNull(text) { continue }
+            switch field {
+            case .key: key = try reader.readString(text)
+            case .value: value = try reader.readString(text)
+            case .expiresIn: seconds = try Self.readLifetime(&reader, text)
+            case .lease: isLeased = try Self.readIsNonzero(&reader, text, or: LifetimeFields.noLease)
+            case .flags:
+                source = .consul
+                hasFlags = try Self.readIsNonzero(&reader, text, or: .malformed("\"flags\" is not a number"))
+            // The version and history are ignored, because writing a key gives it new ones.
+            case .version, .created, .writes: _ = try reader.readScalar(text)
+            case .createRevision, .modRevision:
+                source = .etcd
+                _ = try reader.readScalar(text)
+            }
+        }
+        try reader.end(text)
+        guard let key, value != nil || source != .native else {
+            throw .malformed("\"\(key == nil ? "key" : "value")\" is missing, \(Self.form)")
+        }
+        guard !key.range.isEmpty else { throw .malformed("\"key\" is empty") }
+        self.key = key
+    }
+
+    /// etcd's numbers may be negative, or in quotes.
+    private static func readIsNonzero(
+        _ reader: inout JSONReader, _ text: Span<UInt8>, or failure: HTTPFailure
+    ) throws(HTTPFailure) -> Bool {
+        let isQuoted = reader.peek(text) == UInt8(ascii: "\"")
+        let digits = isQuoted ? try reader.readText(text) : String(copying: text.extracting(reader.readDigits(text)))
+        guard let number = Double(digits), number.isFinite else { throw failure }
+        return number != 0
+    }
+
+    /// In whole seconds, rounded up.
+    private static func readLifetime(_ reader: inout JSONReader, _ line: Span<UInt8>) throws(HTTPFailure) -> UInt64 {
+        let limit = WireLimits.lifetimes.upperBound
+        guard let time = Seconds.milliseconds(line.extracting(reader.readDigits(line))), time <= limit else {
+            throw .malformed("\"expires_in\" is not null or a number of seconds up to \(limit / 1_000)")
+        }
+        return max(1, Seconds.roundedUp(milliseconds: time))
+    }
+}

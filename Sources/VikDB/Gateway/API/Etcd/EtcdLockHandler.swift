@@ -1,0 +1,88 @@
+import NIOCore
+import VikWire
+
+/// `POST /v3/lock/lock` and `/v3/lock/unlock`, on ``EtcdLockKeys``.
+struct EtcdLockHandler: RequestHandler {
+    enum Route {
+        case lock, unlock
+    }
+
+    /// The TTL of the lease that etcd grants to a request without one.
+    private static let defaultMilliseconds: UInt64 = 60_000
+
+    private let route: Route
+    private let ticket = EtcdLockWaiter.Ticket()
+    private(set) var subject: AuditRecord.Subject?
+    private(set) var allBranches: (transaction: Transaction, reads: TransactionReads)?
+
+    init(_ route: Route) {
+        self.route = route
+    }
+
+    mutating func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
+        var (key, lease) = ([UInt8](), Int64(0))
+        try ProtoJSONReader.read(body) { [route] reader throws(HTTPFailure) in
+            try reader.object { name, reader throws(HTTPFailure) in
+                switch (name, route) {
+                case ("name", .lock), ("key", .unlock): key = try reader.bytes(name, context.limits.key)
+                case ("lease", .lock): lease = try reader.integer(name)
+                default: try reader.skip()
+                }
+            }
+        }
+        guard !key.isEmpty else { throw .etcdKeyMissing }
+        try context.requireEtcdSupport()
+        subject = .key(key)
+        guard route == .lock else { return Self.unlock(key, context) }
+        let keys = EtcdLockKeys(key)
+        guard keys.longestKeyBytes <= context.limits.maxKeyBytes else {
+            throw .tooLarge("the keys in the queue of this lock would be too long", context.limits.key)
+        }
+        // Rights are checked before a lease is granted or a ticket stored.
+        let writes = [key, keys.ownershipKey(UInt64(bitPattern: lease))]
+        allBranches = (
+            Transaction(then: writes.map { .put(key: $0, value: []) }),
+            TransactionReads(then: [.init(key: key, place: 0)], maxBytes: 0)
+        )
+        guard lease == 0 else { return EtcdLockWaiter(keys, etcdID: UInt64(bitPattern: lease), ticket).inspect() }
+        let grant = LeaseCommand.grant(milliseconds: Self.defaultMilliseconds)
+        return .write(context.forwarding(Proposal(grant))) { [ticket] written, _ throws(HTTPFailure) in
+            guard let lease = written.grantedLease else { throw .unexpectedResult }
+            return EtcdLockWaiter(keys, etcdID: lease, ticket).inspect()
+        }
+    }
+
+    /// The lease may live on, and a client that gives up and tries again would otherwise queue behind itself.
+    func takeCleanup() -> Transaction? { ticket.key.take().map { Transaction(then: [.delete(key: $0)]) } }
+
+    private static func unlock(_ ownershipKey: [UInt8], _ context: RequestContext) -> RequestStep {
+        let slash = ownershipKey.lastIndex(of: UInt8(ascii: "/")) ?? 0
+        let keys = EtcdLockKeys(Array(ownershipKey[..<slash]))
+        let isLock = slash > 0 && keys.holder.count <= WireLimits.maxKeyBytes
+        return release(isLock ? [keys.name, keys.holder] : [], ownedBy: ownershipKey, context)
+    }
+
+    /// Deletes the ownership key, and with it the keys from the first that names it. Data may have replaced that one.
+    private static func release(_ keys: ArraySlice<[UInt8]>, ownedBy owner: [UInt8], _ context: RequestContext)
+        -> RequestStep
+    {
+        let transaction = Transaction(
+            conditions: keys.prefix(1).map { .init(key: $0, .value(.equal, owner)) },
+            then: keys.map { .delete(key: $0) } + [.deleteExisting(owner)])
+        return .write(context.forwarding(Proposal(transaction))) { written, context throws(HTTPFailure) in
+            guard try written.transaction().decision.outcome == .then else {
+                return release(keys.dropFirst(), ownedBy: owner, context)
+            }
+            return .respond(try .etcd(at: written.version, context))
+        }
+    }
+}
+
+extension Transaction.Operation {
+    /// Unlike a plain delete, it causes no event if the key is missing.
+    fileprivate static func deleteExisting(_ key: [UInt8]) -> Self {
+        var keys = EtcdKeys()
+        keys.key = key
+        return .deleteRange(start: key, end: keys.range.end, limit: nil)
+    }
+}

@@ -1,0 +1,177 @@
+import NIOCore
+import VikWire
+
+/// One request's wait for a lock. It follows the rules of the client's `LockQueue`: it stores a ticket, watches only
+/// the ticket before its own, and evicts waiters that leave a free lock untaken. Bound to its connection's loop.
+final class EtcdLockWaiter {
+    /// Shared with the request's handler, which deletes a ticket that is left when the request ends.
+    final class Ticket {
+        /// Nil while the waiter is not in the queue.
+        var key: [UInt8]?
+    }
+
+    /// A waiter looks at the lock every second if it is next, and less often the further back it is, up to this many.
+    private static let maxLookAhead = 5
+    private static let maxEvictions = 64
+    /// How long the lock may stay free before the first waiter is presumed dead or frozen, in ticks.
+    private static let stallTicks = RequestContext.ticksPerSecond / 2
+
+    private let keys: EtcdLockKeys
+    private let lease: LogIndex
+    private let ownershipKey: [UInt8]
+    private let own: Ticket
+    /// The version of the key with the lock's name when it was last read; 0 if it was missing.
+    private var nameVersion: LogIndex = 0
+    /// The first ticket while the lock is free, and since which tick that has been so.
+    private var stall: (ticket: [UInt8], version: LogIndex, since: UInt64)?
+    private var evictions = 1
+
+    init(_ keys: EtcdLockKeys, etcdID: UInt64, _ ticket: Ticket) {
+        self.keys = keys
+        lease = LeaseID.from(etcdID: etcdID)
+        ownershipKey = keys.ownershipKey(etcdID)
+        own = ticket
+    }
+
+    /// Reads the lock and the queue, and decides what to do next.
+    func inspect() -> RequestStep {
+        let wanted = [keys.holder, keys.name, ticket].compactMap(\.self).map {
+            TransactionReads.Read(key: $0, place: 0)
+        }
+        let reads = TransactionReads(then: wanted, maxBytes: WireLimits.maxReadAlongBytes)
+        return .read(.transaction(Transaction(then: []), reads), .linearizable) {
+            [self] read, context throws(HTTPFailure) in
+            guard read.value.reads.count == wanted.count, case .value(let holder) = read.value.reads[0],
+                case .value(let named) = read.value.reads[1]
+            else { throw .unexpectedResult }
+            if let holder, holder.bytes == ownershipKey { return try respond(at: holder.version, context) }
+            nameVersion = named?.version ?? 0
+            let isFree = holder == nil && named?.ending == nil
+            // The ticket was evicted, or its lease has ended, which storing it again reveals.
+            if let ticket, read.value.reads.last == .value(nil) { return join(ticket, context) }
+            return nearestAhead { [self] nearest, count, context throws(HTTPFailure) in
+                try proceed(isFree: isFree, behind: nearest, count: count, since: read.index, context)
+            }
+        }
+    }
+
+    private var ticket: [UInt8]? { own.key }
+    private var ahead: KeyRange { KeyRange(start: keys.tickets.start, end: ticket ?? keys.tickets.end) }
+
+    private func proceed(
+        isFree: Bool, behind nearest: [UInt8]?, count: Int, since index: LogIndex, _ context: RequestContext
+    ) throws(HTTPFailure) -> RequestStep {
+        if isFree, nearest == nil { return take(context) }
+        guard ticket != nil else { return join(keys.ticket(after: nearest, lease: lease), context) }
+        guard let nearest else { return wait(for: [keys.holder, keys.name], since: index, seconds: Self.maxLookAhead) }
+        let waiting = wait(for: [nearest], since: index, seconds: isFree ? 1 : count)
+        guard isFree else {
+            (stall, evictions) = (nil, 1)
+            return waiting
+        }
+        return ticketsAhead(in: ahead, isDescending: false, limit: evictions) { [self] first, context in
+            evictIfStalled(first, context) ?? waiting
+        }
+    }
+
+    // MARK: Steps
+
+    /// Finds the nearest ticket ahead, and counts up to ``maxLookAhead`` of them.
+    private func nearestAhead(
+        then: @escaping ([UInt8]?, Int, RequestContext) throws(HTTPFailure) -> RequestStep
+    ) -> RequestStep {
+        // Ascending, because only that direction skips deleted ranges.
+        ticketsAhead(in: ahead, isDescending: false, limit: Self.maxLookAhead) {
+            [self] first, context throws(HTTPFailure) in
+            guard first.count == Self.maxLookAhead else { return try then(first.last?.key, first.count, context) }
+            return ticketsAhead(in: ahead, isDescending: true, limit: 1) { last, context throws(HTTPFailure) in
+                try then(last.first?.key, first.count, context)
+            }
+        }
+    }
+
+    /// A page may be empty although tickets follow, if many were deleted.
+    private func ticketsAhead(
+        in range: KeyRange, isDescending: Bool, limit: Int, then: @escaping RequestStep.Continuation<[RangePage.Item]>
+    ) -> RequestStep {
+        let query = RangeQuery(
+            start: range.start, end: range.end, limit: limit, maxBytes: .max, isDescending: isDescending, content: .keys
+        )
+        return .read(.page(query), .stale) { [self] read, context throws(HTTPFailure) in
+            guard read.value.items.isEmpty, let next = read.value.next else {
+                return try then(read.value.items, context)
+            }
+            let rest = isDescending ? KeyRange(start: range.start, end: next) : KeyRange(start: next, end: range.end)
+            return ticketsAhead(in: rest, isDescending: isDescending, limit: limit, then: then)
+        }
+    }
+
+    private func join(_ ticket: [UInt8], _ context: RequestContext) -> RequestStep {
+        own.key = ticket
+        return write(Transaction(then: [.put(key: ticket, value: ownershipKey, .leased(lease))]), context)
+    }
+
+    private func take(_ context: RequestContext) -> RequestStep {
+        let taken = nameVersion == 0 ? [keys.holder, keys.name] : [keys.holder]
+        var operations: [Transaction.Operation] = taken.map { .put(key: $0, value: ownershipKey, .leased(lease)) }
+        operations.append(.put(key: ownershipKey, value: [], .leased(lease)))
+        // Nodes remember a deleted range as empty, so later scans need not step over all past tickets.
+        if let ticket {
+            operations += [.deleteRange(start: keys.tickets.start, end: ticket, limit: nil), .delete(key: ticket)]
+        }
+        let transaction = Transaction(conditions: lockIsFree, then: operations)
+        return .write(context.forwarding(Proposal(transaction))) { [self] written, context throws(HTTPFailure) in
+            guard try written.transaction().decision.outcome == .then else { return inspect() }
+            own.key = nil
+            return try respond(at: written.version, context)
+        }
+    }
+
+    /// Nil if the first waiter still has time to take the lock.
+    private func evictIfStalled(_ first: [RangePage.Item], _ context: RequestContext) -> RequestStep? {
+        guard let head = first.first else { return nil }
+        guard let stall, stall.ticket == head.key, stall.version == head.version else {
+            stall = (head.key, head.version, context.host.now)
+            return nil
+        }
+        guard context.host.now >= stall.since + Self.stallTicks else { return nil }
+        // A machine may have died with many waiters.
+        evictions = min(2 * evictions, Self.maxEvictions)
+        let isUnchanged = Transaction.Condition(key: head.key, .number(.version, .equal, [head.version]))
+        return write(
+            Transaction(conditions: lockIsFree + [isUnchanged], then: first.map { .delete(key: $0.key) }), context)
+    }
+
+    private func wait(for awaited: [[UInt8]], since index: LogIndex, seconds: Int) -> RequestStep {
+        var request = WatchRequest()
+        // Its own ticket goes when its lease ends.
+        request.filter = WatchFilter(keys: awaited + [ticket].compactMap(\.self))
+        (request.isKeysOnly, request.format) = (true, .elements)
+        (request.since, request.wait, request.isHint) = (index, seconds, true)
+        return .watch(request, head: nil) { [self] _, _ in inspect() }
+    }
+
+    private var lockIsFree: [Transaction.Condition] {
+        [
+            .init(key: keys.holder, .number(.version, .equal, [0])),
+            .init(key: keys.name, .number(.version, .equal, [nameVersion])),
+        ]
+    }
+
+    private func write(_ transaction: Transaction, _ context: RequestContext) -> RequestStep {
+        .write(context.forwarding(Proposal(transaction))) { [self] written, _ throws(HTTPFailure) in
+            _ = try written.transaction()
+            return inspect()
+        }
+    }
+
+    private func respond(at version: LogIndex, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
+        let ownershipKey = ownershipKey
+        return .respond(
+            try .etcd(at: version, context) { bytes in
+                bytes.writeStaticString(#","key":""#)
+                Base64.encode(ownershipKey.span, into: &bytes)
+                bytes.writeStaticString("\"")
+            })
+    }
+}

@@ -1,0 +1,81 @@
+import NIOCore
+import VikWire
+
+/// `GET /auth/tokens`.
+struct TokenListHandler: RequestHandler {
+    private typealias Page = Served<(tokens: [Token], next: String?)>
+
+    /// What the members have reported so far.
+    private struct Usage {
+        var report: UsageReport
+        var remaining: [String]
+        var unreachable: [String] = []
+    }
+
+    private static let maxLimit = PeerRequest.maxTokens
+
+    private var first = ""
+    private var limit = Self.maxLimit
+    private var includesUsage = false
+
+    init(query: Span<UInt8>) throws(HTTPFailure) {
+        var names = QueryParameters(["from", "limit", "last_used"])
+        while let parameter = try names.next(in: query) {
+            switch parameter.name {
+            case "from": first = try TokenBody.name(parameter.value.span)
+            case "last_used": includesUsage = try parameter.flag()
+            default:
+                guard let number = Int(String(decoding: parameter.value, as: UTF8.self)), 1...Self.maxLimit ~= number
+                else { throw .malformed("parameter \"limit\" is not a number from 1 to \(Self.maxLimit)") }
+                limit = number
+            }
+        }
+    }
+
+    func serve(_ body: ByteBuffer, _ context: RequestContext) -> RequestStep {
+        .read(.tokens(from: first, limit: limit), .linearizable) { page, context throws(HTTPFailure) in
+            guard includesUsage else { return .respond(response(page, nil, context)) }
+            let status = try context.require(.leaseIDs)
+            let others = status.isReplicated ? status.members.filter { $0.id != status.memberID } : []
+            let own = context.host.service.tokens.usage.report(on: page.value.tokens.map(\.id))
+            return collect(Usage(report: own, remaining: others.map(\.nodeName)), for: page, context)
+        }
+    }
+
+    /// Each node knows only the requests that it has received.
+    private func collect(_ usage: Usage, for page: Page, _ context: RequestContext) -> RequestStep {
+        guard let member = usage.remaining.first else { return .respond(response(page, usage, context)) }
+        return .report(.tokenUse(page.value.tokens.map(\.id)), of: member) { outcome, context in
+            var usage = usage
+            usage.remaining.removeFirst()
+            if case .report(let text) = outcome { usage.report.merge(text) } else { usage.unreachable.append(member) }
+            return collect(usage, for: page, context)
+        }
+    }
+
+    private func response(_ page: Page, _ usage: Usage?, _ context: RequestContext) -> Response {
+        var response = Response.withMode(context)
+        response.write(#","tokens":["#)
+        for (position, token) in page.value.tokens.enumerated() {
+            response.write(position == 0 ? "{" : ",{")
+            response.writeFields(of: token)
+            response.body.writeString(#","created":\#(token.id),"rotating":\#(token.isRotating)"#)
+            if let times = usage?.report.lastUses(of: token).map({ $0.map(String.init) ?? "null" }) {
+                response.body.writeString(#","last_used":[\#(times.joined(separator: ","))]"#)
+            }
+            response.write("}")
+        }
+        response.write(#"],"index":"#)
+        response.write(page.index)
+        if let usage {
+            response.body.writeString(#","tracked_since":\#(usage.report.since),"unreachable":"#)
+            response.writeStrings(usage.unreachable)
+        }
+        if let next = page.value.next {
+            let query = "from=\(next)&limit=\(limit)" + (includesUsage ? "&last_used=true" : "")
+            response.body.writeString(#","next_path":"/auth/tokens?\#(query)""#)
+        }
+        response.write("}")
+        return response
+    }
+}

@@ -1,0 +1,163 @@
+import NIOCore
+
+/// The reads of a forwarded transaction, and their results; the layout is in `proto-spec.md`.
+extension TransactionReads {
+    private static let fixedBytes = 6
+    private static let readBytes = 4
+    /// Added to the position of a read whose key is followed by the end of a range, and of one without values.
+    private static let rangeFlag: UInt16 = 0x8000
+    private static let keysOnlyFlag: UInt16 = 0x4000
+
+    var encodedBytes: Int {
+        (then + otherwise).reduce(Self.fixedBytes + keyBytes) { $0 + Self.readBytes + ($1.end == nil ? 0 : 2) }
+    }
+
+    func write(into buffer: inout ByteBuffer) {
+        buffer.writeMultipleIntegers(UInt32(maxBytes), UInt16(then.count))
+        for read in then + otherwise {
+            let flags = (read.end == nil ? 0 : Self.rangeFlag) | (read.isKeysOnly ? Self.keysOnlyFlag : 0)
+            buffer.writeMultipleIntegers(UInt16(read.place) | flags, UInt16(read.key.count))
+            buffer.writeBytes(read.key)
+            if let end = read.end { buffer.writeRangeEnd(end) }
+        }
+    }
+
+    /// - Throws: ``WireError`` unless each read has a valid position among the operations of its branch.
+    init(from buffer: inout ByteBuffer, along transaction: Transaction) throws(WireError) {
+        guard let (maxBytes, thenCount) = buffer.readMultipleIntegers(as: (UInt32, UInt16).self) else {
+            throw .truncated("reads of a transaction")
+        }
+        guard maxBytes <= WireLimits.maxReadAlongBytes else {
+            throw .tooLarge(
+                field: "transaction read size", value: UInt64(maxBytes), limit: UInt64(WireLimits.maxReadAlongBytes))
+        }
+        var reads: [Read] = []
+        while buffer.readableBytes > 0 {
+            guard let (place, length) = buffer.readMultipleIntegers(as: (UInt16, UInt16).self),
+                let key = buffer.readBytes(length: Int(length))
+            else { throw .truncated("reads of a transaction") }
+            guard 1...WireLimits.maxKeyBytes ~= key.count else { throw .invalid("a key of \(key.count) bytes") }
+            guard reads.count < WireLimits.maxOperationsPerCommand else { throw .invalid("too many keys to read") }
+            guard place & Self.rangeFlag != 0 else {
+                reads.append(Read(key: key, place: Int(place)))
+                continue
+            }
+            reads.append(
+                Read(
+                    KeyRange(start: key, end: try buffer.readRangeEnd()), isKeysOnly: place & Self.keysOnlyFlag != 0,
+                    place: Int(place & ~(Self.rangeFlag | Self.keysOnlyFlag))))
+        }
+        guard thenCount <= reads.count else { throw .truncated("reads of a transaction") }
+        self.init(
+            then: Array(reads.prefix(Int(thenCount))), otherwise: Array(reads.dropFirst(Int(thenCount))),
+            maxBytes: Int(maxBytes))
+        for (reads, operations) in [(then, transaction.then), (otherwise, transaction.otherwise)] {
+            let places = reads.map(\.place)
+            guard places.allSatisfy({ $0 <= operations.count }), zip(places, places.dropFirst()).allSatisfy(<=) else {
+                throw .invalid("a read has an invalid position in its transaction")
+            }
+        }
+    }
+}
+
+extension ReadAlong {
+    private enum Tag: UInt8 {
+        case omitted = 0
+        case missing = 1
+        case value = 2
+        /// An ``Ending`` follows the first fields: its kind (1) and a number (8).
+        case valueThatEnds = 3
+        /// The number of keys (2), and for each its length (2), its bytes, and its value as for a single key.
+        case range = 4
+    }
+
+    private enum EndingKind: UInt8 {
+        case after = 1
+        case withLease = 2
+    }
+
+    /// The maximum size of a read result, excluding the value itself.
+    static let headerBytes = 38
+
+    var isLong: Bool {
+        switch self {
+        case .value(let value): value?.bytes.count ?? 0 > ForwardedReply.maxExpeditedBytes
+        case .range(let items): !items.isEmpty
+        case .omitted: false
+        }
+    }
+
+    func write(into buffer: inout ByteBuffer) {
+        switch self {
+        case .omitted: buffer.writeInteger(Tag.omitted.rawValue)
+        case .range(let items):
+            buffer.writeMultipleIntegers(Tag.range.rawValue, UInt16(items.count))
+            for item in items {
+                buffer.writeInteger(UInt16(item.key.count))
+                buffer.writeBytes(item.key)
+                ReadAlong.value(item.storedValue).write(into: &buffer)
+            }
+        case .value(nil): buffer.writeInteger(Tag.missing.rawValue)
+        case .value(let value?):
+            let tag = value.ending == nil ? Tag.value : .valueThatEnds
+            buffer.writeMultipleIntegers(
+                tag.rawValue, value.version, value.created, value.writes, UInt32(value.bytes.count))
+            switch value.ending {
+            case .after(let milliseconds):
+                buffer.writeMultipleIntegers(EndingKind.after.rawValue, milliseconds)
+            case .withLease(let lease): buffer.writeMultipleIntegers(EndingKind.withLease.rawValue, lease)
+            case .at: preconditionFailure("another node may not know the clock yet")
+            case nil: break
+            }
+            buffer.writeBytes(value.bytes)
+        }
+    }
+
+    init(from buffer: inout ByteBuffer) throws(WireError) {
+        guard let raw: UInt8 = buffer.readInteger() else { throw .truncated("read result") }
+        let tag = Tag(rawValue: raw)
+        switch tag {
+        case .omitted: self = .omitted
+        case .missing: self = .value(nil)
+        case .range: self = .range(try Self.items(from: &buffer))
+        case .value, .valueThatEnds:
+            guard
+                let (version, created, writes, length) = buffer.readMultipleIntegers(
+                    as: (UInt64, UInt64, UInt64, UInt32).self)
+            else { throw .truncated("read result") }
+            let ending = tag == .value ? nil : try Self.ending(from: &buffer)
+            guard let bytes = buffer.readBytes(length: Int(length)) else { throw .truncated("read result") }
+            self = .value(
+                StoredValue(bytes: bytes, version: version, created: created, writes: writes, ending: ending))
+        case nil: throw .unknown(field: "read result", value: UInt64(raw))
+        }
+    }
+
+    private static func items(from buffer: inout ByteBuffer) throws(WireError) -> [RangePage.Item] {
+        guard let count: UInt16 = buffer.readInteger() else { throw .truncated("read result") }
+        var items: [RangePage.Item] = []
+        for _ in 0..<count {
+            guard let length: UInt16 = buffer.readInteger(), let key = buffer.readBytes(length: Int(length)),
+                buffer.getInteger(at: buffer.readerIndex) != Tag.range.rawValue,
+                case .value(let value?) = try ReadAlong(from: &buffer)
+            else { throw .invalid("a key of a range has no value") }
+            items.append(RangePage.Item(key: key, value))
+        }
+        return items
+    }
+
+    private static func ending(from buffer: inout ByteBuffer) throws(WireError) -> Ending {
+        guard let (kind, number) = buffer.readMultipleIntegers(as: (UInt8, UInt64).self) else {
+            throw .truncated("read result")
+        }
+        switch EndingKind(rawValue: kind) {
+        case .after:
+            guard number <= WireLimits.maxTime else { throw .invalid("a key's remaining TTL is out of range") }
+            return .after(number)
+        case .withLease:
+            guard number != 0 else { throw .invalid("a lease without an id") }
+            return .withLease(number)
+        case nil: throw .unknown(field: "expiry kind", value: UInt64(kind))
+        }
+    }
+}

@@ -1,0 +1,111 @@
+import Foundation
+import Testing
+import VikDB
+import VikTestSupport
+
+/// `/v3/lock` on a real node.
+@Suite(.ownThreads) struct EtcdLockTests {
+    @discardableResult
+    private func post(_ node: WatchedNode, _ route: String, _ body: String) throws -> [String: Any] {
+        try #require(node.client().request("POST", "/v3/" + route, body)).json
+    }
+
+    /// Grants the lease, and asks for the lock `a` without waiting for the response.
+    private func request(_ node: WatchedNode, lease: Int, thenWaiters count: Int) throws -> TestClient {
+        try post(node, "lease/grant", #"{"TTL":600,"ID":\#(lease)}"#)
+        let (client, body) = (node.client(), #"{"name":"YQ==","lease":\#(lease)}"#)
+        client.send("POST /v3/lock/lock HTTP/1.1\r\nHost: x\r\nContent-Length: \(body.utf8.count)\r\n\r\n" + body)
+        try poll(within: 30, for: "\(count) waiters") { waiters(node) == count ? () : nil }
+        return client
+    }
+
+    private func waiters(_ node: WatchedNode) -> Int? {
+        node.client().request("GET", "/kv/range?prefix=.vikdb/waiters/1:a/0&count_only=true")?.json["count"] as? Int
+    }
+
+    private func key(_ client: TestClient) -> String? { client.response()?.json["key"] as? String }
+
+    private func holder(_ node: WatchedNode) -> String? {
+        node.client().request("GET", "/raw/a").flatMap { $0.status == 200 ? $0.text : nil }
+    }
+
+    @Test func waitersGetTheLockInOrderOfArrivalWhateverTheirLeases() throws {
+        try withNode { node throws in
+            #expect(key(try request(node, lease: 5, thenWaiters: 0)) == base64("a/5"))
+            let second = try request(node, lease: 9, thenWaiters: 1)
+            let third = try request(node, lease: 2, thenWaiters: 2)
+            try post(node, "lock/unlock", #"{"key":"\#(base64("a/5"))"}"#)
+            #expect(key(second) == base64("a/9"))
+            try post(node, "lease/revoke", #"{"ID":9}"#)
+            #expect(key(third) == base64("a/2"))
+            #expect(waiters(node) == 0)
+        }
+    }
+
+    @Test func repeatedUnlockDoesNotReleaseTheNextHolder() throws {
+        try withNode { node throws in
+            _ = key(try request(node, lease: 5, thenWaiters: 0))
+            let second = try request(node, lease: 9, thenWaiters: 1)
+            try post(node, "lock/unlock", #"{"key":"\#(base64("a/5"))"}"#)
+            _ = key(second)
+            try post(node, "lock/unlock", #"{"key":"\#(base64("a/5"))"}"#)
+            #expect(holder(node) == "a/9")
+        }
+    }
+
+    @Test func holderThatAsksAgainDoesNotWaitForItself() throws {
+        try withNode { node throws in
+            _ = key(try request(node, lease: 5, thenWaiters: 0))
+            #expect(key(try request(node, lease: 5, thenWaiters: 0)) == base64("a/5"))
+        }
+    }
+
+    @Test func waiterWhoseLeaseEndsGetsAnError() throws {
+        try withNode { node throws in
+            try node.write("PUT", "/raw/a?ttl=600", "a native holder")
+            let waiter = try request(node, lease: 5, thenWaiters: 1)
+            try post(node, "lease/revoke", #"{"ID":5}"#)
+            #expect(waiter.response()?.json["code"] as? Int == 5)
+            #expect(holder(node) == "a native holder")
+        }
+    }
+
+    @Test func waiterThatLeavesTakesItsTicketAlong() throws {
+        try withNode { node throws in
+            try node.write("PUT", "/raw/a?ttl=600", "a native holder")
+            let gone = try request(node, lease: 5, thenWaiters: 1)
+            try node.waitForWatchers(1)
+            usleep(500_000)
+            gone.closeOutput()
+            try poll(within: 30, for: "an empty queue") { waiters(node) == 0 ? () : nil }
+        }
+    }
+
+    @Test func deadWaiterIsEvicted() throws {
+        try withNode { node throws in
+            try node.put(".vikdb/waiters/1:a/" + String(repeating: "0", count: 20), "")
+            #expect(key(try request(node, lease: 9, thenWaiters: 0)) == base64("a/9"))
+        }
+    }
+
+    @Test(arguments: ["PUT", "DELETE"]) func holderMayChangeTheKeyWithTheLocksName(method: String) throws {
+        try withNode { node throws in
+            _ = key(try request(node, lease: 5, thenWaiters: 0))
+            try node.write(method, "/raw/a", method == "PUT" ? "data" : nil)
+            let second = try request(node, lease: 9, thenWaiters: 1)
+            try post(node, "lock/unlock", #"{"key":"\#(base64("a/5"))"}"#)
+            #expect(key(second) == base64("a/9"))
+            try post(node, "lease/revoke", #"{"ID":9}"#)
+            #expect(holder(node) == (method == "PUT" ? "data" : nil))
+        }
+    }
+
+    @Test func tokenWithoutTheRightsGetsNeitherALeaseNorATicket() throws {
+        try TokenNode.run { node throws in
+            let token = try node.create("app", "read:b", "write:b")
+            #expect(try node.status("POST", "/v3/lock/lock", #"{"name":"YQ=="}"#, as: token) == 403)
+            #expect(try node.send("GET", "/lease", as: node.admin).text.contains(#""leases":[]"#))
+            #expect(try node.status("POST", "/v3/lock/lock", #"{"name":"Yg=="}"#, as: token) == 200)
+        }
+    }
+}

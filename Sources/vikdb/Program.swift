@@ -1,5 +1,6 @@
 import ArgumentParser
 import Glibc
+import Synchronization
 import VikDB
 
 /// The `vikdb` program: runs a node, or the command named by its first argument.
@@ -24,13 +25,15 @@ enum Program {
         do throws(Misuse) {
             try requireText(arguments)
             let settings = signals == nil ? nil : try SettingSources(commandLine: arguments)
+            let repeated = try RepeatedFlags.warnings(in: arguments)
             if let settings { arguments = settings.arguments }
             let command = try AllCommands.read(arguments, settings)
+            if signals == nil { for warning in repeated { StandardError.warn(arguments[0], warning) } }
             if let flags = command as? Flags {
                 if flags.version {
                     print("vikdb \(version)")
                 } else {
-                    NodeProgram.run(flags, signals ?? EndingSignals(), notes: settings?.notes ?? [])
+                    NodeProgram.run(flags, signals ?? EndingSignals(), notes: repeated + (settings?.notes ?? []))
                 }
             } else if let command = command as? any RemoteCommand {
                 command.runAndExit()
@@ -49,6 +52,7 @@ enum Program {
     private static func fillStandardStreams() {
         for descriptor in [STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO] where fcntl(descriptor, F_GETFD, 0) < 0 {
             _ = open("/dev/null", O_WRONLY)
+            if descriptor == STDOUT_FILENO { StandardOutput.wasClosed.store(true, ordering: .relaxed) }
         }
     }
 

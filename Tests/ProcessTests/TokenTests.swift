@@ -71,7 +71,8 @@ extension ProcessTests {
             #expect(error?.code == .lockLost && error?.message.contains("the token is not valid") == true)
         }
 
-        @Test func removingTheRootTokenFileWithdrawsTheToken() throws {
+        @Test(arguments: ["rm $f", "sed -i 's/^/# /' $f", "echo disabled > $f", "chmod 644 $f"])
+        func rootTokenIsWithdrawnOnceItsFileNoLongerGrantsIt(change: String) throws {
             let secured = try SecuredCluster()
             defer { extendLifetime(secured) }
             let node = secured.cluster.nodes[0]
@@ -81,9 +82,67 @@ extension ProcessTests {
                 try node.client().request("GET", "/auth/self", headers: ["Authorization: Bearer " + token]).status
             }
             #expect(try status() == 200)
-            unlink(secured.rootTokenFile)
+            _ = try Finished("/bin/sh", ["-c", "f=\(secured.rootTokenFile); " + change])
             node.signal(SIGHUP)
             _ = try poll(within: 20, for: "the reload") { try status() == 401 ? true : nil }
+        }
+
+        @Test func nodeStartsWithoutItsRootTokenFile() throws {
+            let single = try SingleNode(flags: ["-root-token-file", "/nonexistent/root.token"])
+            #expect(single.process.log.contains("no root token"))
+        }
+
+        @Test func runningCommandsFollowARotationOfTheirTokenFile() throws {
+            let secured = try SecuredCluster()
+            let shell = CommandShell(endpoints: secured.endpoints)
+            defer { extendLifetime((secured, shell)) }
+            let admin = "export VIKDB_TOKEN_FILE=\(secured.rootTokenFile); "
+            try shell.run(
+                admin + "vikdb token create app -allow read:,write: > app; vikdb token mode enforce; vikdb put k 1")
+            let watcher = try shell.start("watch", "exec vikdb watch k -initial -limit 2 -token-file app")
+            let holder = try shell.start(
+                "lock",
+                "exec vikdb lock l -ttl 5s -token-file app -- sh -c 'echo held; until [ -e end ]; do sleep 0.1; done'")
+            try poll(within: 20, for: "both") { watcher.output.contains("1") && holder.output == "held\n" ? () : nil }
+            try shell.run(
+                admin
+                    + "vikdb token rotate app > new; mv new app; vikdb token rotate app -finish; "
+                    + "sleep 6; vikdb put k 2; touch end"
+            )
+            #expect(try holder.wait(within: 20) == .code(0), "\(holder.errors)")
+            #expect(try watcher.wait(within: 20) == .code(0), "\(watcher.errors)")
+        }
+
+        @Test func tokenListShowsAUseAtAnotherNode() throws {
+            let secured = try SecuredCluster()
+            let shell = CommandShell(endpoints: [secured.endpoints[0]])
+            defer { extendLifetime((secured, shell)) }
+            let list = try shell.run(
+                "vikdb token create app -allow read: > old; vikdb token rotate app > new; "
+                    + "vikdb token self -token-file new -endpoints \(secured.endpoints[2]) >&2; vikdb token list")
+            #expect(
+                list.output.contains("old secret not used since") && list.output.contains("new secret last used"),
+                "\(list)")
+        }
+
+        @Test func backupTriesNoOtherNodeWithATokenThatLacksTheRight() throws {
+            let secured = try SecuredCluster()
+            let shell = CommandShell(endpoints: secured.endpoints)
+            defer { extendLifetime((secured, shell)) }
+            let run = try shell.run(
+                "vikdb token create app -allow read: > app; "
+                    + "vikdb token mode enforce -token-file \(secured.rootTokenFile); "
+                    + "vikdb backup b -token-file app")
+            #expect(run.exit != .code(0) && run.errors.ranges(of: "rejected").count == 1, "\(run.errors)")
+        }
+
+        @Test func clustersThatAreFoundedAlikeGrantDifferentLeaseIDs() throws {
+            let ids = try (0..<2).map { _ in
+                let node = try SingleNode()
+                defer { extendLifetime(node) }
+                return try CommandShell(node).run("vikdb lease grant 60").output
+            }
+            #expect(ids[0] != ids[1] && ids.allSatisfy { UInt64($0.dropLast()) != nil }, "\(ids)")
         }
 
         @Test func commandsSendTheTokenAndEnforcementSurvivesARestartAndARestore() throws {

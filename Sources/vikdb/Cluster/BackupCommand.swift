@@ -13,8 +13,8 @@ struct BackupCommand: Subcommand {
         abstract: "Saves a consistent backup of a running cluster.",
         discussion: """
             Any node can provide the backup, and keeps serving while it does. The request must come from the node's \
-            own machine or go to its -admin-addr. If a node refuses or fails partway, the backup restarts from the \
-            next of the -endpoints.
+            own machine, go to its -admin-addr, or have an admin token. If a node refuses this machine or fails \
+            partway, the backup restarts from the next of the -endpoints.
 
             The backup is verified as it is written, and the file appears only when it is complete. Use vikdb restore \
             to create a new cluster from it.
@@ -47,6 +47,9 @@ struct BackupCommand: Subcommand {
     }
 
     private func verifyFile() throws(CommandFailure) {
+        if stale || rate != nil || cluster.endpoints != nil {
+            StandardError.warn("backup", "-verify only reads the file, so -stale, -rate and -endpoints have no effect")
+        }
         let input = try InputStream(file)
         print(try read { () throws(BackupError) in try input.nextOfBackup() })
     }
@@ -61,12 +64,14 @@ struct BackupCommand: Subcommand {
     private enum Trouble: Error {
         /// Another node may succeed.
         case withNode(CommandFailure)
-        case withFile(CommandFailure)
+        /// No other node would.
+        case final(CommandFailure)
     }
 
     /// Takes the backup from the first node that delivers a complete one. Nodes differ in their state, so each attempt
     /// starts with an empty file.
     private func write() throws(CommandFailure) {
+        if isStandardOutput(file) { try StandardOutput.requireOpen() }
         let db = try cluster.client(for: "backup")
         let targets = db.endpoints
         var output = try OutputStream(file)
@@ -88,7 +93,7 @@ struct BackupCommand: Subcommand {
                             + "\(targets[number + 1])")
                     if written > 0 { output = try OutputStream(file) }
                     continue
-                case .withNode(let failure), .withFile(let failure): throw failure
+                case .withNode(let failure), .final(let failure): throw failure
                 }
             }
             try output.finish()
@@ -133,7 +138,9 @@ struct BackupCommand: Subcommand {
         }
         if let refusal {
             let reason = refusal.decoded(as: APIResponse.Refusal.self)?.error ?? String(buffer: refusal)
-            throw .withNode(CommandFailure("\(target) rejected the request: \(reason)", status: 2))
+            let failure = CommandFailure("\(target) rejected the request: \(reason)", status: 2)
+            // A token has the same rights at every node, whereas the next one may accept this machine's address.
+            throw reason.hasPrefix("token \"") ? .final(failure) : .withNode(failure)
         }
         var pace = Pace(bytesPerSecond: rate)
         var trouble: Trouble?
@@ -144,7 +151,7 @@ struct BackupCommand: Subcommand {
                     do throws(CommandFailure) {
                         try write(piece)
                     } catch {
-                        trouble = .withFile(error)
+                        trouble = .final(error)
                         return ByteBuffer()
                     }
                     pace.wait(after: piece.readableBytes)

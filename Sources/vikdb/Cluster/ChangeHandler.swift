@@ -15,14 +15,16 @@ struct ChangeHandler {
     private let hasExisted: Bool
     private var hasStarted = false
 
-    /// From now on, a signal that terminates this process terminates the command too.
+    /// From now on, a signal that terminates this process terminates the command and its descendants too.
     init(_ command: [[UInt8]], _ keyEncoding: KeyEncoding) throws(CommandFailure) {
         self.command = command
         self.keyEncoding = keyEncoding
         hasExisted = (try? Launch.locate(command[0])) != nil
         try Signals.handle([SIGTERM, SIGHUP, SIGINT]) { signal in
             Self.child.withLock { child in
-                if child != 0, signal.number != SIGINT || !signal.isFromTerminal { kill(child, signal.number) }
+                if child != 0, signal.number != SIGINT || !signal.isFromTerminal {
+                    ProcessTree.signal(signal.number, toTreeOf: child)
+                }
                 Signals.die(by: signal.number)
             }
         }

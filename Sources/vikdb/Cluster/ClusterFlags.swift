@@ -50,7 +50,7 @@ struct ClusterFlags: ParsableArguments {
         help: .value(
             "time", "How long to keep retrying. Each endpoint gets up to 3 seconds regardless.", default: "10s"),
         transform: FlagValues.duration(0...3_600_000))
-    var timeout: UInt64 = 10_000
+    var timeout: UInt64?
 
     private static func parse(_ text: String) throws -> [APITarget] {
         try text.split(separator: ",", omittingEmptySubsequences: false).map { entry in
@@ -108,9 +108,15 @@ struct ClusterFlags: ParsableArguments {
     func client(for command: String) throws(CommandFailure) -> VikClient {
         let targets = try targets()
         var configuration = try configuration(for: targets)
+        if !targets.contains(where: \.isSecure), [tlsCAFile, tlsCertFile, tlsKeyFile].contains(where: { $0 != nil }) {
+            StandardError.warn(command, "the -tls flags have no effect, because no endpoint begins with https://")
+        }
+        if tokenFile == nil, Self.environment("VIKDB_TOKEN") != nil, Self.environment("VIKDB_TOKEN_FILE") != nil {
+            StandardError.warn(command, "VIKDB_TOKEN_FILE has no effect, because VIKDB_TOKEN is set too")
+        }
         configuration.logger = Logger(label: command) { WarningPrinter(command: $0) }
         configuration.observer = WaitingNotice.observe
-        return VikClient(targets: targets, timeout: .milliseconds(timeout), configuration: configuration)
+        return VikClient(targets: targets, timeout: .milliseconds(timeout ?? 10_000), configuration: configuration)
     }
 
     /// One client per node, each of which contacts only that node, once.
@@ -126,6 +132,14 @@ struct ClusterFlags: ParsableArguments {
             configuration.token = try TokenFile.clientToken(at: tokenFile)
         } catch {
             throw CommandFailure("\(error)", status: EX_USAGE)
+        }
+        if let file = TokenFile.clientFile(at: tokenFile) {
+            configuration.tokenProvider = {
+                // A pipe can be read only once, and opening it again could block.
+                var status = stat()
+                guard stat(file, &status) == 0, status.st_mode & S_IFMT == S_IFREG else { throw CancellationError() }
+                return try TokenFile.clientToken(at: file) ?? ""
+            }
         }
         configuration.eventLoopGroup = Self.eventLoops
         configuration.triesEveryEndpoint = true
@@ -145,6 +159,6 @@ private struct WarningPrinter: LogHandler {
     }
 
     func log(event: LogEvent) {
-        StandardError.write(line: "vikdb \(command): \(LogText.escaped(event.message.description))")
+        StandardError.warn(command, event.message.description)
     }
 }

@@ -21,16 +21,22 @@ struct DeleteCommand: RemoteCommand {
     @Option(name: .both("prefix"), help: .value("text", "Delete all keys with this prefix."))
     var prefix: String?
 
+    @Flag(name: .both("dry-run"), help: "For -prefix: count the keys and show the first ten, but delete nothing.")
+    var isDryRun = false
+
     @OptionGroup var condition: ConditionFlags
     @OptionGroup var repetition: RepetitionFlags
     @OptionGroup var keys: KeyFlags
     @OptionGroup var cluster: ClusterFlags
+
+    private static let previewKeys = 10
 
     func validate() throws {
         guard (key == nil) != (prefix == nil) else { throw ValidationError("expected either a key or -prefix") }
         if prefix != nil, repetition.idempotencyKey != nil {
             throw ValidationError("-idempotency-key needs a single key: deleting a prefix is already safe to retry")
         }
+        if isDryRun, prefix == nil { throw ValidationError("-dry-run needs -prefix") }
         if prefix != nil, !condition.preconditions.isEmpty { throw ValidationError("a condition needs a single key") }
     }
 
@@ -43,8 +49,21 @@ struct DeleteCommand: RemoteCommand {
         guard !bytes.isEmpty else {
             throw CommandFailure("an empty -prefix would delete every key", status: EX_USAGE)
         }
+        if isDryRun { return try await preview(db.scan(prefix: bytes)) }
         let count = try await db.delete(prefix: bytes) { StandardError.writeProgress("vikdb delete: \($0) keys") }
         StandardError.writeProgress("")
+        try StandardOutput.write(line: "\(count)")
+    }
+
+    /// Standard output is as for a real run, so that a script can use either.
+    private func preview(_ scan: VikClient.Scan) async throws {
+        let count = try await scan.count()
+        for try await entry in scan.keysOnly().pageSize(Self.previewKeys).prefix(Self.previewKeys) {
+            StandardError.write(line: "would delete \(keys.keyEncoding.text(of: entry.key.data))")
+        }
+        let rest = count > Self.previewKeys ? "and \(count - Self.previewKeys) more; " : ""
+        StandardError.write(line: rest + "this is a dry run, so nothing was deleted")
+        StandardError.drain()
         try StandardOutput.write(line: "\(count)")
     }
 }

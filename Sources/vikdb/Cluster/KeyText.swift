@@ -1,7 +1,6 @@
 import ArgumentParser
 import FoundationEssentials
 import Glibc
-import NIOCore
 import VikDB
 
 /// The text encoding in which a command reads and prints keys or values.
@@ -103,28 +102,5 @@ struct KeyFlags: ParsableArguments {
         let key = try keyEncoding.bytes(of: text)
         guard !key.isEmpty else { throw CommandFailure("the key is empty", status: EX_USAGE) }
         return key
-    }
-}
-
-/// Standard output. Writes can fail because the reader has exited or the disk is full.
-enum StandardOutput {
-    static func write(_ bytes: Data) throws(CommandFailure) {
-        try ClusterStatus.local { () throws(CommandFailure) in
-            let output = try OutputStream("-")
-            try output.write(ByteBuffer(bytes: bytes))
-        }
-    }
-
-    /// Ends the process as soon as the reader closes the pipe, without waiting for the next write.
-    static func endWithReader() {
-        _ = DetachedThread.run {
-            var output = pollfd(fd: STDOUT_FILENO, events: 0, revents: 0)
-            while poll(&output, 1, -1) < 0 {}
-            if output.revents & Int16(POLLERR) != 0 { Signals.die(by: SIGPIPE) }
-        }
-    }
-
-    static func write(line: String) throws(CommandFailure) {
-        try write(Data((line + "\n").utf8))
     }
 }

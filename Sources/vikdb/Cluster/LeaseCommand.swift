@@ -16,8 +16,8 @@ struct LeaseCommands: RemoteCommand {
               vikdb put services/web/1 10.0.0.7:80 -lease "$lease"
               until vikdb lease renew "$lease"; [ $? = 1 ]; do sleep 10; done
 
-            vikdb lease end ID ends a lease immediately. vikdb lease show lists all leases, and vikdb lease show ID \
-            lists the keys attached to one.
+            vikdb lease end ID ends a lease immediately. vikdb lease show lists all leases, for admins with their \
+            tokens, and vikdb lease show ID lists the keys attached to one.
 
             The exit status of renew is 1 if a lease no longer exists. Other errors, such as an unreachable cluster, \
             have other statuses.
@@ -58,6 +58,7 @@ struct LeaseCommands: RemoteCommand {
         let leases = values.compactMap { UInt64($0).map(VikClient.Lease.init) }
         switch action {
         case .grant:
+            try StandardOutput.requireOpen()
             let lease = try await db.grantLease(
                 ttl: .milliseconds(FlagValues.duration(WireLimits.lifetimes)(values[0])))
             try StandardOutput.write(line: "\(lease.id)")
@@ -71,8 +72,9 @@ struct LeaseCommands: RemoteCommand {
         case .show where leases.isEmpty:
             for status in try await db.leases() {
                 let ttl = Seconds.text(ofMilliseconds: UInt64((status.ttl / .milliseconds(1)).rounded()))
+                let owner = status.owner.map { "\t" + LogText.escaped($0) } ?? ""
                 let left = status.expiresIn.components.seconds
-                try StandardOutput.write(line: "\(status.lease.id)\tends in \(left) s of \(ttl) s")
+                try StandardOutput.write(line: "\(status.lease.id)\tends in \(left) s of \(ttl) s" + owner)
             }
         case .show:
             for lease in leases {

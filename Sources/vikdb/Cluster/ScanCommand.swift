@@ -11,14 +11,21 @@ struct ScanCommand: RemoteCommand {
             Each line has a key, a tab and the value, with control characters escaped.
 
               vikdb scan -prefix users/
+              vikdb scan -prefix config/ -separator /
               vikdb scan -start a -end b -keys-only
 
             -output json prints one object per key, with key and value in Base64, which vikdb import can read. With \
             -key-encoding base64 or hex, any printed key can be passed back to vikdb get or vikdb delete.
+
+            With -separator, the keys of each subfolder are listed as one line, which has only their common prefix. \
+            In JSON it is {"prefix":"<base64>"}.
             """)
 
     @Option(name: .both("prefix"), help: .value("text", "List only keys with this prefix."))
     var prefix: String?
+
+    @Option(name: .both("separator"), help: .value("text", "List like a directory, with this between the levels."))
+    var separator: String?
 
     @Option(name: .both("start"), help: .value("key", "Start of the range, inclusive.", default: "unbounded"))
     var start: String?
@@ -86,16 +93,35 @@ struct ScanCommand: RemoteCommand {
         if prefix != nil, start != nil || end != nil {
             throw ValidationError("-prefix cannot be combined with -start or -end")
         }
+        if separator?.isEmpty == true { throw ValidationError("-separator is empty") }
     }
 
     func run(_ db: VikClient) async throws {
         let scan = try scan(db)
+        if keysOnly, output.encoding != .text {
+            StandardError.warn("scan", "-output encodes only values; use -key-encoding for keys")
+        }
+        if let separator { return try await list(scan, separatedBy: keys.keyEncoding.bytes(of: separator)) }
         if count { return try StandardOutput.write(line: "\(await scan.count())") }
         var left = limit ?? .max
         for try await page in scan.pageSize(min(left, Self.pageKeys)).pages where !page.isEmpty {
             try StandardOutput.write(text(of: page.prefix(left)))
             left -= page.count
             if left <= 0 { break }
+        }
+    }
+
+    private func list(_ scan: VikClient.Scan, separatedBy separator: Data) async throws {
+        if count { return try StandardOutput.write(line: "\(await scan.folders(separatedBy: separator).count())") }
+        let items = scan.pageSize(min(limit ?? .max, Self.pageKeys)).folders(separatedBy: separator)
+        for try await item in items.prefix(limit ?? .max) {
+            switch (item, output) {
+            case (.entry(let entry), _): try StandardOutput.write(text(of: [entry]))
+            case (.folder, .json):
+                try StandardOutput.write(line: #"{"prefix":"\#(item.key.data.base64EncodedString())"}"#)
+            case (.folder, .raw): if keysOnly { try StandardOutput.write(item.key.data) }
+            case (.folder, _): try StandardOutput.write(line: keys.keyEncoding.text(of: item.key.data))
+            }
         }
     }
 

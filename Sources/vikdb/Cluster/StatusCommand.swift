@@ -11,7 +11,7 @@ struct StatusCommand: RemoteCommand {
             LAG is the number of log entries a member is behind. HEARD is the time since the leader last heard from \
             it. Both come from the leader, so they are unknown when there is none.
 
-            The exit status is 4 if there is no leader.
+            The exit status is 4 if there is no leader, except with -json.
             """)
 
     @Flag(name: .both("json"), help: "Print the node's response to GET /cluster/status.")
@@ -51,14 +51,22 @@ struct StatusCommand: RemoteCommand {
 struct HealthCommand: RemoteCommand {
     static let configuration = CommandConfiguration(
         commandName: "health", abstract: "Checks whether each endpoint is ready for clients.",
-        discussion: "The exit status is 0 if all -endpoints are ready, and 4 otherwise.")
+        discussion: """
+            The exit status is 0 if all -endpoints are ready, and 4 otherwise. Each is checked once, unless -timeout \
+            gives it time to become ready.
+            """)
 
     @OptionGroup var cluster: ClusterFlags
 
     func run(_ db: VikClient) async throws {
         var isReady = true
+        let deadline = ContinuousClock.now + .milliseconds(cluster.timeout ?? 0)
         for (target, node) in try cluster.clientOfEach() {
-            let (good, text) = await Self.health(of: node)
+            var (good, text) = await Self.health(of: node)
+            while !good, .now < deadline {
+                try await Task.sleep(for: .milliseconds(200))
+                (good, text) = await Self.health(of: node)
+            }
             isReady = isReady && good
             try StandardOutput.write(line: "\(target) \(good ? "ready" : Terminal.red("not ready") + ": " + text)")
         }

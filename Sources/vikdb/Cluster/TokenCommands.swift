@@ -1,5 +1,7 @@
 import ArgumentParser
 import FoundationEssentials
+import Glibc
+import NIOCore
 import VikClient
 import VikDB
 import VikWire
@@ -10,19 +12,21 @@ struct TokenCommands: RemoteCommand {
         commandName: "token", abstract: "Creates, lists, changes and enforces tokens.",
         discussion: """
               vikdb token create NAME -allow RIGHTS   prints NAME.SECRET, only this once
+              vikdb token create … -secret-file -     uses the secret on standard input
               vikdb token update NAME -allow RIGHTS   replaces the rights
               vikdb token delete NAME
               vikdb token rotate NAME                 prints a second secret
               vikdb token rotate NAME -finish         drops the old one (-cancel: the new)
-              vikdb token list
+              vikdb token list                        shows when each secret was last used
               vikdb token mode [off|observe|enforce]  shows or sets the mode
               vikdb token self                        shows your own token's rights
 
             Rights are read:PREFIX, write:PREFIX, metrics and admin, as in -allow read:config/,write:jobs/. An empty \
             prefix means all keys, and write does not include read. Percent-encode "," and "%" in a prefix.
 
-            Until tokens are enforced, run these commands on a node's own machine, at its -admin-addr, or with its root \
-            token. From then on they need an admin token in VIKDB_TOKEN or -token-file, as does switching to enforce.
+            Until tokens are enforced, run these commands on a node's own machine, at its -admin-addr, or with an \
+            admin or root token. From then on they need an admin token in VIKDB_TOKEN or -token-file, as does \
+            switching to enforce.
             """)
 
     enum Action: String, CaseIterable, ExpressibleByArgument {
@@ -38,6 +42,13 @@ struct TokenCommands: RemoteCommand {
 
     @Option(name: .both("allow"), help: .value("right,…", "The rights, for create and update. May be repeated."))
     var allow: [String] = []
+
+    @Option(
+        name: .both("secret-file"),
+        help: .value(
+            "path", "For create: use the random secret in this file, or \"-\" for standard input. May be run again."),
+        completion: .file(), transform: FlagValues.file)
+    var secretFile: String?
 
     @Flag(name: .both("finish"), help: "For rotate: drop the old secret.")
     var finishes = false
@@ -57,6 +68,7 @@ struct TokenCommands: RemoteCommand {
         guard !(finishes && cancels), action == .rotate || !(finishes || cancels) else {
             throw ValidationError("only rotate takes -finish or -cancel, and not both")
         }
+        guard secretFile == nil || action == .create else { throw ValidationError("only create takes -secret-file") }
         guard !json || action == .list || action == .own else { throw ValidationError("only list and self take -json") }
         guard !allow.contains(where: { $0.allSatisfy(\.isWhitespace) }) else {
             throw ValidationError("-allow is empty")
@@ -81,6 +93,9 @@ struct TokenCommands: RemoteCommand {
         let rights = allow.flatMap { $0.split(separator: ",") }.map { String($0.trimmed) }
         switch action {
         case .create:
+            if let secretFile {
+                return try await db.createToken(name, allowing: rights, secret: Self.secret(in: secretFile))
+            }
             try await printSecret(undoneBy: "delete \(name)") { try await db.createToken(name, allowing: rights) }
         case .update: try await db.updateToken(name, allowing: rights)
         case .delete: try await db.deleteToken(name)
@@ -88,7 +103,7 @@ struct TokenCommands: RemoteCommand {
         case .rotate where cancels: try await db.cancelRotation(ofToken: name)
         case .rotate:
             try await printSecret(undoneBy: "rotate \(name) -cancel") { try await db.beginRotation(ofToken: name) }
-        case .list: for token in try await db.tokens() { try show(token) }
+        case .list: try await list(db)
         case .own:
             guard let token = try await db.ownToken() else {
                 throw CommandFailure(
@@ -105,6 +120,7 @@ struct TokenCommands: RemoteCommand {
 
     /// A secret is shown only once, so if it is lost on the way, the change has to be undone.
     private func printSecret(undoneBy undo: String, _ make: () async throws -> String) async throws {
+        try StandardOutput.requireOpen()
         do {
             try StandardOutput.write(line: await make())
         } catch {
@@ -116,20 +132,56 @@ struct TokenCommands: RemoteCommand {
         }
     }
 
+    private static func secret(in file: String) throws -> String {
+        // The path is not quoted, since it may be a secret that was given by mistake.
+        guard let content = try? InputStream(file).whole(limit: 1 << 12) else {
+            throw CommandFailure("-secret-file cannot be read, or is too large for a secret", status: EX_IOERR)
+        }
+        guard let secret = try? TokenFile.text(in: Array(content.readableBytesView)) else {
+            throw CommandFailure(
+                "-secret-file: expected one secret in printable ASCII, and nothing else", status: EX_USAGE)
+        }
+        return secret
+    }
+
+    private func list(_ db: VikClient) async throws {
+        do {
+            let usage = try await db.tokenUsage()
+            for token in usage.tokens { try show(token.info, lastUsed: token.lastUsed, since: usage.trackedSince) }
+            guard !usage.unreachable.isEmpty else { return }
+            StandardError.warn("token", "uses at \(usage.unreachable.joined(separator: ", ")) are missing: no response")
+        } catch let error as VikError where error.code == .badRequest || error.code.rawValue == "not_enabled" {
+            for token in try await db.tokens() { try show(token) }
+            StandardError.warn("token", "times of last use are shown once the whole cluster is upgraded")
+        }
+    }
+
     private struct Line: Encodable {
         let name: String
         let allow: [String]
         let rotating: Bool
+        let lastUsed: [String?]?
+        let trackedSince: String?
     }
 
-    private func show(_ token: VikClient.TokenInfo) throws {
+    private func show(_ token: VikClient.TokenInfo, lastUsed: [Date?]? = nil, since: Date? = nil) throws {
+        func text(of date: Date) -> String {
+            WallClock.text(ofSecond: UInt64(exactly: date.timeIntervalSince1970) ?? 0)
+        }
+        let (times, since) = (lastUsed?.map { $0.map(text) }, since.map(text))
         guard !json else {
             let encoder = JSONEncoder()
             encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-            let line = Line(name: token.name, allow: token.rights, rotating: token.isRotating)
+            encoder.keyEncodingStrategy = .convertToSnakeCase
+            let line = Line(
+                name: token.name, allow: token.rights, rotating: token.isRotating, lastUsed: times, trackedSince: since)
             return try StandardOutput.write(line: String(decoding: encoder.encode(line), as: UTF8.self))
         }
-        let columns = [token.name, token.rights.joined(separator: ",")] + (token.isRotating ? ["rotating"] : [])
+        var columns = [token.name, token.rights.joined(separator: ",")]
+        if token.isRotating || times != nil { columns.append(token.isRotating ? "rotating" : "") }
+        for (label, time) in zip(token.isRotating ? ["old secret ", "new secret "] : [""], times ?? []) {
+            columns.append(label + (time.map { "last used \($0)" } ?? "not used since \(since ?? "")"))
+        }
         try StandardOutput.write(line: columns.map(LogText.escaped).joined(separator: "\t"))
     }
 }

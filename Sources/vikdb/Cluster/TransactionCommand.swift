@@ -23,11 +23,15 @@ struct TransactionCommand: RemoteCommand {
               END
 
             A condition is "if exists KEY", "if missing KEY" or "if TARGET KEY OP VALUE", where TARGET is version, \
-            created, writes or value, and OP is ==, !=, < or >.
+            created, writes, value or number, and OP is ==, !=, < or >. value compares bytes, and number compares a \
+            counter as a number.
 
             An operation is "put KEY VALUE", "get KEY", "delete KEY", "delete-prefix KEY", "increment KEY BY" or \
-            "touch KEY TTL VERSION", where VERSION may be "any". Each get and increment prints one line. Use double \
-            quotes around keys and values that contain spaces.
+            "touch KEY TTL VERSION", where VERSION may be "any". Each get and increment prints one line.
+
+            A word that begins with a double quote may contain spaces, and the escapes \\", \\\\, \\n, \\t and \
+            \\u{HEX}. Any other word, such as {"host":"db1"}, is taken exactly as typed. A line that begins with # is \
+            a comment.
 
             The exit status is 2 if a condition fails.
             """)
@@ -55,6 +59,10 @@ struct TransactionCommand: RemoteCommand {
             script = try TransactionScript(text) { try keys.keyEncoding.bytes(of: $0) }
         } catch {
             throw CommandFailure(error.sentence, status: EX_USAGE)
+        }
+        for warning in script.warnings { StandardError.warn("txn", warning) }
+        if output == .raw {
+            StandardError.warn("txn", "-output raw is not supported here, so values are printed as text")
         }
         let outcome = try await repetition.apply(to: db).transaction(if: script.conditions) {
             for operation in script.then { operation.add(to: &$0) }

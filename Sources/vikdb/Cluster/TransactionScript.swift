@@ -11,9 +11,8 @@ import VikWire
 ///     else
 ///     get owner
 ///
-/// Words are separated by spaces. A word that contains spaces is quoted, and a quoted word may use the escapes `\n`,
-/// `\t`, `\"`, `\\` and `\u{…}` (a hexadecimal code point). A line that begins with `#` is a comment. A leading byte
-/// order mark is ignored.
+/// ``ScriptWords`` splits a line into words. A line that begins with `#` is a comment. A leading byte order mark is
+/// ignored.
 struct TransactionScript {
     struct Failure: Error {
         let sentence: String
@@ -43,6 +42,10 @@ struct TransactionScript {
     private(set) var conditions: [VikClient.Condition] = []
     private(set) var then: [Operation] = []
     private(set) var otherwise: [Operation] = []
+    /// About lines that are valid, but probably do not do what was meant.
+    private(set) var warnings: [String] = []
+    private static let lineEnds: Set<Character> = ["\n", "\r\n", "\r"]
+    private var lineNumber = 0
     private var isInElse = false
     private let key: (String) throws -> Data
 
@@ -50,25 +53,37 @@ struct TransactionScript {
     init(_ text: String, key: @escaping (String) throws -> Data) throws(Failure) {
         self.key = key
         let text = text.drop { $0 == "\u{FEFF}" }
-        for (number, line) in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).enumerated() {
+        for line in text.split(omittingEmptySubsequences: false, whereSeparator: Self.lineEnds.contains) {
+            lineNumber += 1
+            guard !line.trimmed.hasPrefix("#") else { continue }
             do {
-                let words = try Self.words(of: line)
-                if let first = words.first, !first.hasPrefix("#") { try read(first, Array(words.dropFirst())) }
+                let words = try ScriptWords.split(line)
+                if let first = words.first { try read(first, Array(words.dropFirst())) }
             } catch {
-                throw Failure(sentence: "line \(number + 1): \((error as? Failure)?.sentence ?? "\(error)")")
+                let sentence = (error as? Failure)?.sentence ?? (error as? CommandFailure)?.sentence ?? "\(error)"
+                throw Failure(sentence: "line \(lineNumber): \(sentence)")
             }
         }
     }
 
+    private mutating func warn(_ sentence: String) { warnings.append("line \(lineNumber): \(sentence)") }
+
     private mutating func read(_ verb: String, _ words: [String]) throws {
         let operation: Operation
         switch (verb, words.count) {
-        case ("if", _) where then.isEmpty && !isInElse: return conditions.append(try condition(words))
+        case ("if", _) where then.isEmpty && !isInElse:
+            let condition = try condition(words)
+            return conditions.append(condition)
         case ("if", _): throw Failure(sentence: "conditions must come before all operations")
         case ("else", 0) where !isInElse:
+            if conditions.isEmpty { warn("there is no condition, so nothing after \"else\" runs") }
             isInElse = true
             return
         case ("put", 2): operation = .put(try key(words[0]), value: words[1])
+        case ("put", 3...):
+            throw Failure(
+                sentence:
+                    #"expected put KEY VALUE; write a value with spaces in double quotes, and a quote in it as \""#)
         case ("get", 1): operation = .get(try key(words[0]))
         case ("delete", 1): operation = .delete(try key(words[0]))
         case ("delete-prefix", 1): operation = .deletePrefix(try key(words[0]))
@@ -88,11 +103,12 @@ struct TransactionScript {
         if isInElse { otherwise.append(operation) } else { then.append(operation) }
     }
 
-    private func condition(_ words: [String]) throws -> VikClient.Condition {
+    private mutating func condition(_ words: [String]) throws -> VikClient.Condition {
         if words.count == 2, words[0] == "exists" { return .exists(try key(words[1])) }
         if words.count == 2, words[0] == "missing" { return .absent(try key(words[1])) }
         guard words.count == 4, let comparison = VikClient.Condition.Comparison(rawValue: words[2]) else {
-            throw Failure(sentence: "expected if exists KEY, if missing KEY, or if version KEY == NUMBER")
+            throw Failure(
+                sentence: "expected if exists KEY, if missing KEY, or if TARGET KEY OP VALUE with ==, !=, < or >")
         }
         func number() throws(Failure) -> UInt64 {
             guard let number = UInt64(words[3]) else {
@@ -100,49 +116,21 @@ struct TransactionScript {
             }
             return number
         }
+        if words[0] == "number" {
+            guard let number = Int64(words[3]) else {
+                throw Failure(sentence: "\"\(words[3])\" is not a whole number of 64 bits")
+            }
+            return try .number(of: key(words[1]), comparison, number)
+        }
+        if words[0] == "value", [.less, .greater].contains(comparison), Double(words[3])?.isFinite == true {
+            warn("\"if value\" compares bytes, so that 9 is greater than 49; \"if number\" compares numbers")
+        }
         return switch words[0] {
         case "value": try .value(of: key(words[1]), comparison, words[3])
         case "version": try .version(of: key(words[1]), comparison, number())
         case "created": try .firstVersion(of: key(words[1]), comparison, number())
         case "writes": try .writeCount(of: key(words[1]), comparison, number())
-        default: throw Failure(sentence: "\"\(words[0])\" is not version, created, writes or value")
+        default: throw Failure(sentence: "\"\(words[0])\" is not version, created, writes, value or number")
         }
-    }
-
-    private static let escapes: [Character: Character] = ["n": "\n", "t": "\t", "\"": "\"", "\\": "\\"]
-
-    /// - Parameter characters: the text after a backslash, escaped as by vikdb scan.
-    private static func unescaped(_ characters: inout Substring.Iterator) throws(Failure) -> Character {
-        let next = characters.next()
-        if let meant = next.flatMap({ escapes[$0] }) { return meant }
-        if next == "u", characters.next() == "{" {
-            var digits = ""
-            while let digit = characters.next(), digit != "}" { digits.append(digit) }
-            if let scalar = UInt32(digits, radix: 16).flatMap(UnicodeScalar.init) { return Character(scalar) }
-        }
-        throw Failure(sentence: "expected n, t, u{…}, a quote or a backslash after a backslash")
-    }
-
-    /// Splits a line at its spaces.
-    private static func words(of line: Substring) throws(Failure) -> [String] {
-        var words: [String] = []
-        var word: String?
-        var isQuoted = false
-        var characters = line.makeIterator()
-        while let character = characters.next() {
-            switch character {
-            case "\"":
-                isQuoted.toggle()
-                word = word ?? ""
-            case "\\" where isQuoted: word?.append(try unescaped(&characters))
-            case " " where !isQuoted, "\t" where !isQuoted:
-                if let complete = word { words.append(complete) }
-                word = nil
-            default: word = (word ?? "") + String(character)
-            }
-        }
-        guard !isQuoted else { throw Failure(sentence: "a quote is not closed") }
-        if let word { words.append(word) }
-        return words
     }
 }

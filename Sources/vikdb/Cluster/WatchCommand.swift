@@ -22,7 +22,8 @@ struct WatchCommand: RemoteCommand {
             A command after -- runs once for each change, one at a time. It gets the value on standard input, and \
             VIKDB_EVENT (put, delete or reset), VIKDB_KEY and VIKDB_ID in its environment. If it fails, the watch \
             reports the error and continues with the next change. If it cannot be started, as during a deployment, the \
-            watch waits until it can. A key with a zero byte is reported and skipped, unless -key-encoding is set.
+            watch waits until it can. A key with a zero byte is reported and skipped, unless -key-encoding is set. \
+            SIGTERM, SIGINT and SIGHUP are passed on to a running command and its descendants.
             """)
 
     @Argument(help: "Watch only keys with this prefix.")
@@ -72,7 +73,13 @@ struct WatchCommand: RemoteCommand {
         var handler: ChangeHandler?
         if command.isEmpty {
             StandardOutput.endWithReader()
+            if keysOnly, output == .raw {
+                StandardError.warn("watch", "-output raw prints only values, so with -keys-only nothing")
+            }
         } else {
+            if output != .text {
+                StandardError.warn("watch", "-output has no effect: a command gets each value as it is")
+            }
             handler = try ChangeHandler(Arguments.all.suffix(command.count), keys.keyEncoding)
         }
         var stream = WatchStream(

@@ -9,6 +9,8 @@ struct LiveFiles: Sendable {
     private let authorities: String?
     /// Details to log after a file is reloaded, by path.
     var notes: [String: @Sendable () -> String] = [:]
+    /// What to log if they cannot be used.
+    var failureText = "changed files cannot be used, so their former contents stay in use"
     /// The file versions at the last read attempt, the last successful load, and the last poll.
     private var tried: [FileVersion?]
     private var taken: [FileVersion?]
@@ -21,10 +23,11 @@ struct LiveFiles: Sendable {
 
     /// Reads the files for the first time.
     ///
+    /// - Parameter fallback: replaces the value if a later read fails. Without one, the previous value stays in use.
     /// - Throws: any error from `read`.
     static func reading<Value: Sendable>(
         _ paths: [String], certificate: String?, authorities: String?,
-        ends: @escaping @Sendable (Value) -> [CertificateEnd],
+        ends: @escaping @Sendable (Value) -> [CertificateEnd], fallback: Value? = nil,
         _ read: @escaping @Sendable () throws(StartError) -> Value
     ) throws(StartError) -> (Rotating<Value>, LiveFiles) {
         let versions = paths.map(FileVersion.init)
@@ -32,7 +35,13 @@ struct LiveFiles: Sendable {
         let files = LiveFiles(
             paths: paths, certificate: certificate, authorities: authorities, versions,
             read: { () throws(StartError) in
-                let new = try read()
+                let new: Value
+                do throws(StartError) {
+                    new = try read()
+                } catch {
+                    if let fallback { value.replace(with: fallback) }
+                    throw error
+                }
                 let found = ends(new)
                 if let problem = Self.problem(with: found.filter { !$0.isAuthority }) {
                     throw .flags("\(certificate ?? ""): the certificate \(problem)")
@@ -75,7 +84,7 @@ struct LiveFiles: Sendable {
     /// Reads the files if they have changed, if they could not be used before, or on request.
     ///
     /// - Returns: the paths that have changed since the last successful load.
-    /// - Throws: if the files cannot be used, once per problem. The previous contents stay in use.
+    /// - Throws: if the files cannot be used, once per problem.
     mutating func update(isAsked: Bool) throws(StartError) -> [String] {
         let versions = paths.map(FileVersion.init)
         defer { seen = versions }

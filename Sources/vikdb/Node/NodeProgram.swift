@@ -27,6 +27,7 @@ enum NodeProgram {
         let reloading: Reloading
         do throws(StartError) {
             let credentials = try flags.credentials()
+            for warning in credentials.warnings { logger.warning("\(warning)") }
             reloading = Reloading(credentials.files, logger: logger)
             var settings = flags.settings(credentials)
             settings.askWhoThisIs(Successor.membersToAsk)
@@ -38,6 +39,11 @@ enum NodeProgram {
                     // While the node is stopping nobody waits for signals, so one would kill the process.
                     if !ending.isStopping { signals.end() }
                 }
+            }
+            if started != nil {
+                logger.notice(
+                    "opened the store",
+                    metadata: ["wal_path": "\(settings.logDirectory)", "sstable_dir": "\(settings.tableDirectory)"])
             }
         } catch {
             if case .storage(let failure) = error { exitIfFailed(failure) }

@@ -51,7 +51,7 @@ struct Reloading: Sendable {
             }
             return !changed.isEmpty
         } catch {
-            logger.error("changed files cannot be used, so their former contents stay in use: \(error)")
+            logger.error("\(files.failureText): \(error)")
             return true
         }
     }

@@ -15,14 +15,16 @@ struct SettingSources {
         let value: String
         /// The line or environment variable that sets it.
         let origin: String
+        let source: SettingSource
         /// A warning to log about it.
         let note: String?
 
         /// - Parameter text: the value as it was typed.
         /// - Throws: ``Misuse`` with the origin.
-        init(_ name: String, _ text: Substring, from origin: String) throws(Misuse) {
+        init(_ name: String, _ text: Substring, from origin: String, _ source: SettingSource) throws(Misuse) {
             self.name = name
             self.origin = origin
+            self.source = source
             let meaning = try SettingSources.placing(origin) { () throws(Misuse) in try SettingsText.value(text) }
             let typed = String(text.trimmed)
             // Earlier versions treated quotes and comments as part of the value, and may have stored data there.
@@ -50,13 +52,22 @@ struct SettingSources {
         let environment = try Self.environment()
         var settings: [Setting] = []
         var notes: [String] = []
-        if let file = Self.file(in: commandLine) ?? environment.first(where: { $0.name == Self.configFlag })?.value {
+        let given = CommandLineFlag.all(in: commandLine)
+        let file = given.last { $0.name == Self.configFlag }?.value
+        if let file = file ?? environment.first(where: { $0.name == Self.configFlag })?.value {
             settings = try Self.read(file)
             if settings.isEmpty { notes.append("-config \(file) sets no flag") }
+            notes += Self.repetitions(in: settings)
         }
         settings += environment
+        let directories = try DirectoryChoice(
+            settings.map { .init(name: $0.name, value: $0.value, origin: $0.origin, source: $0.source) }
+                + given.map {
+                    .init(name: $0.name, value: $0.value ?? "", origin: "the command line", source: .commandLine)
+                })
+        settings.removeAll { directories.overridden.contains($0.name) }
         self.settings = settings
-        self.notes = notes + settings.compactMap(\.note)
+        self.notes = notes + settings.compactMap(\.note) + directories.warnings + Self.variablesWithoutPrefix()
         guard !settings.isEmpty else {
             arguments = commandLine
             return
@@ -71,7 +82,8 @@ struct SettingSources {
             switch (takesValue, takesValue ? setting.value : setting.value.lowercased()) {
             case (true, _): arguments.append("--\(setting.name)=\(setting.value)")
             case (false, "true"): arguments.append("--\(setting.name)")
-            case (false, "false"): break
+            // The parser has no way to turn a switch off again.
+            case (false, "false"): arguments.removeAll { $0 == "--\(setting.name)" }
             case (false, _): throw Misuse(sentence: "\(setting.origin): expected \(setting.name) to be true or false")
             }
         }
@@ -88,15 +100,22 @@ struct SettingSources {
 
     // MARK: Sources
 
-    private static func file(in arguments: [String]) -> String? {
-        for (position, argument) in arguments.enumerated() {
-            let name = argument.drop { $0 == "-" }
-            if name == configFlag, argument != name { return arguments.dropFirst(position + 1).first }
-            if name.hasPrefix(configFlag + "="), argument != name {
-                return String(name.dropFirst(configFlag.count + 1))
-            }
+    private static func repetitions(in file: [Setting]) -> [String] {
+        file.indices.compactMap { position in
+            let setting = file[position]
+            guard !RepeatedFlags.repeatable.contains(setting.name),
+                let later = file[(position + 1)...].first(where: { $0.name == setting.name }),
+                later.value != setting.value
+            else { return nil }
+            return "\(setting.origin): \(setting.name) has no effect, because \(later.origin) sets it again"
         }
-        return nil
+    }
+
+    /// Warns about the likeliest names, which other programs would read. Clients read some `VIKDB_TLS_…` themselves.
+    private static func variablesWithoutPrefix() -> [String] {
+        ["DATA_DIR", "WAL_PATH", "SSTABLE_DIR", "NODE_ID", "CLUSTER", "JOIN", "CLUSTER_SECRET_FILE", "CONFIG"]
+            .filter { getenv("VIKDB_" + $0) != nil && getenv(prefix + $0) == nil }
+            .map { "VIKDB_\($0) has no effect: a node reads \(prefix)\($0)" }
     }
 
     private static func environment() throws(Misuse) -> [Setting] {
@@ -109,7 +128,7 @@ struct SettingSources {
             settings.append(
                 try Setting(
                     name.lowercased().replacing("_", with: "-"), text[text.index(after: equals)...],
-                    from: String(text[..<equals])))
+                    from: String(text[..<equals]), .environment))
         }
         return settings.sorted { $0.name < $1.name }
     }
@@ -132,7 +151,7 @@ struct SettingSources {
             let setting = try placing(origin) { () throws(Misuse) in try SettingsText.setting(line) }
             guard let (name, value) = setting else { continue }
             guard name != configFlag else { throw Misuse(sentence: "\(origin): -config cannot be set in a file") }
-            settings.append(try Setting(name, value, from: origin))
+            settings.append(try Setting(name, value, from: origin, .file))
         }
         return settings
     }

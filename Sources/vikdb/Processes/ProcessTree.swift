@@ -36,6 +36,8 @@ struct ProcessTree {
     }
 
     private static let maxKillTime = Duration.seconds(10)
+    /// A process that this one may not stop could keep starting others.
+    private static let maxScans = 16
 
     /// Parents come before their children.
     let members: [Member]
@@ -51,6 +53,20 @@ struct ProcessTree {
             next += 1
         }
         self.members = members
+    }
+
+    /// Signals a child and its descendants, except those whose parent has exited. They are stopped first, so that none
+    /// starts another process unnoticed, or exits and hides its children.
+    static func signal(_ number: Int32, toTreeOf child: pid_t) {
+        var stopped: Set<pid_t> = []
+        var found: Set<pid_t> = [child]
+        for _ in 0..<maxScans where !found.isEmpty {
+            for process in found { kill(process, SIGSTOP) }
+            stopped.formUnion(found)
+            found = Set(ProcessTree { $0 == child }.members.map(\.id)).subtracting(stopped)
+        }
+        for process in stopped.union(found) { kill(process, number) }
+        for process in stopped { kill(process, SIGCONT) }
     }
 
     /// Kills descendants until none is left, including those that are born meanwhile.

@@ -15,6 +15,8 @@ struct SecretCommand: Subcommand {
             """)
 
     func execute() -> Int32 {
+        let status = CommandFailure.report(as: "secret", StandardOutput.requireOpen)
+        guard status == EXIT_SUCCESS else { return status }
         print(ClusterSecret.randomLine())
         return fflush(stdout) == 0 ? EXIT_SUCCESS : EXIT_FAILURE
     }

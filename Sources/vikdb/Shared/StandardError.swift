@@ -16,6 +16,11 @@ enum StandardError {
         writer.write(line: line)
     }
 
+    /// Reports something that does not stop a command.
+    static func warn(_ command: String, _ sentence: String) {
+        write(line: "vikdb \(command): \(LogText.escaped(sentence))")
+    }
+
     /// Replaces the previous progress line, on a terminal only. An empty line removes it.
     static func writeProgress(_ line: String) {
         guard isatty(STDERR_FILENO) == 1 else { return }

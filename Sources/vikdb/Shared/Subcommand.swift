@@ -76,6 +76,12 @@ struct AllCommands: ParsableCommand {
         return first.hasPrefix("-") || first == Flags.configuration.commandName
     }
 
+    /// Nil if the arguments name no command.
+    static func command(for arguments: [String]) -> (any ParsableCommand.Type)? {
+        let name = areForNode(arguments) ? Flags.configuration.commandName : arguments[0]
+        return configuration.subcommands.first { $0.configuration.commandName == name }
+    }
+
     private static let names = configuration.subcommands.compactMap { $0.configuration.commandName } + ["help"]
 
     /// Runs one of the parser's own commands, which prints help, and ends the process.
@@ -105,7 +111,7 @@ struct AllCommands: ParsableCommand {
             if exitCode(for: error).isSuccess { exit(withError: error) }
             let name = areForNode(arguments) ? "run" : arguments[0]
             // The parser may report a missing argument when the real cause is a misspelled flag.
-            let message = misspelledFlag(in: arguments, of: name) ?? message(for: error)
+            let message = misspelledFlag(in: arguments) ?? message(for: error)
             let origin = settings?.origin(of: message).map { "\($0): " } ?? ""
             // The parser quotes an invalid value, which may be a URL with a password.
             let text = message.replacing(/:[^\s']*@/, with: ":…@")
@@ -114,10 +120,8 @@ struct AllCommands: ParsableCommand {
     }
 
     /// An error message for the first argument that looks like a misspelled flag; nil if there is none.
-    private static func misspelledFlag(in arguments: [String], of name: String) -> String? {
-        guard let command = configuration.subcommands.first(where: { $0.configuration.commandName == name }) else {
-            return nil
-        }
+    private static func misspelledFlag(in arguments: [String]) -> String? {
+        guard let command = command(for: arguments) else { return nil }
         let flags = SettingSources.flags(of: command).keys
         for argument in arguments.prefix(while: { $0 != "--" }) where argument.hasPrefix("-") {
             let word = String(argument.drop { $0 == "-" }.prefix { $0 != "=" })

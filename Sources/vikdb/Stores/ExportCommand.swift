@@ -1,4 +1,5 @@
 import ArgumentParser
+import FoundationEssentials
 import NIOCore
 import VikDB
 
@@ -19,8 +20,16 @@ struct ExportCommand: Subcommand {
         transform: FlagValues.file)
     var file: String
 
+    @Option(name: .both("prefix"), help: .value("text", "Export only keys with this prefix."))
+    var prefix = ""
+
+    @Option(name: .both("key-encoding"), help: .value("text|base64|hex", "Encoding of -prefix."))
+    var keyEncoding = KeyEncoding.text
+
     func execute() -> Int32 {
         CommandFailure.report(as: "export") { () throws(CommandFailure) in
+            try StandardOutput.requireOpen()
+            let prefix = Array(try keyEncoding.bytes(of: prefix))
             let input = try InputStream(file)
             let output = try OutputStream("-")
             var failure: CommandFailure?
@@ -29,7 +38,7 @@ struct ExportCommand: Subcommand {
                 while true {
                     var lines = ByteBuffer()
                     let records = try reader.next { key, value, ending in
-                        PairLines.write(key: key, value: value, ending, into: &lines)
+                        if key.starts(with: prefix) { PairLines.write(key: key, value: value, ending, into: &lines) }
                     }
                     guard records != nil else { return }
                     do throws(CommandFailure) {

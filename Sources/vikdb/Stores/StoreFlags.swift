@@ -19,6 +19,12 @@ struct StoreFlags: ParsableArguments {
         completion: .directory, transform: FlagValues.directory)
     var sstableDir: String?
 
+    func validate() throws {
+        if dataDir != nil, walPath != nil, sstableDir != nil {
+            StandardError.write(line: "vikdb: -data-dir has no effect beside -wal-path and -sstable-dir")
+        }
+    }
+
     /// Nil if no flag is given.
     var store: StoreDirectories? {
         let (log, tables) = (walPath ?? dataDir.map { $0 + "/wal" }, sstableDir ?? dataDir.map { $0 + "/sstables" })

@@ -50,7 +50,7 @@ struct APIFlags: ParsableArguments {
         help: .value(
             "path",
             "Private file with one NAME.SECRET, which makes its holder an admin at this node. It is reloaded when it "
-                + "changes, and may be empty."),
+                + "changes, and may be empty or missing."),
         completion: .file(), transform: FlagValues.file)
     var rootTokenFile: String?
 

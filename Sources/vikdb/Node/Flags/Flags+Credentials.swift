@@ -7,6 +7,7 @@ struct LiveCredentials {
     var peers: Rotating<PeerCredentials>?
     var rootToken: Rotating<Token?>?
     var files: [LiveFiles] = []
+    var warnings: [String] = []
 }
 
 extension Flags {
@@ -32,13 +33,18 @@ extension Flags {
             credentials.files.append(live)
         }
         if let path = api.rootTokenFile {
-            // A missing file is a mistake at startup. Later it withdraws the token.
-            _ = try CredentialFiles.rootToken(path)
-            let (token, live) = try LiveFiles.reading(
-                [path], certificate: nil, authorities: nil, ends: { (_: Token?) in [] }
+            if FileVersion(path) == nil {
+                credentials.warnings.append(
+                    "-root-token-file \(path) does not exist, so there is no root token until it does")
+            }
+            // It grants access, so it never outlives the file's content.
+            let (token, read) = try LiveFiles.reading(
+                [path], certificate: nil, authorities: nil, ends: { (_: Token?) in [] }, fallback: .some(nil)
             ) {
                 () throws(StartError) in FileVersion(path) == nil ? nil : try CredentialFiles.rootToken(path)
             }
+            var live = read
+            live.failureText = "the root token is withdrawn, because its file cannot be used"
             credentials.rootToken = token
             credentials.files.append(live)
         }

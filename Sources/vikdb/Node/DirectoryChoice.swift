@@ -1,0 +1,57 @@
+import VikDB
+
+/// Where a setting comes from, in order of increasing precedence.
+enum SettingSource: Comparable {
+    case file, environment, commandLine
+}
+
+/// Settles a conflict between `-data-dir` and the two flags for its subdirectories.
+///
+/// The source with the higher precedence wins. But `-wal-path` and `-sstable-dir` won from any source in version 0.4,
+/// so a store that exists only there stays in use. If both places hold one, either could be meant.
+struct DirectoryChoice {
+    struct Setting {
+        let name: String
+        let value: String
+        let origin: String
+        let source: SettingSource
+
+        fileprivate var text: String { "-\(name) \(value) (from \(origin))" }
+    }
+
+    private static let subdirectories = [(flag: "wal-path", name: "wal"), (flag: "sstable-dir", name: "sstables")]
+
+    /// The flags that must be dropped, because `-data-dir` overrides them.
+    private(set) var overridden: [String] = []
+    private(set) var warnings: [String] = []
+
+    /// - Parameter settings: in order of increasing precedence.
+    init(_ settings: [Setting]) throws(Misuse) {
+        guard let parent = settings.last(where: { $0.name == "data-dir" }) else { return }
+        let fileSystem = PosixFileSystem()
+        let conflicts = Self.subdirectories.compactMap { flag, name -> (setting: Setting, alternative: String)? in
+            guard let setting = settings.last(where: { $0.name == flag }) else { return nil }
+            let alternative = parent.value + "/" + name
+            return fileSystem.canonicalPath(setting.value) == fileSystem.canonicalPath(alternative)
+                ? nil : (setting, alternative)
+        }
+        let weaker = conflicts.filter { $0.setting.source < parent.source }
+        let names = (weaker.isEmpty ? conflicts : weaker).map(\.setting.text).joined(separator: " and ")
+        if weaker.isEmpty {
+            let isPointless = conflicts.count { $0.setting.source == parent.source } == Self.subdirectories.count
+            if isPointless { warnings = ["\(parent.text) has no effect beside \(names)"] }
+        } else if !weaker.contains(where: { StoreIdentity.isIn($0.setting.value, fileSystem) }) {
+            overridden = weaker.map(\.setting.name)
+            warnings = ["\(parent.text) overrides \(names)"]
+        } else if weaker.contains(where: { StoreIdentity.isIn($0.alternative, fileSystem) }) {
+            throw Misuse(
+                sentence:
+                    "there is a store in \(parent.text), and another in \(names): remove one of the settings, or give "
+                    + "-wal-path and -sstable-dir instead of -data-dir")
+        } else {
+            warnings = [
+                "\(parent.text) holds no store, so the one in \(names) stays in use: remove one of the settings"
+            ]
+        }
+    }
+}

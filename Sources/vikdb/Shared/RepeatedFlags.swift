@@ -1,0 +1,42 @@
+import ArgumentParser
+
+/// The parser keeps the last value of a flag that is given twice. That lets an alias set defaults, but must not hide
+/// that a command was meant for two things.
+enum RepeatedFlags {
+    static let repeatable: Set<String> = ["allow", "bootstrap-without"]
+    /// These choose the keys, or the conditions for changing them.
+    private static let selectors: Set<String> = ["prefix", "key", "start", "end", "file", "if-version"]
+
+    /// - Throws: if a flag that selects keys has different values.
+    static func warnings(in arguments: [String]) throws(Misuse) -> [String] {
+        let given = CommandLineFlag.all(in: arguments)
+        let repeated = Dictionary(grouping: given, by: \.name).filter { name, flags in
+            !repeatable.contains(name) && Set(flags.map(\.value)).count > 1
+        }
+        guard !repeated.isEmpty, let command = AllCommands.command(for: arguments) else { return [] }
+        let takesValue = SettingSources.flags(of: command)
+        let names = repeated.keys.filter { takesValue[$0] == true }.sorted()
+        if let name = names.first(where: selectors.contains) {
+            throw Misuse(
+                sentence: "-\(name) is given with different values, but takes only one: run one command for each")
+        }
+        return names.map { "-\($0) is given more than once, and only the last value is used" }
+    }
+}
+
+/// An argument that looks like a flag, found without the parser.
+struct CommandLineFlag {
+    let name: String
+    /// The text after `=`, or else the next argument, which is no value if the flag is a switch.
+    let value: String?
+
+    static func all(in arguments: [String]) -> [CommandLineFlag] {
+        let own = Array(arguments.prefix { $0 != "--" })
+        return own.indices.filter { own[$0].hasPrefix("-") }.map { position in
+            let parts = own[position].drop { $0 == "-" }.split(
+                separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
+            return CommandLineFlag(
+                name: String(parts[0]), value: parts.count == 2 ? String(parts[1]) : own.dropFirst(position + 1).first)
+        }
+    }
+}

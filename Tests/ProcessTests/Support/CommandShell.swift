@@ -1,0 +1,35 @@
+import VikTestSupport
+
+/// Runs bash scripts in one directory, with `vikdb` on the path and pointed at a cluster.
+final class CommandShell {
+    private let directory = TemporaryDirectory()
+    private let endpoints: String
+
+    init(endpoints: [String] = []) {
+        self.endpoints = endpoints.joined(separator: ",")
+    }
+
+    convenience init(_ node: SingleNode) {
+        self.init(endpoints: ["127.0.0.1:\(node.process.apiPort)"])
+    }
+
+    func path(_ name: String) -> String { directory.path + "/" + name }
+
+    @discardableResult
+    func run(_ script: String) throws -> Finished {
+        try Finished("/usr/bin/env", arguments(script), within: 60)
+    }
+
+    /// - Parameter name: its output goes to files of this name.
+    func start(_ name: String, _ script: String) throws -> ChildProcess {
+        try ChildProcess("/usr/bin/env", arguments(script), logs: path(name))
+    }
+
+    private func arguments(_ script: String) -> [String] {
+        let programs = Program.vikdb.dropLast("/vikdb".count)
+        return [
+            "--chdir", directory.path, "VIKDB_ENDPOINTS=" + endpoints, "/bin/bash", "-c",
+            "PATH=\(programs):$PATH; " + script,
+        ]
+    }
+}

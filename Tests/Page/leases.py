@@ -115,6 +115,26 @@ def saving_keeps_expiry(page, cluster):
     node.request("DELETE", f"/lease/{lease}")
 
 
+def undoing_a_delete_restores_expiry(page, cluster):
+    node = cluster.nodes[0]
+    lease = grant(node)
+    for name, lifetime in [("leased", {"lease": lease}), ("timed", {"ttl": 9000})]:
+        key = f"undo/{name}"
+        put_expiring(node, key.encode(), b"value", **lifetime)
+        page.open_key(key)
+        page.wait("#expiry", "left")
+        page.browser.click("#delete")
+        page.browser.accept_dialog()
+        page.wait("#notice", "Deleted.")
+        page.save("restored")
+        stored = json.loads(node.request("GET", path(key.encode())))
+        expect(stored.get("lease"), lifetime.get("lease"))
+        expect(stored.get("expires_in", 0) > 8000, name == "timed")
+        node.request("DELETE", path(key.encode()) + "?forward=true")
+    page.browser.click("#close")
+    node.request("DELETE", f"/lease/{lease}")
+
+
 def shows_lock_holders(page, cluster, images):
     node = cluster.nodes[0]
     holder, waiter, service, other = grant(node, 600), grant(node, 600), grant(node), grant(node)

@@ -83,6 +83,8 @@ export async function* lines(path, request, patience) {
 async function send(path, candidate, { headers, ...options }) {
     if (credentials.isRejected && !candidate) throw new Failure(401, { code: 'unauthorized', error: 'no valid token' });
     const token = candidate ?? credentials.token;
+    // Without this header, a 401 could make the browser ask for a name and password.
+    headers = { ...headers, 'X-Requested-With': 'vikdb' };
     const response = await fetch(path, {
         ...options,
         // A touch changes a key's TTL but not its ETag, so a revalidated copy could be wrong.

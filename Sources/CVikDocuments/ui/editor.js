@@ -2,7 +2,7 @@ import { mayEdit } from './access.js';
 import { areEqual, escaped, fromBase64, toBase64, toPath, unescaped } from './bytes.js';
 import { json } from './api.js';
 import { byId, notify, warn } from './dom.js';
-import { Expiry, keepCurrent } from './expiry.js';
+import { Expiry, keepCurrent, timeToLive } from './expiry.js';
 import { bestFormat, formats, isJSON } from './formats.js';
 import { awaitedLock } from './lease-row.js';
 import { caveat, read, remedies } from './reads.js';
@@ -41,6 +41,10 @@ export class Editor {
     /** The most recently requested key. */
     #wanted = empty;
     #expiry = new Expiry(byId('expiry'), 'No TTL');
+    /** The `ttl` or `lease` that the key had before it was deleted, and gets again if it is saved; null if neither. */
+    #formerExpiry = null;
+    /** That key's name, as the user may change it before saving. */
+    #formerName = '';
 
     /**
      * @param on `opened` is called with the key that is shown, `written` after each change, `leaseChosen` with the
@@ -116,6 +120,7 @@ export class Editor {
         byId('key').value = escaped(key);
         this.#before = value;
         this.#follow(key, stored);
+        this.#formerExpiry = null;
         this.#write(value, bestFormat(value));
         notify(byId('notice'), '');
         byId('stored').hidden = true;
@@ -125,6 +130,12 @@ export class Editor {
     /** Bases the user's text on this version of the key. */
     #follow(key, state) {
         const { version, lease } = state;
+        if (version !== null) this.#formerExpiry = null;
+        else if (this.#expiry.canExpire) {
+            const former = this.#expiry.state;
+            this.#formerName = byId('key').value;
+            this.#formerExpiry = former.lease ? { lease: former.lease } : { ttl: Math.max(1, former.expires_in) };
+        }
         this.#version = version;
         this.#expiry.show(key, state);
         byId('show-lease').hidden = lease === undefined;
@@ -188,10 +199,12 @@ export class Editor {
         const text = byId('value').value;
         const { state, canExpire } = this.#expiry;
         // A plain put would make the key permanent, and a lock would then never be released.
-        const body = { value: toBase64(value), keep_ttl: canExpire || undefined };
+        const former = byId('key').value === this.#formerName ? this.#formerExpiry : null;
+        const body = { value: toBase64(value), keep_ttl: canExpire || undefined, ...former };
+        const restored = former && { expires_in: former.ttl, lease: former.lease };
         await this.#send('PUT', key, body, ({ version }) => {
             [this.#before, this.#bytes, this.#shown] = [value, value, text];
-            this.#follow(key, { ...state, version });
+            this.#follow(key, { ...state, ...restored, version });
             this.on.opened(key);
             notify(byId('notice'), 'Saved.');
         });
@@ -202,7 +215,9 @@ export class Editor {
         if (!confirm(`Delete ${name}?`)) return;
         await this.#send('DELETE', unescaped(name), undefined, () => {
             this.#follow(empty, missing);
-            notify(byId('notice'), 'Deleted. The value is still shown here; save to recreate the key.');
+            const { ttl, lease } = this.#formerExpiry ?? {};
+            const expiry = lease ? ` on lease ${lease}` : ttl ? ` with the ${timeToLive(ttl)} that it had left` : '';
+            notify(byId('notice'), `Deleted. The value is still shown here; save to recreate the key${expiry}.`);
         });
     }
 
@@ -267,6 +282,11 @@ export class Editor {
         if (failure.code === 'precondition_failed') {
             const fate = failure.version === null ? 'the key was deleted' : `the key is at version ${failure.version}`;
             warn(byId('notice'), `Write conflict: ${fate}. Nothing was changed, and your text is still here.`, [look]);
+        } else if (failure.code === 'lease_not_found' && this.#formerExpiry) {
+            warn(byId('notice'), 'Nothing was changed: the lease of the key has ended.', [['Save without a TTL', () => {
+                this.#formerExpiry = null;
+                this.#save();
+            }]]);
         } else if (failure.code === 'forbidden' && failure.outcome !== 'unknown') {
             notify(byId('notice'), `Nothing was changed: ${failure.message}.`);
         } else if (failure.outcome === 'unknown') {

@@ -14,7 +14,7 @@ const shortestPause = 5000;
 const bytesPerMillisecond = 10;
 
 /** A waiter's key holds the length of the lock's name, the name, and the waiter's lease. */
-const waiterKey = /^\.vikdb\/waiters\/(\d+):(.*)\/\d{20}$/s;
+const waiterKey = /^\.vikdb\/waiters\/(\d+):(.*)\/\d{20}(?:-\d+)?$/s;
 
 /** One lease, with its keys and their first values. The value of a lock's key names its holder. */
 export class LeaseRow {

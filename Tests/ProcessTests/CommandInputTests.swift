@@ -65,7 +65,7 @@ extension ProcessTests {
             try node.stop()
             let waiter = try shell.start("get", "exec vikdb get k -wait 5m -timeout 100ms")
             // Longer than its timeout and one poll.
-            sleep(5)
+            sleep(7)
             #expect(waiter.ended == nil, "\(waiter.errors)")
             try node.process.start()
             try shell.run("vikdb put k v")

@@ -122,6 +122,17 @@ import VikWire
         #expect(node.refusal(of: bulk) == .overloaded && node.outcome(of: small) == nil)
     }
 
+    @Test func writeIsNotRejectedBecauseAnUnrelatedOneHasWaitedForItsKey() throws {
+        let node = try Self.busyNode()
+        _ = [node.put("a", bytes: Self.bulk), node.put("a", bytes: 1)]
+        node.tick(Int(ShellHarness.impatient.queueTicks) - 3, running: [.log])
+        // The bulk write is released, which unblocks the small one, but leaves no room in the window for it.
+        node.runOnce(.apply)
+        let write = node.put("b", bytes: 1)
+        node.run(.log, .apply)
+        #expect(node.isWritten(write))
+    }
+
     @Test func waitingWriteIsDroppedOnceItsClientHasLeft() throws {
         let node = try Self.busyNode()
         let (left, stays) = (node.put("a", bytes: Self.bulk), node.put("b", bytes: Self.bulk))

@@ -81,7 +81,7 @@ struct FairQueue {
         }
     }
 
-    private var writes: [UInt64: (write: ClientWrite, flow: Flow)] = [:]
+    private var writes: [UInt64: (write: ClientWrite, flow: Flow, wasBlocked: Bool)] = [:]
     /// The numbers of the oldest write, and of the next one to arrive.
     private var (oldestNumber, nextNumber): (UInt64, UInt64) = (0, 0)
     /// The numbers of the renewals, in the manner of ``Flow/members``.
@@ -98,9 +98,11 @@ struct FairQueue {
     var oldest: ClientWrite? { isEmpty ? nil : writes[oldestNumber]?.write }
     var oldestRenewalTick: UInt64? { renewals.first.flatMap { writes[$0]?.write.tick } }
 
-    /// The arrival tick of the oldest write that `write` would queue behind in its flow, if there is one.
+    /// The arrival tick of the oldest write that `write` would queue behind in its flow, if there is one. A write
+    /// that was blocked does not count, because its age says nothing about the speed of the flow.
     func oldestTick(aheadOf write: ClientWrite) -> UInt64? {
-        isEmpty ? nil : flows[FlowKey(write)]?.ready.first.flatMap { writes[$0]?.write.tick }
+        guard !isEmpty, let first = flows[FlowKey(write)]?.ready.first.flatMap({ writes[$0] }) else { return nil }
+        return first.wasBlocked ? nil : first.write.tick
     }
 
     mutating func append(_ write: ClientWrite) {
@@ -110,11 +112,12 @@ struct FairQueue {
         if flows.count > 2 * count + 64 { flows = flows.filter { $0.value.share.count > 0 } }
         let flow = flows[key] ?? Flow(key: key, serial: number)
         flows[key] = flow
-        writes[number] = (write, flow)
+        let isBlocked = order.add(number, write.proposal)
+        writes[number] = (write, flow, isBlocked)
         flow.members.append(number)
         if write.cost.isRenewal { renewals.append(number) }
         account(write, in: flow, sign: 1)
-        if !order.add(number, write.proposal) { makeReady(number) }
+        if !isBlocked { makeReady(number) }
     }
 
     /// The cost of the next write among the groups that satisfy `isOpen`, which ``removeNext(in:)`` removes.
@@ -155,7 +158,7 @@ struct FairQueue {
     }
 
     private mutating func remove(_ number: UInt64) -> ClientWrite {
-        let (write, flow) = writes.removeValue(forKey: number)!
+        let (write, flow, _) = writes.removeValue(forKey: number)!
         account(write, in: flow, sign: -1)
         while let first = flow.members.first, writes[first] == nil { flow.members.removeFirst() }
         while let first = flow.ready.first, writes[first] == nil { flow.ready.removeFirst() }

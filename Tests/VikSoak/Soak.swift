@@ -3,10 +3,10 @@ import Foundation
 import Synchronization
 import VikTestSupport
 
-/// Runs the simulator on fresh seeds, on all cores, until the time is up or a seed fails.
+/// Runs the simulator on fresh seeds, on all cores, until the time is up or too many have failed.
 @main struct Soak: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "VikSoak", abstract: "Runs the simulator on fresh seeds until the time is up or one fails.")
+        commandName: "VikSoak", abstract: "Runs the simulator on fresh seeds, and lists those that fail.")
 
     @Option(help: "How long to run.") var minutes = 30.0
     @Option(help: "The number of the first seed. Random by default.") var first = UInt64.random(in: 1_000..<1 << 31)
@@ -19,11 +19,12 @@ import VikTestSupport
         var started: UInt64 = 0
         var finished = 0
         var coverage = Coverage()
-        var failure: (seed: UInt64, violation: String)?
+        var failures = 0
         var reportedAt = ContinuousClock.now
     }
 
     private static let reportInterval = Duration.seconds(30)
+    private static let maxFailures = 20
 
     func validate() throws {
         guard !http || !availability else { throw ValidationError("--http and --availability exclude each other") }
@@ -35,7 +36,8 @@ import VikTestSupport
     func run() throws {
         if let replay {
             guard let violation = Simulation.run(seed: replay, isPrinted: true).violation else { return }
-            return try fail(replay, violation)
+            report(violation, of: replay)
+            throw ExitCode.failure
         }
         report("running for \(minutes) minutes on \(threads) threads, from seed number \(first)")
         let progress = Mutex(Progress())
@@ -47,7 +49,10 @@ import VikTestSupport
                 progress.withLock { progress in
                     progress.finished += 1
                     progress.coverage.add(coverage)
-                    if let violation, progress.failure == nil { progress.failure = (seed, violation) }
+                    if let violation {
+                        progress.failures += 1
+                        report(violation, of: seed)
+                    }
                     guard .now > progress.reportedAt + Self.reportInterval else { return }
                     progress.reportedAt = .now
                     report("\((.now - start).components.seconds) s: \(progress.finished) seeds")
@@ -56,22 +61,21 @@ import VikTestSupport
         }
         let result = progress.withLock { $0 }
         report("\(result.finished) seeds covered:\n\(result.coverage.report)")
-        if let (seed, violation) = result.failure { try fail(seed, violation) }
-        report("no violations")
+        report(result.failures == 0 ? "no violations" : "\(result.failures) of them failed, see above")
+        if result.failures > 0 { throw ExitCode.failure }
     }
 
-    /// Nil once a seed has failed.
+    /// Nil once too many seeds have failed.
     private func next(_ progress: inout Progress) -> UInt64? {
-        guard progress.failure == nil else { return nil }
+        guard progress.failures < Self.maxFailures else { return nil }
         let number = first + progress.started
         progress.started += 1
         if availability || !http && number % 9 == 1 { return number | Simulation.availabilitySeeds }
         return http || number % 3 == 0 ? number | Simulation.httpSeeds : number
     }
 
-    private func fail(_ seed: UInt64, _ violation: String) throws {
+    private func report(_ violation: String, of seed: UInt64) {
         report("seed \(seed) failed \(violation)\nreplay: make soak SEED=\(seed)")
-        throw ExitCode.failure
     }
 
     /// Unbuffered, so that progress shows in a pipe.

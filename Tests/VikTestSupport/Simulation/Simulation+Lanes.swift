@@ -20,7 +20,11 @@ final class SimulatedLane {
         freeThreads = lane.maxThreads(cores: 2)
     }
 
-    func factor(at now: UInt64) -> UInt64 { now < slowdown.until ? slowdown.factor : 1 }
+    /// How long work takes that begins now. What is left when the slowdown ends is done at the normal speed.
+    func duration(of work: UInt64, at now: UInt64) -> UInt64 {
+        let slowed = min(work, (max(slowdown.until, now) - now) / slowdown.factor)
+        return slowed * slowdown.factor + work - slowed
+    }
 }
 
 /// Jobs: they wait for a thread of their lane, take time, and may hang.
@@ -65,7 +69,7 @@ extension Simulation {
                 case .disk, .snapshot, .compress: draw(10...5_000)
                 }
             let longer = isFaulty && profile.hasSlowJobs && chance(1) ? draw(10_000...200_000) : 0
-            occupy(lane, of: process, for: duration * lane.factor(at: now) + longer) { [unowned self] in
+            occupy(lane, of: process, for: lane.duration(of: duration, at: now) + longer) { [unowned self] in
                 runJob(on: lane, of: process)
             }
         }
@@ -89,7 +93,7 @@ extension Simulation {
         trace.note(
             4, UInt64(process.node.position), UInt64(lane.lane.rawValue),
             text: "\(process.node.nodeName) \(lane.lane) job")
-        if lane.factor(at: now) > 1 { coverage[.jobsSlowed] += 1 }
+        if now < lane.slowdown.until { coverage[.jobsSlowed] += 1 }
         let before = writtenBytes(of: process)
         lane.running.remove(at: Int.random(in: lane.running.indices, using: &random)).run()
         noteEngine(process)
@@ -99,8 +103,8 @@ extension Simulation {
         process.gateway?.wake()
         let (inputs, bytes) = (process.inbox.posted.takeAll(), max(before, writtenBytes(of: process)) - before)
         // Only now is it known how much the job has written.
-        let time = bytes * profile.nanosecondsPerByte[lane.lane, default: 0] * lane.factor(at: now) / 1_000
-        occupy(lane, of: process, for: time) { [unowned self] in
+        let work = bytes * profile.nanosecondsPerByte[lane.lane, default: 0] / 1_000
+        occupy(lane, of: process, for: lane.duration(of: work, at: now)) { [unowned self] in
             for input in inputs { post(input, from: lane, of: process) }
             lane.freeThreads += 1
             startJobs(on: lane, of: process)

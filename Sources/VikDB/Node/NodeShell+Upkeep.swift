@@ -1,6 +1,6 @@
 import VikWire
 
-/// Maintenance of the log and the engine, and handling of full or stalled disks.
+/// Maintenance of the log and the engine, and handling of a full disk.
 extension NodeShell {
     // MARK: Housekeeping
 
@@ -155,68 +155,6 @@ extension NodeShell {
             log.limitSegments(to: limit)
             return try log.hasRoomForSegment() ? .logHasRoom : nil
         }
-    }
-
-    /// Transfers leadership to a member that reports free space, if this node leads with a full disk.
-    func transferLeadershipIfDiskIsFull() {
-        let patience = UInt64(options.raft.electionTicks.upperBound)
-        guard disk.wantsTransfer(isLeader: core.isLeader, patience: patience, at: now), !core.isTransferringLeadership
-        else {
-            return
-        }
-        guard
-            let target = transferLeadership(toOneWhere: {
-                $0.isDiskFull == false && members.understands(.diskReports, $0.member)
-            })
-        else { return }
-        disk.transferred(at: now)
-        events.leavesLeadership(to: target)
-    }
-
-    /// Begins a transfer to a responsive voter that satisfies `condition` and has not reported that it is unhealthy,
-    /// and returns it; nil if there is none.
-    private func transferLeadership(toOneWhere condition: (RaftCore.PeerProgress) -> Bool) -> MemberID? {
-        var candidates = core.progressOfPeers.filter { peer in
-            condition(peer) && !peer.health.isUnhealthy && !peer.isInstalling
-                && peer.silence < UInt64(options.raft.electionTicks.upperBound)
-                && core.configuration?.member(peer.member)?.role == .voter
-        }
-        let knownHealthy = candidates.filter { members.understands(.healthReports, $0.member) }
-        if !knownHealthy.isEmpty { candidates = knownHealthy }
-        guard !candidates.isEmpty else { return nil }
-        return successors.beginAttempt(among: candidates, in: core.term, at: now).first { beginTransfer(to: $0) }
-    }
-
-    // MARK: Stalled disks
-
-    /// Called once per tick.
-    func checkHealth() {
-        let committed = max(core.commit, catchingUp.confirmed ?? 0)
-        // A full disk also stalls the engine, and is reported on its own.
-        let turns = health.tick(
-            lanes.monitor, groupTicks: core.ticksOfWriteOut ?? 0,
-            isWriteStalled: !disk.isFull && lanes.engine.isStalled, committed: committed, applied: applied, now: now)
-        // Followers flush at about the same time, so a slow flush must not make them all decline a transfer.
-        let lag = max(applier.stage.ticksBehind, health.log.ticksOut)
-        core.isBehind = lag >= options.successorLagTicks || health.lanes.isStalled
-        core.health.isUnhealthy =
-            max(lag, health.lanes.ticksOut) >= options.successorLagTicks || health.wasRecentlyStalled
-        events.logStall(turns.log, ticksOut: health.log.ticksOut)
-        events.laneStall(turns.lanes, health.slowestLane, ticksOut: health.lanes.ticksOut)
-        events.applyStall(turns.apply, ticksOut: health.apply.ticksOut, applied: applied, committed: committed)
-    }
-
-    /// Every write and every expiry depends on the leader's disks, so one job that hangs there can stop the cluster.
-    func transferLeadershipIfStalled() {
-        guard health.isStalled, core.isLeader, !core.isTransferringLeadership else { return }
-        // The engine of a full disk stalls although nothing hangs, and has its own rule.
-        guard !disk.isFull || health.log.isStalled || health.lanes.isStalled else { return }
-        // A declined transfer holds up proposals for the shortest election timeout.
-        let pause = UInt64(4 * options.raft.electionTicks.lowerBound)
-        guard now - successors.lastAttempt >= pause,
-            transferLeadership(toOneWhere: { $0.isDiskFull != true || disk.isFull }) != nil
-        else { return }
-        events.transfersLeadershipAfterStall(in: core.term)
     }
 
     func milliseconds(_ ticks: UInt64) -> UInt64 { ticks * UInt64(options.tickMilliseconds) }

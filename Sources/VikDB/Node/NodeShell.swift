@@ -287,7 +287,7 @@ package final class NodeShell {
         forwarded.follow(core.leader, at: now, options.raft)
         forwarded.expire(at: now, &replies)
         peerRequests.expire(at: now, &replies)
-        transferLeadershipIfStalled()
+        transferLeadershipIfUnhealthy()
         hasTicked = true
         // No job may follow the one that closes the log.
         if now % UInt64(options.housekeepingTicks) == 0, phase == .running || phase == .draining { runHousekeeping() }

@@ -53,6 +53,23 @@ struct WritePace {
     /// A leader's pace in bytes per tick, given what the followers of a majority have reported; nil for no limit.
     func limit(followers: UInt32?, _ options: NodeOptions) -> Int? {
         guard let followers else { return own }
-        return min(own ?? .max, max(Int(followers) * 1_024 * options.tickMilliseconds / 1_000, Self.minFollowerPace))
+        return min(own ?? .max, max(Self.bytesPerTick(reported: followers, options), Self.minFollowerPace))
+    }
+
+    /// Whether this node's own pace is so low that even small writes are delayed.
+    func isVeryLow(_ options: NodeOptions) -> Bool { own ?? .max < Self.veryLowPace(options) }
+
+    /// Whether a follower's pace is far from being very low.
+    static func isAmple(reported pace: UInt32?, _ options: NodeOptions) -> Bool {
+        pace.map { bytesPerTick(reported: $0, options) >= 8 * veryLowPace(options) } ?? true
+    }
+
+    /// At this pace the smallest window takes as long as a request may wait.
+    private static func veryLowPace(_ options: NodeOptions) -> Int {
+        options.windowBytes.lowerBound / options.requestWaitTicks
+    }
+
+    private static func bytesPerTick(reported pace: UInt32, _ options: NodeOptions) -> Int {
+        Int(pace) * 1_024 * options.tickMilliseconds / 1_000
     }
 }

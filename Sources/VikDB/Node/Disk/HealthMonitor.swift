@@ -12,6 +12,8 @@ struct HealthMonitor {
     private(set) var idleTicks = [UInt64](repeating: 0, count: Lane.allCases.count)
     private var applyLag = ApplyLag()
     private var writeStallTicks: UInt64 = 0
+    /// Counts up while this node is its cluster's bottleneck and down otherwise, so that a short relief resets nothing.
+    private var bottleneckTicks: UInt64 = 0
 
     init(_ options: NodeOptions) {
         log = StallWatch(limit: options.writeStallTicks, calm: options.stallCalmTicks)
@@ -24,6 +26,14 @@ struct HealthMonitor {
 
     /// A disk that stalls again and again does not look healthy in between.
     var wasRecentlyStalled: Bool { log.isInEpisode || lanes.isInEpisode || apply.isInEpisode }
+
+    /// Whether the node has been the bottleneck for as long as a write to the log may take.
+    var isSlowLeader: Bool { bottleneckTicks >= log.limit }
+
+    /// Call once per tick.
+    mutating func observe(isBottleneck: Bool) {
+        bottleneckTicks = isBottleneck ? min(bottleneckTicks + 1, log.limit) : max(bottleneckTicks, 1) - 1
+    }
 
     /// Call once per tick.
     ///

@@ -247,10 +247,13 @@ final class NodeEvents {
     }
 
     /// Logged once per term, however many attempts it takes.
-    func transfersLeadershipAfterStall(in term: Term) {
+    func transfersLeadership(isStalled: Bool, in term: Term) {
         guard term != notedStalledTerm else { return }
         notedStalledTerm = term
-        logger.notice("the engine is stalled: transferring leadership")
+        logger.notice(
+            isStalled
+                ? "the engine is stalled: transferring leadership"
+                : "the engine is much slower than another voter's: transferring leadership")
     }
 
     func logStall(_ turn: StallWatch.Turn?, ticksOut: UInt64) {

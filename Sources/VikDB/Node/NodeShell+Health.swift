@@ -1,0 +1,82 @@
+import VikWire
+
+/// The node's health, and the transfer of leadership when a leader is stalled, slow or out of space (invariant 46).
+extension NodeShell {
+    /// Called once per tick.
+    func checkHealth() {
+        let committed = max(core.commit, catchingUp.confirmed ?? 0)
+        // A full disk also stalls the engine, and is reported on its own.
+        let turns = health.tick(
+            lanes.monitor, groupTicks: core.ticksOfWriteOut ?? 0,
+            isWriteStalled: !disk.isFull && lanes.engine.isStalled, committed: committed, applied: applied, now: now)
+        // Followers flush at about the same time, so a slow flush must not make them all decline a transfer.
+        let lag = max(applier.stage.ticksBehind, health.log.ticksOut)
+        core.isBehind = lag >= options.successorLagTicks || health.lanes.isStalled
+        core.health.isUnhealthy =
+            max(lag, health.lanes.ticksOut) >= options.successorLagTicks || health.wasRecentlyStalled
+        events.logStall(turns.log, ticksOut: health.log.ticksOut)
+        events.laneStall(turns.lanes, health.slowestLane, ticksOut: health.lanes.ticksOut)
+        events.applyStall(turns.apply, ticksOut: health.apply.ticksOut, applied: applied, committed: committed)
+    }
+
+    /// Called once per tick. Every write and every expiry depends on the leader's disks, so one job that hangs or crawls
+    /// there can stop the cluster.
+    func transferLeadershipIfUnhealthy() {
+        health.observe(isBottleneck: isBottleneck)
+        // The engine of a full disk stalls although nothing hangs, and has its own rule.
+        let isStalled = disk.isFull ? health.log.isStalled || health.lanes.isStalled : health.isStalled
+        // A declined transfer holds up proposals for the shortest election timeout.
+        let pause = UInt64(4 * options.raft.electionTicks.lowerBound)
+        guard isStalled || health.isSlowLeader, core.isLeader, !core.isTransferringLeadership,
+            now - successors.lastAttempt >= pause,
+            transferLeadership(toOneWhere: { isStalled ? $0.isDiskFull != true || disk.isFull : isMuchFaster($0) })
+                != nil
+        else { return }
+        events.transfersLeadership(isStalled: isStalled, in: core.term)
+    }
+
+    /// Whether this leader's engine delays expiry or even small writes, although another voter's would not. Overload
+    /// alone does not cause that, because every member applies the same entries.
+    private var isBottleneck: Bool {
+        guard core.isLeader, !disk.isFull,
+            applier.stage.ticksBehind >= options.successorLagTicks || pace.isVeryLow(options)
+        else { return false }
+        return core.progressOfPeers.contains { canLead($0) && isMuchFaster($0) }
+    }
+
+    private func isMuchFaster(_ peer: RaftCore.PeerProgress) -> Bool {
+        members.understands(.healthReports, peer.member) && peer.isDiskFull != true
+            && WritePace.isAmple(reported: peer.health.pace, options)
+    }
+
+    /// Transfers leadership to a member that reports free space, if this node leads with a full disk.
+    func transferLeadershipIfDiskIsFull() {
+        let patience = UInt64(options.raft.electionTicks.upperBound)
+        guard disk.wantsTransfer(isLeader: core.isLeader, patience: patience, at: now), !core.isTransferringLeadership
+        else {
+            return
+        }
+        guard
+            let target = transferLeadership(toOneWhere: {
+                $0.isDiskFull == false && members.understands(.diskReports, $0.member)
+            })
+        else { return }
+        disk.transferred(at: now)
+        events.leavesLeadership(to: target)
+    }
+
+    /// Begins a transfer to a responsive voter that satisfies `condition` and has not reported that it is unhealthy,
+    /// and returns it; nil if there is none.
+    private func transferLeadership(toOneWhere condition: (RaftCore.PeerProgress) -> Bool) -> MemberID? {
+        var candidates = core.progressOfPeers.filter { canLead($0) && condition($0) }
+        let knownHealthy = candidates.filter { members.understands(.healthReports, $0.member) }
+        if !knownHealthy.isEmpty { candidates = knownHealthy }
+        guard !candidates.isEmpty else { return nil }
+        return successors.beginAttempt(among: candidates, in: core.term, at: now).first { beginTransfer(to: $0) }
+    }
+
+    private func canLead(_ peer: RaftCore.PeerProgress) -> Bool {
+        !peer.health.isUnhealthy && !peer.isInstalling && peer.silence < UInt64(options.raft.electionTicks.upperBound)
+            && core.configuration?.member(peer.member)?.role == .voter
+    }
+}

@@ -1,0 +1,64 @@
+import Testing
+import VikDB
+import VikTestSupport
+import VikWire
+
+/// A leader that makes progress, but very slowly, transfers leadership only if that helps (invariant 46).
+@Suite struct SlowLeaderTests {
+    private static let reports: [(HealthReport, Bool)] = [
+        (HealthReport(), true), (HealthReport(pace: 100_000), true), (HealthReport(pace: 500), false),
+        (HealthReport(isUnhealthy: true), false),
+    ]
+
+    private static func leader() throws -> ShellHarness {
+        var engineOptions = EngineOptions()
+        engineOptions.memtableMaxBytes = 4 << 20
+        let node = try ShellHarness(members: 3, options: NodeOptions(), engineOptions: engineOptions)
+        node.elect()
+        node.tick(400, answeredBy: [2, 3])
+        return node
+    }
+
+    /// Ticks for less time than it takes to count as stalled.
+    ///
+    /// - Returns: whether a transfer began.
+    private static func transfers(
+        _ node: ShellHarness, running lanes: [Lane], followers health: HealthReport, eachTick: (Int) -> Void
+    ) -> Bool {
+        defer { #expect(node.status.applyStall == nil && node.status.diskStall == nil) }
+        return (0..<450).contains { tick in
+            eachTick(tick)
+            node.tick(running: lanes)
+            for number in [2, 3] {
+                let term = node.core.term
+                node.step(.appendReply(AppendReply(term: term, outcome: .matched(node.core.lastIndex))), from: number)
+                node.step(
+                    .heartbeatReply(HeartbeatReply(term: term, round: 0, verified: 0, health: health)), from: number)
+            }
+            return node.core.isTransferringLeadership
+        }
+    }
+
+    @Test(arguments: reports) func slowFlushCausesATransferToAFastVoterOnly(health: HealthReport, moves: Bool) throws {
+        let node = try Self.leader()
+        let hasMoved = Self.transfers(node, running: [.log, .apply, .fetch], followers: health) {
+            _ = node.put("bulk\($0)", bytes: 100_000)
+        }
+        #expect(hasMoved == moves)
+        #expect(node.lines.contains { $0.contains("much slower than another voter") } == moves)
+    }
+
+    @Test(arguments: reports) func applyLagCausesATransferToAFastVoterOnly(health: HealthReport, moves: Bool) throws {
+        let node = try Self.leader()
+        _ = node.put("bulk", bytes: 100_000)
+        #expect(Self.transfers(node, running: [.log, .fetch], followers: health) { _ in } == moves)
+    }
+
+    @Test func slowFlushThatDelaysNoWriteCausesNoTransfer() throws {
+        let node = try Self.leader()
+        let hasMoved = Self.transfers(node, running: [.log, .apply, .fetch], followers: HealthReport()) {
+            _ = node.put("key\($0)", bytes: $0 < 43 ? 100_000 : 10)
+        }
+        #expect(!hasMoved && node.engine.backlog.flush != nil)
+    }
+}

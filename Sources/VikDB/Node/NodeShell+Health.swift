@@ -19,8 +19,8 @@ extension NodeShell {
         events.applyStall(turns.apply, ticksOut: health.apply.ticksOut, applied: applied, committed: committed)
     }
 
-    /// Called once per tick. Every write and every expiry depends on the leader's disks, so one job that hangs or crawls
-    /// there can stop the cluster.
+    /// Called once per tick. Every write and every expiry depends on the leader's disks, so one job that hangs or
+    /// crawls there can stop the cluster.
     func transferLeadershipIfUnhealthy() {
         health.observe(isBottleneck: isBottleneck)
         // The engine of a full disk stalls although nothing hangs, and has its own rule.

@@ -36,6 +36,8 @@ extension SimulationProfile {
 final class AvailabilityWorkload {
     /// In microseconds, like the rest.
     private static let healthyBound: UInt64 = 400_000
+    /// A majority sets the pace, so a read at another follower may have to wait for a whole flush there.
+    private static let healthyReadBound: UInt64 = 900_000
     private static let faultyBound: UInt64 = 3_000_000
     /// How long a fault may still have effects after it has ended.
     private static let recovery: UInt64 = 4_000_000
@@ -161,10 +163,12 @@ final class AvailabilityWorkload {
     private func insist(
         _ what: String, _ request: @escaping () -> Request, since: UInt64? = nil, then: @escaping (AnyOutcome) -> Void
     ) {
-        let (start, node) = (since ?? now, healthyNode())
-        send(request(), to: node, timeout: Self.faultyBound / 3) { [self] outcome in
+        let (start, node, sent) = (since ?? now, healthyNode(), request())
+        send(sent, to: node, timeout: Self.faultyBound / 3) { [self] outcome in
             let isHealthy = start >= healthySince
-            if now - start > (isHealthy ? Self.healthyBound : Self.faultyBound) {
+            let isAtFollower = simulation.leaderPosition != node.position
+            let bound = if case .get = sent.kind, isAtFollower { Self.healthyReadBound } else { Self.healthyBound }
+            if now - start > (isHealthy ? bound : Self.faultyBound) {
                 return simulation.fail("\(what) at \(node.nodeName) has waited for \(now - start) us")
             }
             switch outcome {

@@ -28,11 +28,7 @@ package struct MemberID: RawRepresentable, Hashable, Comparable, Sendable, Custo
     /// The stable id of a founder: the 64-bit FNV-1a hash of the UTF-8 bytes of its `host:port` in `-cluster`, with the
     /// highest bit set if it could be an index.
     package static func founder(address: String) -> MemberID {
-        // The offset basis and the prime of the 64-bit Fowler–Noll–Vo hash.
-        var hash: UInt64 = 0xcbf2_9ce4_8422_2325
-        for byte in address.utf8 {
-            hash = (hash ^ UInt64(byte)) &* 0x0000_0100_0000_01b3
-        }
+        let hash = FNV1a(address.utf8).value
         return MemberID(rawValue: hash > indexLimit ? hash : hash | 1 << 63)
     }
 

@@ -1,6 +1,7 @@
 import Glibc
 import Testing
 import VikTestSupport
+import VikWire
 
 extension ProcessTests {
     /// Clients that coordinate through conditions and transactions while leaders are killed.
@@ -17,11 +18,11 @@ extension ProcessTests {
         /// A client that sends each request to a random node. Not thread-safe.
         private struct Client {
             let nodes: [HTTPClient]
-            var random: SeededRandom
+            var random: SplitMix64
 
             init(_ cluster: ClusterProcess, seed: UInt64) {
                 nodes = cluster.nodes.map { $0.client() }
-                random = SeededRandom(seed: seed)
+                random = SplitMix64(seed: seed)
             }
 
             mutating func anyNode() -> HTTPClient { nodes[Int(random.next() % UInt64(nodes.count))] }

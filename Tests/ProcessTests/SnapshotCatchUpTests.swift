@@ -1,6 +1,7 @@
 import Glibc
 import Testing
 import VikTestSupport
+import VikWire
 
 extension ProcessTests {
     /// Log compaction, and nodes that catch up from a snapshot.
@@ -72,7 +73,7 @@ extension ProcessTests {
             }
 
             // Random digits and letters compress to two thirds of their size.
-            var random = SeededRandom(seed: seed)
+            var random = SplitMix64(seed: seed)
             let points = (0..<cuts).map { _ in Int(random.next() % UInt64(filling.writtenBytes / 2)) }.sorted()
             let port = try #require(try leader.members().first { $0.nodeId == lost.nodeName }?.port)
             let proxy = try CuttingProxy(to: port, cuttingAfter: zip(points, [0] + points).map { $0 - $1 })
@@ -114,7 +115,7 @@ extension ProcessTests {
         @Test func receiverKilledDuringATransferStillCatchesUp() throws {
             let kills = Repetitions.count("VIK_RECEIVER_KILLS", default: 1)
             let seed = Seeds.list(1)[0]
-            var random = SeededRandom(seed: seed)
+            var random = SplitMix64(seed: seed)
             let cluster = ClusterProcess(flags: Self.smallLogs + ["-snapshot-rate", "300000"])
             defer { extendLifetime(cluster) }
             try cluster.start()

@@ -1,5 +1,6 @@
 import VikDB
 import VikTestSupport
+import VikWire
 
 /// The faults and load that one seed applies to its cluster.
 struct RaftFuzzPlan {

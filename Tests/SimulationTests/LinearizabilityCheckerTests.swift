@@ -1,6 +1,7 @@
 import Testing
 import VikDB
 import VikTestSupport
+import VikWire
 
 /// The checker itself, on histories whose verdict is known.
 @Suite struct LinearizabilityCheckerTests {

@@ -1,5 +1,6 @@
 import Testing
 import VikDB
+import VikWire
 
 /// Feeds a parser randomly mutated samples: truncated, spliced, or with altered bits, bytes and integers.
 ///

@@ -1,5 +1,6 @@
 import Glibc
 import VikDB
+import VikWire
 
 /// The seeds for randomized tests. If `VIK_SEED` is set, only that seed runs; a failed run prints the value to use.
 package enum Seeds {

@@ -121,12 +121,6 @@ struct KeyGaps: Sendable {
 
     /// How many gaps begin at `key` or before it.
     private func count(notAfter key: UnsafeRawBufferPointer) -> Int {
-        var (low, high) = (0, gaps.count)
-        while low < high {
-            let middle = (low + high) / 2
-            let begins = gaps[middle].start.withUnsafeBytes { InternalKey.compareUserKeys($0, key) <= 0 }
-            if begins { low = middle + 1 } else { high = middle }
-        }
-        return low
+        gaps.partitioningIndex { $0.start.withUnsafeBytes { InternalKey.compareUserKeys($0, key) > 0 } }
     }
 }

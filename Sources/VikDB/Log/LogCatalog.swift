@@ -44,15 +44,7 @@ final class LogCatalog: Sendable {
         var files: [(segment: UInt32, file: any File)] = []
 
         /// The last point at or before `index`.
-        func pointCovering(_ index: LogIndex) -> Int {
-            var low = 0
-            var high = points.count
-            while high - low > 1 {
-                let middle = (low + high) / 2
-                if points[middle].first <= index { low = middle } else { high = middle }
-            }
-            return low
-        }
+        func pointCovering(_ index: LogIndex) -> Int { max(points.partitioningIndex { $0.first > index } - 1, 0) }
 
         mutating func remember(_ file: any File, _ segment: UInt32) {
             // An open file keeps its disk space even after it is removed.

@@ -54,15 +54,7 @@ struct RaftLog {
     }
 
     /// The run that holds `index`, which must be in the log.
-    private func runIndex(of index: LogIndex) -> Int {
-        var low = 0
-        var high = runs.count
-        while high - low > 1 {
-            let middle = (low + high) / 2
-            if runs[middle].firstIndex <= index { low = middle } else { high = middle }
-        }
-        return low
-    }
+    private func runIndex(of index: LogIndex) -> Int { max(runs.partitioningIndex { $0.firstIndex > index } - 1, 0) }
 
     /// Whether a log that ends with `index` and `term` is at least as up to date as this one (Raft §5.4.1).
     func isUpToDate(index: LogIndex, term: Term) -> Bool {

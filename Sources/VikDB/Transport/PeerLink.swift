@@ -258,19 +258,19 @@ package struct RetryDelay {
     private let minimum: Int64
     private let maximum: Int64
     private var ceiling: Int64
-    private var state: UInt64
+    private var random: SplitMix64
 
     package init(minimum: TimeAmount, maximum: TimeAmount, seed: UInt64) {
         precondition(minimum.nanoseconds >= 1 && minimum <= maximum)
         self.minimum = minimum.nanoseconds
         self.maximum = maximum.nanoseconds
         ceiling = minimum.nanoseconds
-        state = seed
+        random = SplitMix64(seed: seed)
     }
 
     /// A random pause between half the ceiling and the ceiling, which then doubles.
     package mutating func next() -> TimeAmount {
-        let pause = ceiling - Int64(random() % UInt64(ceiling / 2 + 1))
+        let pause = ceiling - Int64(random.next() % UInt64(ceiling / 2 + 1))
         ceiling = min(maximum, ceiling * 2)
         return .nanoseconds(pause)
     }
@@ -284,14 +284,5 @@ package struct RetryDelay {
     /// After a success.
     package mutating func reset() {
         ceiling = minimum
-    }
-
-    /// SplitMix64.
-    private mutating func random() -> UInt64 {
-        state &+= 0x9e37_79b9_7f4a_7c15
-        var word = state
-        word = (word ^ (word >> 30)) &* 0xbf58_476d_1ce4_e5b9
-        word = (word ^ (word >> 27)) &* 0x94d0_49bb_1331_11eb
-        return word ^ (word >> 31)
     }
 }

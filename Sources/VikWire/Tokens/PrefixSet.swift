@@ -36,11 +36,7 @@ package struct PrefixSet: Equatable, Sendable {
     }
 
     private func range(around key: some RandomAccessCollection<UInt8>) -> KeyRange? {
-        var (low, high) = (0, ranges.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if key.lexicographicallyPrecedes(ranges[middle].start) { high = middle } else { low = middle + 1 }
-        }
+        let low = ranges.partitioningIndex { key.lexicographicallyPrecedes($0.start) }
         guard low > 0, ranges[low - 1].end.isEmpty || key.lexicographicallyPrecedes(ranges[low - 1].end) else {
             return nil
         }

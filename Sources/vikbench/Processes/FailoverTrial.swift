@@ -1,6 +1,7 @@
 import Glibc
 import NIOCore
 import VikDB
+import VikWire
 
 /// Repeatedly kills the leader under a light load. Confined to the main thread, like the cluster.
 struct FailoverTrial {

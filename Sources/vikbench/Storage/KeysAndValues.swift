@@ -1,4 +1,5 @@
 import VikDB
+import VikWire
 
 /// Keys in db_bench's format: the number in eight bytes, big-endian, padded with the digit 0.
 enum NumberedKey {

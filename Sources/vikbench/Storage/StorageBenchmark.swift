@@ -1,6 +1,7 @@
 import Glibc
 import Synchronization
 import VikDB
+import VikWire
 
 /// Runs the workloads of a storage benchmark one after another. Blocks, so call it on the main thread.
 struct StorageBenchmark {

@@ -1,11 +1,12 @@
 import Testing
 import VikTestSupport
+import VikWire
 
 /// Writes known contents to a cluster, far more than its logs keep, and remembers them. Not thread-safe.
 final class Filling {
     private let cluster: ClusterProcess
     private let valueBytes: Int
-    private var random = SeededRandom(seed: 1)
+    private var random = SplitMix64(seed: 1)
     private var leader: HTTPClient?
     /// The expected keys and values, in Base64.
     private(set) var contents: [String: String] = [:]

@@ -1,6 +1,7 @@
 import Glibc
 import Synchronization
 import VikTestSupport
+import VikWire
 
 /// Clients that read and write a cluster through its HTTP API, each on a thread, and record what they did and saw.
 ///
@@ -41,7 +42,7 @@ final class RecordedLoad: Sendable {
     func start(seed: UInt64) {
         let workers = Workers(mix.clients) { [self] number in
             var client = RecordingClient(number: number, cluster: cluster, known: known)
-            var random = SeededRandom(seed: seed &+ UInt64(number))
+            var random = SplitMix64(seed: seed &+ UInt64(number))
             while !stop.isSet {
                 let key = "key\(Int(random.next() % UInt64(mix.keys)))"
                 let choice = random.next() % 10
@@ -184,22 +185,5 @@ struct RecordingClient {
         guard let location = answer.headers["location"] else { return nil }
         let authority = location.dropFirst("http://".count).prefix { $0 != "/" }
         return cluster.nodes.firstIndex { "\($0.host):\($0.apiPort)" == authority }
-    }
-}
-
-/// SplitMix64: the same numbers for the same seed on every machine.
-struct SeededRandom {
-    private var state: UInt64
-
-    init(seed: UInt64) {
-        state = seed
-    }
-
-    mutating func next() -> UInt64 {
-        state &+= 0x9E37_79B9_7F4A_7C15
-        var mixed = state
-        mixed = (mixed ^ (mixed >> 30)) &* 0xBF58_476D_1CE4_E5B9
-        mixed = (mixed ^ (mixed >> 27)) &* 0x94D0_49BB_1331_11EB
-        return mixed ^ (mixed >> 31)
     }
 }

@@ -1,6 +1,7 @@
 import Testing
 import VikDB
 import VikTestSupport
+import VikWire
 
 /// The block cache compared with a dictionary: it returns what was inserted, and stays within its limit.
 @Suite struct BlockCacheTests {

@@ -2,6 +2,7 @@ import Glibc
 import Testing
 import VikDB
 import VikTestSupport
+import VikWire
 
 /// One list of operations must give the same results as a sorted dictionary, under all kinds of options (invariant 35).
 /// `VIK_SEED=n` replays one list with its trace, `VIK_MODEL_SEEDS=n` runs n of them.

@@ -1,6 +1,7 @@
 import Testing
 import VikDB
 import VikTestSupport
+import VikWire
 
 @Suite struct SecretStrengthTests {
     @Test(arguments: [

@@ -2,6 +2,7 @@ import NIOCore
 import Testing
 import VikDB
 import VikTestSupport
+import VikWire
 
 @Suite struct QuotaTests {
     private static func source(_ host: String) throws -> SourceAddress {

@@ -1,4 +1,5 @@
 import VikDB
+import VikWire
 
 /// The parameters of one run: sizes, limits and faults. A plain value, drawn from the seed. Each run uses a subset of
 /// the faults, so that all combinations occur over many seeds. Times are in microseconds.

@@ -1,3 +1,5 @@
+import VikWire
+
 /// Picks what to merge next. Stateless: the same tables always give the same plan.
 ///
 /// This is leveled compaction as in LevelDB (doc/impl.md, "Compactions"). Each level has a score, its size divided by

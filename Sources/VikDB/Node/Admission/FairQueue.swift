@@ -180,12 +180,7 @@ struct FairQueue {
     /// A write that was blocked regains its position, or each write to a popular key would wait for the whole flow.
     private mutating func makeReady(_ number: UInt64) {
         let flow = writes[number]!.flow
-        var (low, high) = (0, flow.ready.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if flow.ready[middle] < number { low = middle + 1 } else { high = middle }
-        }
-        flow.ready.insert(number, at: low)
+        flow.ready.insert(number, at: flow.ready.partitioningIndex { $0 >= number })
         schedule(flow)
     }
 

@@ -27,12 +27,7 @@ struct ReadQueue {
 
     /// Adds a read that needs no read index, and waits for its ``PendingReads/Pending/minIndex`` alone.
     mutating func appendStale(_ read: PendingReads.Pending) {
-        var (low, high) = (0, early.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if early[middle].minIndex < read.minIndex { high = middle } else { low = middle + 1 }
-        }
-        early.insert(read, at: low)
+        early.insert(read, at: early.partitioningIndex { $0.minIndex < read.minIndex })
     }
 
     var count: Int { reads.count + early.count }

@@ -28,7 +28,7 @@ package final class ChangeWindow {
     func continues(_ position: LogIndex) -> Bool { start <= position && position < through }
 
     /// The position of the first change of an entry after `index`.
-    func firstChange(after index: LogIndex) -> Int { indexes.partitionPoint { $0 <= index } }
+    func firstChange(after index: LogIndex) -> Int { indexes.partitioningIndex { $0 > index } }
 
     /// The positions, from `first` on, of the changes that `filter` wants. Searches whichever side is larger for the
     /// items of the other.
@@ -41,14 +41,14 @@ package final class ChangeWindow {
             comparisons += count * Self.depth(ranges.count)
             return (first..<changes.count).filter { position in
                 let key = changes[position].key
-                let range = ranges.partitionPoint { !$0.end.isEmpty && !Self.precedes(key, $0.end) }
+                let range = ranges.partitioningIndex { $0.end.isEmpty || Self.precedes(key, $0.end) }
                 return range < ranges.count && !Self.precedes(key, ranges[range].start)
             }
         }
         var matches: [Int] = []
         for range in ranges {
-            let low = byKey.partitionPoint { Self.precedes(changes[$0].key, range.start) }
-            let high = byKey.partitionPoint { range.end.isEmpty || Self.precedes(changes[$0].key, range.end) }
+            let low = byKey.partitioningIndex { !Self.precedes(changes[$0].key, range.start) }
+            let high = byKey.partitioningIndex { !range.end.isEmpty && !Self.precedes(changes[$0].key, range.end) }
             matches += byKey[low..<high].lazy.filter { $0 >= first }
             comparisons += 2 * Self.depth(changes.count) + high - low
         }

@@ -74,7 +74,7 @@ struct FilterIndex<Element> {
         for range in filter.terms {
             let term = Self.term(of: range)
             guard var postings = terms.removeValue(forKey: term) else { continue }
-            postings.entries.remove(at: postings.entries.partitionPoint { $0.id < id })
+            postings.entries.remove(at: postings.entries.partitioningIndex { $0.id >= id })
             if !postings.entries.isEmpty { terms[term] = postings }
             if !range.isSingleKey { prefixCounts[range.start.count] -= 1 }
         }
@@ -87,7 +87,7 @@ struct FilterIndex<Element> {
     ///
     /// - Returns: the number of lookups and visits.
     mutating func visit(matching key: UnsafeRawBufferPointer, _ visit: (Element) -> Void) -> Int {
-        var (hash, steps) = (FNV(), 0)
+        var (hash, steps) = (FNV1a([]), 0)
         for length in 0...key.count {
             if length < prefixCounts.count, prefixCounts[length] > 0 { steps += report(hash.value, visit) }
             if length < key.count { hash.combine(key[length]) }
@@ -103,27 +103,7 @@ struct FilterIndex<Element> {
     }
 
     private static func term(of range: KeyRange) -> UInt64 {
-        var hash = FNV()
-        for byte in range.start { hash.combine(byte) }
+        let hash = FNV1a(range.start)
         return range.isSingleKey ? ~hash.value : hash.value
-    }
-}
-
-/// FNV-1a, whose value for a prefix is a step towards its value for the whole key.
-private struct FNV {
-    private(set) var value: UInt64 = 0xcbf2_9ce4_8422_2325
-
-    mutating func combine(_ byte: UInt8) { value = (value ^ UInt64(byte)) &* 0x0000_0100_0000_01b3 }
-}
-
-extension Array {
-    /// The first position whose element is not `isBefore`, by binary search.
-    func partitionPoint(_ isBefore: (Element) -> Bool) -> Int {
-        var (low, high) = (0, count)
-        while low < high {
-            let middle = (low + high) / 2
-            if isBefore(self[middle]) { low = middle + 1 } else { high = middle }
-        }
-        return low
     }
 }

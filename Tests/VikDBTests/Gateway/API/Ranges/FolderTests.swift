@@ -2,6 +2,7 @@ import Foundation
 import Testing
 import VikDB
 import VikTestSupport
+import VikWire
 
 /// Ranges with a separator, on a real node.
 @Suite(.ownThreads) struct FolderTests {

@@ -9,13 +9,12 @@ struct ImportRecord {
         case etcd
     }
 
-    private enum Field: Int {
-        case key, value, version, expiresIn, lease, created, writes, flags, createRevision, modRevision
-
-        static let names: [StaticString] = [
-            "key", "value", "version", "expires_in", "lease", "created", "writes", "flags", "create_revision",
-            "mod_revision",
-        ]
+    private enum Field: String, JSONField {
+        case key, value, version
+        case expiresIn = "expires_in"
+        case lease, created, writes, flags
+        case createRevision = "create_revision"
+        case modRevision = "mod_revision"
     }
 
     static let form = "expected {\"key\":\"<base64>\",\"value\":\"<base64>\"} in each line"
@@ -30,9 +29,9 @@ struct ImportRecord {
     private(set) var hasFlags = false
 
     init(_ text: Span<UInt8>) throws(HTTPFailure) {
-        var (reader, seen, key) = (JSONReader(), UInt16(0), JSONReader.Token?.none)
+        var (reader, fields, key) = (JSONReader(), FieldSet<Field>(), JSONReader.Token?.none)
         try reader.beginObject(text)
-        while let field = try reader.nextField(of: Field.names, seen: &seen, in: text).flatMap(Field.init) {
+        while let field = try reader.nextField(&fields, in: text) {
             // Data frames write null for the gaps in a column.
             if reader.skipNull(text) { continue }
             switch field {

@@ -28,25 +28,16 @@ struct JSONReader {
 
     /// Reads up to the value of the next field.
     ///
-    /// - Parameter seen: the fields that were read so far, as a bit set of their positions in `names`.
-    /// - Returns: the field's position in `names`; nil after the closing brace.
-    mutating func nextField<Fields: FixedWidthInteger>(
-        of names: [StaticString], seen: inout Fields, in bytes: Span<UInt8>
-    ) throws(HTTPFailure) -> Int? {
-        assert(names.count <= Fields.bitWidth, "each field has a bit")
-        if seen == 0, peek(bytes) == UInt8(ascii: "}") {
+    /// - Returns: nil after the closing brace.
+    mutating func nextField<Field>(_ fields: inout FieldSet<Field>, in bytes: Span<UInt8>) throws(HTTPFailure) -> Field? {
+        if fields.isEmpty, peek(bytes) == UInt8(ascii: "}") {
             offset += 1
             return nil
         }
-        if seen != 0 {
-            guard try !endsList(UInt8(ascii: "}"), in: bytes) else { return nil }
-        }
+        guard try fields.isEmpty || !endsList(UInt8(ascii: "}"), in: bytes) else { return nil }
         let token = try readString(bytes)
         try expect(UInt8(ascii: ":"), in: bytes)
-        let position = try position(of: token, in: names, bytes)
-        guard seen & 1 << position == 0 else { throw .malformed("field \"\(names[position])\" is given twice") }
-        seen |= 1 << position
-        return position
+        return try withText(of: token, in: bytes) { name throws(HTTPFailure) in try fields.insert(named: name) }
     }
 
     mutating func beginArray(_ bytes: Span<UInt8>) throws(HTTPFailure) {
@@ -297,16 +288,6 @@ struct JSONReader {
     private func unexpected(_ expected: String, in bytes: Span<UInt8>) -> HTTPFailure {
         let place = offset < bytes.count ? "at offset \(offset)" : "where the body ends"
         return .malformed("the JSON body is invalid: expected \(expected) \(place)")
-    }
-
-    /// The index in `names` of the field that `token` names.
-    private func position(of token: Token, in names: [StaticString], _ bytes: Span<UInt8>) throws(HTTPFailure) -> Int {
-        try withText(of: token, in: bytes) { text throws(HTTPFailure) in
-            for position in names.indices where text.isEqual(to: names[position]) { return position }
-            let name = String(copying: text.extracting(first: 64))
-            let expected = names.map { "\"\($0)\"" }.joined(separator: ", ")
-            throw .malformed("unknown field \"\(name)\", expected \(expected)")
-        }
     }
 }
 

@@ -18,23 +18,25 @@ package enum AdminBody {
         }
     }
 
+    private enum Field: String, JSONField {
+        case nodeID = "node_id"
+        case address, voter
+    }
+
     private static func setMember(_ bytes: Span<UInt8>) throws(HTTPFailure) -> AdminRequest {
         guard !bytes.isEmpty else { throw .malformed("the body is empty, expected \(memberShape)") }
-        var reader = JSONReader()
-        var seen: UInt8 = 0
+        var (reader, fields) = (JSONReader(), FieldSet<Field>())
         var (nodeName, address, becomesVoter) = ("", "", true)
         try reader.beginObject(bytes)
-        while let field = try reader.nextField(of: ["node_id", "address", "voter"], seen: &seen, in: bytes) {
+        while let field = try reader.nextField(&fields, in: bytes) {
             switch field {
-            case 0: nodeName = try text(&reader, bytes)
-            case 1: address = try text(&reader, bytes)
-            default: becomesVoter = try reader.readBoolean(bytes)
+            case .nodeID: nodeName = try text(&reader, bytes)
+            case .address: address = try text(&reader, bytes)
+            case .voter: becomesVoter = try reader.readBoolean(bytes)
             }
         }
         try reader.end(bytes)
-        guard seen & 0b11 == 0b11 else {
-            throw .malformed("\"\(seen & 1 == 0 ? "node_id" : "address")\" is missing, expected \(memberShape)")
-        }
+        try fields.require([.nodeID, .address], shape: memberShape)
         try check(nodeName)
         guard let parsed = try? HostPort.parse(address) else {
             throw .malformed("\"address\" is not the host:port of a replication listener")
@@ -50,11 +52,10 @@ package enum AdminBody {
 
     private static func target(_ bytes: Span<UInt8>) throws(HTTPFailure) -> String? {
         guard !bytes.isEmpty else { return nil }
-        var reader = JSONReader()
-        var seen: UInt8 = 0
+        var (reader, fields) = (JSONReader(), FieldSet<Field>(allowing: [.nodeID]))
         var nodeName: String?
         try reader.beginObject(bytes)
-        while try reader.nextField(of: ["node_id"], seen: &seen, in: bytes) != nil {
+        while try reader.nextField(&fields, in: bytes) != nil {
             nodeName = try text(&reader, bytes)
         }
         try reader.end(bytes)

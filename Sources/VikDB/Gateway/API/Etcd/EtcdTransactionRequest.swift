@@ -186,18 +186,18 @@ struct EtcdTransactionParser {
     private mutating func comparison(
         _ reader: inout ProtoJSONReader
     ) throws(HTTPFailure) -> EtcdTransactionRequest.Comparison {
-        var (keys, target, result, value) = (EtcdKeys(), 0, 0, [UInt8]())
-        // By target. One that belongs to another target has no effect.
-        var numbers = [Int64](repeating: 0, count: 5)
+        var (keys, target, result, value) = (EtcdKeys(), Target.version, 0, [UInt8]())
+        // A number that belongs to another target has no effect.
+        var numbers: [Target: Int64] = [:]
         try reader.object { [limits] name, reader throws(HTTPFailure) in
             switch name {
-            case "target": target = try reader.enumeration(name, ["VERSION", "CREATE", "MOD", "VALUE", "LEASE"])
+            case "target": target = Target.allCases[try reader.enumeration(name, Target.allCases.map(\.rawValue))]
             case "result": result = try reader.enumeration(name, ["EQUAL", "GREATER", "LESS", "NOT_EQUAL"])
-            case "version": numbers[0] = try reader.integer(name)
-            case "create_revision": numbers[1] = try reader.integer(name)
-            case "mod_revision": numbers[2] = try reader.integer(name)
+            case "version": numbers[.version] = try reader.integer(name)
+            case "create_revision": numbers[.create] = try reader.integer(name)
+            case "mod_revision": numbers[.mod] = try reader.integer(name)
             case "value": value = try reader.bytes(name, limits.value)
-            case "lease": numbers[4] = try reader.integer(name)
+            case "lease": numbers[.lease] = try reader.integer(name)
             default: try keys.read(name, &reader)
             }
         }
@@ -205,13 +205,23 @@ struct EtcdTransactionParser {
         try count(reading: keys)
         try count(bytes: keys.key.count + value.count)
         let comparison = [Transaction.Comparison.equal, .greater, .less, .notEqual][result]
+        let operand = numbers[target] ?? 0
         switch target {
-        case 3: return .init(keys: keys, test: .native(.value(comparison, value)))
-        case 4: return .init(keys: keys, test: .lease(comparison, numbers[target]))
-        default:
-            let number = [Transaction.Number.writes, .created, .version][target]
-            return .init(keys: keys, test: .native(Self.test(number, comparison, numbers[target])))
+        case .version: return .init(keys: keys, test: .native(Self.test(.writes, comparison, operand)))
+        case .create: return .init(keys: keys, test: .native(Self.test(.created, comparison, operand)))
+        case .mod: return .init(keys: keys, test: .native(Self.test(.version, comparison, operand)))
+        case .value: return .init(keys: keys, test: .native(.value(comparison, value)))
+        case .lease: return .init(keys: keys, test: .lease(comparison, operand))
         }
+    }
+
+    /// What a comparison tests, in the order of etcd's numbers.
+    private enum Target: String, CaseIterable {
+        case version = "VERSION"
+        case create = "CREATE"
+        case mod = "MOD"
+        case value = "VALUE"
+        case lease = "LEASE"
     }
 
     private static func test(

@@ -2,6 +2,13 @@ import NIOCore
 import VikWire
 
 extension RequestBody {
+    private enum PutField: String, JSONField {
+        case value, ttl, lease
+        case keepTTL = "keep_ttl"
+    }
+
+    private enum BatchField: String, JSONField { case keys, values, ttl }
+
     /// Parses `{"value": "<base64>"}` into a command that puts the value at `key`, and the key's lifetime. The value is
     /// decoded straight into the command.
     package static func put(
@@ -9,22 +16,23 @@ extension RequestBody {
     ) throws(HTTPFailure) -> (command: ByteBuffer, lifetime: Lifetime) {
         let bytes = body.readableBytesUInt8Span
         try refuseEmpty(bytes, expected: #"{"value": "<base64>"}"#)
-        var reader = JSONReader()
-        var seen: UInt8 = 0
+        var (reader, fields) = (JSONReader(), FieldSet<PutField>())
         var command: ByteBuffer?
         var lifetime = LifetimeFields()
         try reader.beginObject(bytes)
-        while let field = try reader.nextField(of: ["value", "ttl", "lease", "keep_ttl"], seen: &seen, in: bytes) {
-            guard field == 0 else {
-                try lifetime.read(field - 1, &reader, bytes)
-                continue
-            }
-            let token = try reader.readString(bytes)
-            try reader.withBase64(token, in: bytes, limits.value, name: "\"value\"") {
-                text, count throws(Base64.Failure) in
-                command = try Command.put(key: key.span.bytes, valueBytes: count) { output throws(Base64.Failure) in
-                    try Base64.decode(text, .standard, into: &output)
+        while let field = try reader.nextField(&fields, in: bytes) {
+            switch field {
+            case .value:
+                let token = try reader.readString(bytes)
+                try reader.withBase64(token, in: bytes, limits.value, name: "\"value\"") {
+                    text, count throws(Base64.Failure) in
+                    command = try Command.put(key: key.span.bytes, valueBytes: count) { output throws(Base64.Failure) in
+                        try Base64.decode(text, .standard, into: &output)
+                    }
                 }
+            case .ttl: try lifetime.readTTL(&reader, bytes)
+            case .lease: try lifetime.readLease(&reader, bytes)
+            case .keepTTL: try lifetime.readKeepTTL(&reader, bytes)
             }
         }
         try reader.end(bytes)
@@ -40,27 +48,24 @@ extension RequestBody {
         let bytes = body.readableBytesUInt8Span
         let expected = #"{"keys": ["<base64>", …], "values": ["<base64>", …]}"#
         try refuseEmpty(bytes, expected: expected)
-        var reader = JSONReader()
-        var seen: UInt8 = 0
+        var (reader, fields) = (JSONReader(), FieldSet<BatchField>())
         var keys = ByteStrings()
         var values = ByteStrings()
         try reader.beginObject(bytes)
         var lifetime = LifetimeFields()
-        while let field = try reader.nextField(of: ["keys", "values", "ttl"], seen: &seen, in: bytes) {
-            if field == 2 {
-                try lifetime.read(0, &reader, bytes)
-            } else if field == 0 {
+        while let field = try reader.nextField(&fields, in: bytes) {
+            switch field {
+            case .ttl: try lifetime.readTTL(&reader, bytes)
+            case .keys:
                 try readArray(
                     "keys", into: &keys, otherBytes: values.bytes.count, &reader, bytes, limits, each: limits.key)
-            } else {
+            case .values:
                 try readArray(
                     "values", into: &values, otherBytes: keys.bytes.count, &reader, bytes, limits, each: limits.value)
             }
         }
         try reader.end(bytes)
-        guard seen & 0b11 == 0b11 else {
-            throw .malformed("\"\(seen & 1 == 0 ? "keys" : "values")\" is missing, expected \(expected)")
-        }
+        try fields.require([.keys, .values], shape: expected)
         guard keys.count == values.count else {
             throw .malformed(
                 "\"keys\" has \(keys.count) elements and \"values\" \(values.count), expected the same number")

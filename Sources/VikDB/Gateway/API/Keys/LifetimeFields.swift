@@ -18,15 +18,17 @@ struct LifetimeFields {
     /// The `ttl`, in milliseconds, for requests that take none of the other fields.
     var ttl: UInt64? { if case .limited(let milliseconds) = lifetimes.first { milliseconds } else { nil } }
 
-    /// - Parameter field: the position in ``names``.
-    mutating func read(_ field: Int, _ reader: inout JSONReader, _ bytes: Span<UInt8>) throws(HTTPFailure) {
-        switch field {
-        case 0: lifetimes.append(.limited(try Self.readSeconds(&reader, bytes)))
-        case 1:
-            guard case .number(let lease) = try reader.readScalar(bytes) else { throw Self.noLease }
-            lifetimes.append(.leased(try Self.checked(lease)))
-        default: lifetimes.append(try reader.readBoolean(bytes) ? .kept : .unlimited)
-        }
+    mutating func readTTL(_ reader: inout JSONReader, _ bytes: Span<UInt8>) throws(HTTPFailure) {
+        lifetimes.append(.limited(try Self.readSeconds(&reader, bytes)))
+    }
+
+    mutating func readLease(_ reader: inout JSONReader, _ bytes: Span<UInt8>) throws(HTTPFailure) {
+        guard case .number(let lease) = try reader.readScalar(bytes) else { throw Self.noLease }
+        lifetimes.append(.leased(try Self.checked(lease)))
+    }
+
+    mutating func readKeepTTL(_ reader: inout JSONReader, _ bytes: Span<UInt8>) throws(HTTPFailure) {
+        lifetimes.append(try reader.readBoolean(bytes) ? .kept : .unlimited)
     }
 
     mutating func note(_ parameter: QueryParameters.Parameter) throws(HTTPFailure) {

@@ -39,13 +39,15 @@ struct LeaseHandler: RequestHandler {
         }
     }
 
+    private enum Field: String, JSONField { case ttl, ids }
+
     private static func milliseconds(_ body: ByteBuffer) throws(HTTPFailure) -> UInt64 {
         let bytes = body.readableBytesUInt8Span
-        var (reader, seen) = (JSONReader(), UInt8(0))
+        var (reader, fields) = (JSONReader(), FieldSet<Field>(allowing: [.ttl]))
         var milliseconds: UInt64?
         guard !bytes.isEmpty else { throw .malformed(#"the body is empty, expected {"ttl": 30}"#) }
         try reader.beginObject(bytes)
-        while try reader.nextField(of: ["ttl"], seen: &seen, in: bytes) != nil {
+        while try reader.nextField(&fields, in: bytes) != nil {
             milliseconds = try LifetimeFields.readSeconds(&reader, bytes)
         }
         try reader.end(bytes)
@@ -55,11 +57,11 @@ struct LeaseHandler: RequestHandler {
 
     private static func leases(_ body: ByteBuffer) throws(HTTPFailure) -> [LogIndex] {
         let bytes = body.readableBytesUInt8Span
-        var (reader, seen) = (JSONReader(), UInt8(0))
+        var (reader, fields) = (JSONReader(), FieldSet<Field>(allowing: [.ids]))
         var leases: [LogIndex] = []
         guard !bytes.isEmpty else { throw .malformed(#"the body is empty, expected {"ids": [812]}"#) }
         try reader.beginObject(bytes)
-        while try reader.nextField(of: ["ids"], seen: &seen, in: bytes) != nil {
+        while try reader.nextField(&fields, in: bytes) != nil {
             try reader.beginArray(bytes)
             while try reader.nextElement(after: leases.count, in: bytes) {
                 guard leases.count < GatewayLimits.renewals.value else {

@@ -258,6 +258,15 @@ struct PinToken: Equatable {
 }
 
 extension RequestBody {
+    private enum RangeField: String, JSONField {
+        case start = "start_key"
+        case end = "end_key"
+        case prefix, separator, limit, order
+        case keysOnly = "keys_only"
+        case countOnly = "count_only"
+        case snapshot
+    }
+
     /// Parses `{"start_key": "<base64>", "end_key": "<base64>", "limit": N}` and the other range fields, all of which
     /// are optional.
     package static func range(
@@ -265,36 +274,32 @@ extension RequestBody {
     ) throws(HTTPFailure) -> RangeRequest {
         let bytes = body.readableBytesUInt8Span
         try refuseEmpty(bytes, expected: #"{"start_key": "<base64>", "end_key": "<base64>"}"#)
-        var reader = JSONReader()
-        var seen: UInt16 = 0
+        var (reader, fields) = (JSONReader(), FieldSet<RangeField>())
         var range = RangeRequest()
         range.parameters = parameters
-        let names: [StaticString] = [
-            "start_key", "end_key", "prefix", "separator", "limit", "order", "keys_only", "count_only", "snapshot",
-        ]
-        var bounds = [[UInt8]?](repeating: nil, count: 4)
+        var bounds: [RangeField: [UInt8]] = [:]
         try reader.beginObject(bytes)
-        while let field = try reader.nextField(of: names, seen: &seen, in: bytes) {
+        while let field = try reader.nextField(&fields, in: bytes) {
             switch field {
-            case 0...3:
+            case .start, .end, .prefix, .separator:
                 var bound = ByteStrings()
                 let token = try reader.readString(bytes)
-                try bound.append(token, reader, bytes, GatewayLimits.readKey, name: "\"\(names[field])\"")
+                try bound.append(token, reader, bytes, GatewayLimits.readKey, name: "\"\(field.rawValue)\"")
                 bounds[field] = bound.bytes
-            case 4: range.limit = try RangeRequest.checkedLimit(reader.readNumber(bytes), limits)
-            case 5:
+            case .limit: range.limit = try RangeRequest.checkedLimit(reader.readNumber(bytes), limits)
+            case .order:
                 let order = try reader.readText(bytes)
                 guard order == "asc" || order == "desc" else {
                     throw .malformed("\"order\" is unknown, expected \"asc\" or \"desc\"")
                 }
                 range.isDescending = order == "desc"
-            case 6: if try reader.readBoolean(bytes) { try range.show(.keys) }
-            case 7: if try reader.readBoolean(bytes) { try range.show(.count) }
-            default: range.isSnapshot = try reader.readBoolean(bytes)
+            case .keysOnly: if try reader.readBoolean(bytes) { try range.show(.keys) }
+            case .countOnly: if try reader.readBoolean(bytes) { try range.show(.count) }
+            case .snapshot: range.isSnapshot = try reader.readBoolean(bytes)
             }
         }
         try reader.end(bytes)
-        try range.setBounds(start: bounds[0], end: bounds[1], prefix: bounds[2], separator: bounds[3])
+        try range.setBounds(start: bounds[.start], end: bounds[.end], prefix: bounds[.prefix], separator: bounds[.separator])
         return range
     }
 }

@@ -3,6 +3,9 @@ import VikWire
 
 /// Parses the requests under `/auth`. Errors quote no names, which may be whole tokens given by mistake.
 enum TokenBody {
+    private enum Field: String, JSONField { case allow, name, secret }
+    private enum ModeField: String, JSONField { case mode }
+
     private static let rightsShape = #""allow": ["read:PREFIX", "write:PREFIX", "metrics", "admin"]"#
 
     static func name(_ text: Span<UInt8>) throws(HTTPFailure) -> String {
@@ -25,34 +28,29 @@ enum TokenBody {
         let bytes = body.readableBytesUInt8Span
         let shape = hasName ? #"{"name": "…", \#(rightsShape)}"# : "{\(rightsShape)}"
         try RequestBody.refuseEmpty(bytes, expected: shape)
-        var (reader, seen) = (JSONReader(), UInt8(0))
+        var (reader, fields) = (JSONReader(), FieldSet<Field>(allowing: hasName ? Field.allCases : [.allow]))
         var (name, rights) = ("", [Right]())
         var secret: String?
-        let names: [StaticString] = hasName ? ["allow", "name", "secret"] : ["allow"]
         try reader.beginObject(bytes)
-        while let field = try reader.nextField(of: names, seen: &seen, in: bytes) {
-            if field == 2 {
-                secret = try reader.withText(of: try reader.readString(bytes), in: bytes) { String(copying: $0) }
-                continue
-            }
-            if field == 1 {
+        while let field = try reader.nextField(&fields, in: bytes) {
+            switch field {
+            case .secret: secret = try reader.withText(of: try reader.readString(bytes), in: bytes) { String(copying: $0) }
+            case .name:
                 let text = try reader.readString(bytes)
                 name = try reader.withText(of: text, in: bytes) { text throws(HTTPFailure) in try Self.name(text) }
-                continue
-            }
-            try reader.beginArray(bytes)
-            while try reader.nextElement(after: rights.count, in: bytes) {
-                let text = try reader.readString(bytes)
-                rights.append(
-                    try reader.withText(of: text, in: bytes) { text throws(HTTPFailure) in
-                        try right(text, at: rights.count)
-                    })
+            case .allow:
+                try reader.beginArray(bytes)
+                while try reader.nextElement(after: rights.count, in: bytes) {
+                    let text = try reader.readString(bytes)
+                    rights.append(
+                        try reader.withText(of: text, in: bytes) { text throws(HTTPFailure) in
+                            try right(text, at: rights.count)
+                        })
+                }
             }
         }
         try reader.end(bytes)
-        guard seen & 0b11 == (hasName ? 0b11 : 0b01) else {
-            throw .malformed("\"\(seen & 1 == 0 ? "allow" : "name")\" is missing, expected \(shape)")
-        }
+        try fields.require(hasName ? [.allow, .name] : [.allow], shape: shape)
         let all = Rights(rights)
         guard all.isWithinLimits else {
             throw HTTPFailure(
@@ -94,9 +92,9 @@ enum TokenBody {
     static func mode(_ body: ByteBuffer) throws(HTTPFailure) -> TokenMode {
         let bytes = body.readableBytesUInt8Span
         try RequestBody.refuseEmpty(bytes, expected: #"{"mode": "observe"}"#)
-        var (reader, seen, mode) = (JSONReader(), UInt8(0), TokenMode?.none)
+        var (reader, fields, mode) = (JSONReader(), FieldSet<ModeField>(), TokenMode?.none)
         try reader.beginObject(bytes)
-        while try reader.nextField(of: ["mode"], seen: &seen, in: bytes) != nil {
+        while try reader.nextField(&fields, in: bytes) != nil {
             mode = TokenMode(name: try reader.readText(bytes))
         }
         try reader.end(bytes)

@@ -20,6 +20,8 @@ package struct TransactionRequest: Equatable {
         var reads: [TransactionReads.Read] = []
     }
 
+    private enum Field: String, JSONField { case `if`, then, `else` }
+
     private(set) var conditions: [Transaction.Condition] = []
     private(set) var then = Side()
     private(set) var otherwise = Side()
@@ -41,17 +43,16 @@ package struct TransactionRequest: Equatable {
     package init(_ body: ByteBuffer, _ limits: GatewayLimits) throws(HTTPFailure) {
         let bytes = body.readableBytesUInt8Span
         var parser = TransactionParser(limits)
-        var reader = JSONReader()
-        var seen: UInt8 = 0
+        var (reader, fields) = (JSONReader(), FieldSet<Field>())
         guard !bytes.isEmpty else {
             throw .malformed(#"the body is empty, expected {"if": […], "then": […], "else": […]}"#)
         }
         try reader.beginObject(bytes)
-        while let field = try reader.nextField(of: ["if", "then", "else"], seen: &seen, in: bytes) {
+        while let field = try reader.nextField(&fields, in: bytes) {
             switch field {
-            case 0: conditions = try parser.conditions(&reader, bytes)
-            case 1: then = try parser.side("then", &reader, bytes)
-            default: otherwise = try parser.side("else", &reader, bytes)
+            case .if: conditions = try parser.conditions(&reader, bytes)
+            case .then: then = try parser.side("then", &reader, bytes)
+            case .else: otherwise = try parser.side("else", &reader, bytes)
             }
         }
         try reader.end(bytes)
@@ -111,25 +112,27 @@ private struct TransactionParser {
 
     // MARK: Conditions
 
+    private enum ConditionField: String, JSONField { case key, target, op, value }
+
     private mutating func condition(
         at position: Int, _ reader: inout JSONReader, _ bytes: Span<UInt8>
     ) throws(HTTPFailure) -> Transaction.Condition {
         let name = "\"if\"[\(position)]"
-        var seen: UInt8 = 0
+        var fields = FieldSet<ConditionField>()
         var key: [UInt8]?
         var (target, comparison) = ("", "==")
         var operand: JSONReader.Scalar?
         var negative: Int64?
         try reader.beginObject(bytes)
-        while let field = try reader.nextField(of: ["key", "target", "op", "value"], seen: &seen, in: bytes) {
+        while let field = try reader.nextField(&fields, in: bytes) {
             switch field {
-            case 0: key = try self.key("\(name).key", GatewayLimits.readKey, &reader, bytes)
-            case 1: target = try reader.readText(bytes)
-            case 2: comparison = try reader.readText(bytes)
-            case _ where reader.peek(bytes) == UInt8(ascii: "-"):
+            case .key: key = try self.key("\(name).key", GatewayLimits.readKey, &reader, bytes)
+            case .target: target = try reader.readText(bytes)
+            case .op: comparison = try reader.readText(bytes)
+            case .value where reader.peek(bytes) == UInt8(ascii: "-"):
                 let digits = bytes.extracting(reader.readDigits(bytes)).withUnsafeBufferPointer { Array($0) }
                 negative = try IncrementHandler.amount(digits, name: "\(name).value")
-            default: operand = try reader.readScalar(bytes)
+            case .value: operand = try reader.readScalar(bytes)
             }
         }
         if let key, let negative {
@@ -200,54 +203,62 @@ private struct TransactionParser {
         var amount: Int64 = 1
         var version: LogIndex?
         var isAnyVersion = false
+    }
 
-        static let names: [StaticString] = [
-            "op", "key", "value", "start_key", "end_key", "prefix", "previous", "all", "ttl", "lease", "keep_ttl",
-            "by", "version", "any_version",
-        ]
-        /// The fields valid for each kind, as a bit set of their positions in `names`.
-        static let ofKind: [String: UInt16] = [
-            "put": 0b0111_0100_0111, "delete": 0b0100_0011, "get": 0b0000_0011, "delete_range": 0b1011_1001,
-            "increment": 0b1001_0000_0011, "touch": 0b11_0001_0000_0011,
+    private enum OperationField: String, JSONField {
+        case op, key, value
+        case start = "start_key"
+        case end = "end_key"
+        case prefix, previous, all, ttl, lease
+        case keepTTL = "keep_ttl"
+        case by, version
+        case anyVersion = "any_version"
+
+        /// The fields that each kind of operation takes.
+        static let ofKind: [String: [Self]] = [
+            "put": [.op, .key, .value, .previous, .ttl, .lease, .keepTTL], "delete": [.op, .key, .previous],
+            "get": [.op, .key], "delete_range": [.op, .start, .end, .prefix, .all], "increment": [.op, .key, .ttl, .by],
+            "touch": [.op, .key, .ttl, .version, .anyVersion],
         ]
     }
 
     private mutating func operation(
         _ name: String, into side: inout TransactionRequest.Side, _ reader: inout JSONReader, _ bytes: Span<UInt8>
     ) throws(HTTPFailure) {
-        var seen: UInt16 = 0
+        var seen = FieldSet<OperationField>()
         var fields = Fields()
         try reader.beginObject(bytes)
-        while let field = try reader.nextField(of: Fields.names, seen: &seen, in: bytes) {
+        while let field = try reader.nextField(&seen, in: bytes) {
             switch field {
-            case 0: fields.kind = try reader.readText(bytes)
-            case 1: fields.key = try key("\(name).key", GatewayLimits.readKey, &reader, bytes)
-            case 2: fields.value = try data(try reader.readString(bytes), "\(name).value", limits.value, reader, bytes)
-            case 3: fields.start = try bound("\(name).start_key", &reader, bytes)
-            case 4: fields.end = try bound("\(name).end_key", &reader, bytes)
-            case 5: fields.prefix = try bound("\(name).prefix", &reader, bytes)
-            case 6: fields.returnsPrevious = try reader.readBoolean(bytes)
-            case 7: fields.isAll = try reader.readBoolean(bytes)
-            case 8...10: try fields.lifetime.read(field - 8, &reader, bytes)
-            case 11:
+            case .op: fields.kind = try reader.readText(bytes)
+            case .key: fields.key = try key("\(name).key", GatewayLimits.readKey, &reader, bytes)
+            case .value: fields.value = try data(try reader.readString(bytes), "\(name).value", limits.value, reader, bytes)
+            case .start: fields.start = try bound("\(name).start_key", &reader, bytes)
+            case .end: fields.end = try bound("\(name).end_key", &reader, bytes)
+            case .prefix: fields.prefix = try bound("\(name).prefix", &reader, bytes)
+            case .previous: fields.returnsPrevious = try reader.readBoolean(bytes)
+            case .all: fields.isAll = try reader.readBoolean(bytes)
+            case .ttl: try fields.lifetime.readTTL(&reader, bytes)
+            case .lease: try fields.lifetime.readLease(&reader, bytes)
+            case .keepTTL: try fields.lifetime.readKeepTTL(&reader, bytes)
+            case .by:
                 let digits = bytes.extracting(reader.readDigits(bytes)).withUnsafeBufferPointer { Array($0) }
                 fields.amount = try IncrementHandler.amount(digits, name: "\(name).by")
-            case 12:
+            case .version:
                 guard case .number(let version) = try reader.readScalar(bytes), version > 0 else {
                     throw .malformed("\(name).version is not the \"version\" of a key")
                 }
                 fields.version = version
-            default: fields.isAnyVersion = try reader.readBoolean(bytes)
+            case .anyVersion: fields.isAnyVersion = try reader.readBoolean(bytes)
             }
         }
-        guard let known = Fields.ofKind[fields.kind] else {
+        guard let known = OperationField.ofKind[fields.kind] else {
             throw .malformed(
                 "\(name).op is \(fields.kind.isEmpty ? "missing" : "unknown"), expected \"put\", \"delete\", "
                     + "\"delete_range\", \"increment\", \"touch\" or \"get\"")
         }
-        guard seen & ~known == 0 else {
-            let extra = Fields.names[(seen & ~known).trailingZeroBitCount]
-            throw .malformed("\(name) has \"\(extra)\", which \"\(fields.kind)\" does not take")
+        if let extra = seen.first(notIn: known) {
+            throw .malformed("\(name) has \"\(extra.rawValue)\", which \"\(fields.kind)\" does not take")
         }
         try add(fields, name, to: &side)
     }

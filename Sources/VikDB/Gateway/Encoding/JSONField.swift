@@ -1,0 +1,40 @@
+/// An enum of the fields of a JSON object, whose raw values are their names. It has at most 32 cases.
+protocol JSONField: CaseIterable, Equatable, RawRepresentable<String> where AllCases == [Self] {}
+
+/// The fields that an object may have, and those that a ``JSONReader`` has read so far.
+struct FieldSet<Field: JSONField> {
+    private let allowed: [Field]
+    /// A bit for each position in `allowed`.
+    private var seen: UInt32 = 0
+
+    init(allowing allowed: [Field] = Field.allCases) {
+        self.allowed = allowed
+    }
+
+    var isEmpty: Bool { seen == 0 }
+
+    func contains(_ field: Field) -> Bool { allowed.firstIndex(of: field).map { seen & 1 << $0 != 0 } ?? false }
+
+    /// The first field that was read although it is not one of `expected`.
+    func first(notIn expected: [Field]) -> Field? { allowed.first { contains($0) && !expected.contains($0) } }
+
+    /// - Throws: a 400 if a field is missing, which quotes `shape` as an example.
+    func require(_ fields: [Field], shape: String) throws(HTTPFailure) {
+        guard let missing = fields.first(where: { !contains($0) }) else { return }
+        throw .malformed("\"\(missing.rawValue)\" is missing, expected \(shape)")
+    }
+
+    /// - Throws: a 400 if the field is unknown or was read before.
+    mutating func insert(named name: Span<UInt8>) throws(HTTPFailure) -> Field {
+        for position in allowed.indices {
+            var known = allowed[position].rawValue
+            guard known.withUTF8({ known in known.count == name.count && known.indices.allSatisfy { known[$0] == name[$0] } })
+            else { continue }
+            guard seen & 1 << position == 0 else { throw .malformed("field \"\(known)\" is given twice") }
+            seen |= 1 << position
+            return allowed[position]
+        }
+        let expected = allowed.map { "\"\($0.rawValue)\"" }.joined(separator: ", ")
+        throw .malformed("unknown field \"\(String(copying: name.extracting(first: 64)))\", expected \(expected)")
+    }
+}

@@ -1,5 +1,4 @@
 import ArgumentParser
-import FoundationEssentials
 import Glibc
 import NIOCore
 import VikDB
@@ -38,6 +37,8 @@ struct SettingSources {
     }
 
     static let configFlag = "config"
+    /// The flags of a node that take no value.
+    private static let switches: Set<String> = ["version", "require-secure-peers", "audit-writes", "forward-writes"]
     private static let prefix = "VIKDB_FLAG_"
     private static let maxFileBytes = 1 << 20
 
@@ -68,18 +69,12 @@ struct SettingSources {
         settings.removeAll { directories.overridden.contains($0.name) }
         self.settings = settings
         self.notes = notes + settings.compactMap(\.note) + directories.warnings + Self.variablesWithoutPrefix()
-        guard !settings.isEmpty else {
-            arguments = commandLine
-            return
-        }
-        let flags = Self.flags(of: Flags.self)
         var arguments: [String] = []
         for setting in settings {
-            guard let takesValue = flags[setting.name] else {
-                let advice = Suggestion.text("-", setting.name, among: flags.keys)
-                throw Misuse(sentence: "\(setting.origin): there is no flag -\(setting.name)\(advice)")
-            }
-            switch (takesValue, takesValue ? setting.value : setting.value.lowercased()) {
+            // The parser rejects other unknown names, but would act on these.
+            guard !AllCommands.parserFlags.contains(setting.name) else { throw Self.unknown(setting, among: []) }
+            let takesValue = !Self.switches.contains(setting.name)
+            switch (takesValue, setting.value.lowercased()) {
             case (true, _): arguments.append("--\(setting.name)=\(setting.value)")
             case (false, "true"): arguments.append("--\(setting.name)")
             // The parser has no way to turn a switch off again.
@@ -89,6 +84,17 @@ struct SettingSources {
         }
         let isNamed = commandLine.first == Flags.configuration.commandName
         self.arguments = commandLine.prefix(isNamed ? 1 : 0) + arguments + commandLine.dropFirst(isNamed ? 1 : 0)
+    }
+
+    /// Explains why the parser has rejected the arguments, if a setting is no flag.
+    func requireKnownFlags() throws(Misuse) {
+        let flags = Array(CommandLineFlag.takesValue(in: Flags.self).keys)
+        if let setting = settings.first(where: { !flags.contains($0.name) }) { throw Self.unknown(setting, among: flags) }
+    }
+
+    private static func unknown(_ setting: Setting, among flags: [String]) -> Misuse {
+        let advice = Suggestion.text("-", setting.name, among: flags)
+        return Misuse(sentence: "\(setting.origin): there is no flag -\(setting.name)\(advice)")
     }
 
     /// Where the flag named in an error message was set, or nil if on the command line.
@@ -165,35 +171,5 @@ struct SettingSources {
         } catch {
             throw Misuse(sentence: "\(origin): \(error.sentence)")
         }
-    }
-
-    // MARK: Flags
-
-    /// The argument parser's JSON description of a command.
-    private struct Description: Decodable {
-        struct Command: Decodable {
-            let arguments: [Argument]
-        }
-
-        struct Argument: Decodable {
-            struct Name: Decodable {
-                let name: String
-            }
-
-            let kind: String
-            let names: [Name]?
-        }
-
-        let command: Command
-    }
-
-    /// The names of all flags of a command, and whether they take a value.
-    static func flags(of command: any ParsableCommand.Type) -> [String: Bool] {
-        let description = try! JSONDecoder().decode(Description.self, from: Data(command._dumpHelp().utf8))
-        var flags: [String: Bool] = [:]
-        for argument in description.command.arguments {
-            for name in argument.names ?? [] { flags[name.name] = argument.kind == "option" }
-        }
-        return flags
     }
 }

@@ -14,7 +14,7 @@ enum RepeatedFlags {
             !repeatable.contains(name) && Set(flags.map(\.value)).count > 1
         }
         guard !repeated.isEmpty, let command = AllCommands.command(for: arguments) else { return [] }
-        let takesValue = SettingSources.flags(of: command)
+        let takesValue = CommandLineFlag.takesValue(in: command)
         let names = repeated.keys.filter { takesValue[$0] == true }.sorted()
         if let name = names.first(where: selectors.contains) {
             throw Misuse(
@@ -29,6 +29,20 @@ struct CommandLineFlag {
     let name: String
     /// The text after `=`, or else the next argument, which is no value if the flag is a switch.
     let value: String?
+
+    /// For each flag that a command's help lists, whether it takes a value. The parser offers no other public list. Its
+    /// layout may change, so this only serves to find and explain mistakes.
+    static func takesValue(in command: any ParsableCommand.Type) -> [String: Bool] {
+        var flags: [String: Bool] = [:]
+        let lines = command.helpMessage(columns: 10_000).split(separator: "\n").drop { !$0.hasPrefix("USAGE:") }
+        for line in lines where line.hasPrefix("  -") {
+            let words = line.split(separator: " ")
+            let names = words.prefix(words.prefix { $0.hasSuffix(",") }.count + 1)
+            let hasValue = words.dropFirst(names.count).first?.hasPrefix("<") == true
+            for name in names { flags[String(name.drop { $0 == "-" }.prefix { $0 != "," })] = hasValue }
+        }
+        return flags
+    }
 
     static func all(in arguments: [String]) -> [CommandLineFlag] {
         let own = Array(arguments.prefix { $0 != "--" })

@@ -109,6 +109,7 @@ struct AllCommands: ParsableCommand {
             return try parseAsRoot(flags.map { $0 == "-h" ? "-help" : $0 } + arguments.dropFirst(flags.count))
         } catch {
             if exitCode(for: error).isSuccess { exit(withError: error) }
+            try settings?.requireKnownFlags()
             let name = areForNode(arguments) ? "run" : arguments[0]
             // The parser may report a missing argument when the real cause is a misspelled flag.
             let message = misspelledFlag(in: arguments) ?? message(for: error)
@@ -122,7 +123,7 @@ struct AllCommands: ParsableCommand {
     /// An error message for the first argument that looks like a misspelled flag; nil if there is none.
     private static func misspelledFlag(in arguments: [String]) -> String? {
         guard let command = command(for: arguments) else { return nil }
-        let flags = SettingSources.flags(of: command).keys
+        let flags = CommandLineFlag.takesValue(in: command).keys
         for argument in arguments.prefix(while: { $0 != "--" }) where argument.hasPrefix("-") {
             let word = String(argument.drop { $0 == "-" }.prefix { $0 != "=" })
             if word.isEmpty || flags.contains(word) || parserFlags.contains(word) { continue }
@@ -133,5 +134,5 @@ struct AllCommands: ParsableCommand {
     }
 
     /// Flags that the parser adds to every command without listing them.
-    private static let parserFlags = ["h", "help", "generate-completion-script", "experimental-dump-help"]
+    static let parserFlags = ["h", "help", "generate-completion-script", "experimental-dump-help"]
 }

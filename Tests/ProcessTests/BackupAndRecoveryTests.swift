@@ -269,6 +269,30 @@ extension ProcessTests {
             #expect(piped.exit == .code(1) && !piped.errors.contains("starting over"), "\(piped.errors)")
         }
 
+        @Test func backupGivesUpOnASilentNodeAfterItsTimeout() throws {
+            let (directory, port) = (TemporaryDirectory(), Ports.take())
+            let frozen = try PortHolder(port)
+            defer { extendLifetime((directory, frozen)) }
+            let arguments = ["backup", directory.path + "/b", "-endpoints", "127.0.0.1:\(port)", "-timeout", "1s"]
+            let run = try Finished(Program.vikdb, arguments, within: 15)
+            #expect(run.exit == .code(1) && run.errors.contains("does not answer"), "\(run.errors)")
+        }
+
+        @Test func backupWaitsForARestartingNode() throws {
+            let (single, directory) = (try SingleNode(), TemporaryDirectory())
+            defer { extendLifetime((single, directory)) }
+            single.process.kill()
+            let starter = Background {
+                sleep(1)
+                try single.process.start()
+            }
+            let run = try Finished(
+                Program.vikdb, ["backup", directory.path + "/b", "-endpoints", "127.0.0.1:\(single.process.apiPort)"],
+                within: 20)
+            try starter.join()
+            #expect(run.exit == .code(0) && run.errors.contains("retrying until -timeout"), "\(run.errors)")
+        }
+
         /// All machines have moved: the same stores are at new addresses.
         @Test func clusterMovesToNewAddressesAndRemembersThem() throws {
             let directory = TemporaryDirectory()

@@ -75,20 +75,28 @@ final class EventLoopTaskExecutor: TaskExecutor {
     }
 }
 
-/// Growing pauses between retries, with jitter so that clients do not all return at once.
+/// Growing pauses between retries.
 struct Backoff {
-    private static let maxPause = Duration.seconds(1)
-    private var next = Duration.milliseconds(50)
+    private var pauses = 0
     private let dialer: Dialer
 
     init(_ dialer: Dialer) {
         self.dialer = dialer
     }
 
-    /// Returns early if the task is cancelled.
+    /// - Parameter number: from 1.
+    static func pause(number: Int) -> Duration { .milliseconds(min(25 << min(number, 6), 1_000)) }
+
     mutating func pause(notBeyond deadline: Instant? = nil) async {
-        let end = Instant.now + next * Double.random(in: 0.75...1)
-        await dialer.sleep(until: min(end, deadline ?? end))
-        next = min(next * 2, Self.maxPause)
+        pauses += 1
+        await dialer.pause(Self.pause(number: pauses), notBeyond: deadline)
+    }
+}
+
+extension Dialer {
+    /// Has jitter, so that clients do not all return at once. Returns early if the task is cancelled.
+    func pause(_ duration: Duration, notBeyond deadline: Instant?) async {
+        let end = Instant.now + duration * Double.random(in: 0.75...1)
+        await sleep(until: min(end, deadline ?? end))
     }
 }

@@ -121,20 +121,18 @@ struct RequestRouter: Sendable {
         if call.idempotencyKey == nil, request.isRoutedByClient, choosesIdempotencyKeys, start >= keylessUntil {
             call.idempotencyKey = (0..<2).map { _ in String(UInt64.random(in: 0 ... .max), radix: 36) }.joined()
         }
-        var backoff = Backoff(dialer)
+        var schedule = RetrySchedule(
+            endpointCount: endpoints.count, first: route.position, deadline: deadline, triesEveryEndpoint: !isStrict)
         // A node's own explanation is more useful than the news that another node is down.
         var busy: APIResponse?
         var trouble = "timed out before the request was sent"
-        var attempts = 0
         let tokenDeadline = isStrict ? deadline : max(deadline, start + maxAttempt)
         var token = try await dialer.token?.obtain(until: tokenDeadline, on: dialer.group.any())
-        while !call.isOver {
-            attempts += 1
+        attempts: while !call.isOver {
             let now = Instant.now
-            let hasTriedAll = attempts >= endpoints.count
             call.remaining = max(deadline - now, maxAttempt)
-            call.isLast = hasTriedAll && !isStrict
-            call.isLate = hasTriedAll && now - start >= min((deadline - start) / 2, maxAttempt)
+            call.isLast = schedule.hasTriedOthers && !isStrict
+            call.isLate = schedule.hasTriedOthers && now - start >= min((deadline - start) / 2, maxAttempt)
             switch try await attempt(request, &call) {
             case .answered(let response):
                 if response.status == 401, let rejected = token.take(),
@@ -155,19 +153,23 @@ struct RequestRouter: Sendable {
                 trouble = "\(endpoint) cannot serve it yet"
             case .failed(let why), .misdirected(let why):
                 // An attempt that the deadline cut short says less than the one before it.
-                if attempts == 1 || !call.isOver { trouble = why }
+                if schedule.failures == 0 || !call.isOver { trouble = why }
             }
             if !Task.isCancelled {
                 dialer.logger?.debug("request failed", metadata: ["endpoint": "\(endpoint)", "reason": "\(trouble)"])
             }
             // The request itself may be slow, wherever it goes.
             if isStrict, .now - now >= call.silence { call.silence *= 2 }
-            if !Task.isCancelled || .now - now >= Self.suspiciousSilence { moveOn() }
-            guard hasTriedAll else { continue }
-            guard .now < deadline, request.isPatient else { break }
-            guard attempts % endpoints.count == 0 else { continue }
-            whenPausing(unavailable(trouble))
-            await backoff.pause(notBeyond: deadline)
+            guard !Task.isCancelled || .now - now >= Self.suspiciousSilence else { break }
+            let step = schedule.fail(at: .now, isTemporary: request.isPatient)
+            (route.position, route.shortcut) = (schedule.position, nil)
+            switch step {
+            case .retry: break
+            case .giveUp: break attempts
+            case .pause(let duration):
+                whenPausing(unavailable(trouble))
+                await dialer.pause(duration, notBeyond: deadline)
+            }
         }
         if call.isLost { throw .lost(trouble) }
         guard let busy else { throw unavailable(trouble) }

@@ -148,12 +148,13 @@ struct WatchReader: Sendable {
         // A node that has just installed a snapshot has no old entries, but others may.
         var gone: Set<Int> = []
         var trouble = "cancelled"
-        var attempts = 0
+        var schedule = RetrySchedule(
+            endpointCount: endpoints.count, first: current, deadline: hasBegun ? nil : deadline,
+            triesEveryEndpoint: !isStrict)
         var token = try await dialer.token?.obtain(until: max(deadline, .now + maxAttempt), on: dialer.group.any())
         while !Task.isCancelled {
-            attempts += 1
             // Later rounds allow for a slow network.
-            let silence = attempts > endpoints.count ? max(maxAttempt, Self.fullAttempt) : maxAttempt
+            let silence = schedule.hasTriedAll ? max(maxAttempt, Self.fullAttempt) : maxAttempt
             let limit = WaitLimit(silence: silence, deadline: isStrict && !hasBegun ? deadline : nil)
             var refusal: VikError?
             do throws(ConnectionError) {
@@ -165,7 +166,7 @@ struct WatchReader: Sendable {
                 let isTemporary = hasBegun && error.origin == .otherServer || response.status >= 500
                 if !isTemporary, response.status != 429, error.code != .gone { refusal = error }
             } catch {
-                if attempts == 1 || limit.deadline.map({ .now < $0 }) ?? true { trouble = "\(error)" }
+                if schedule.failures == 0 || limit.deadline.map({ .now < $0 }) ?? true { trouble = "\(error)" }
             }
             if refusal?.code == .unauthorized, let rejected = token.take(),
                 await dialer.token?.replace(rejected: rejected, until: .now + maxAttempt, on: dialer.group.any())
@@ -175,16 +176,16 @@ struct WatchReader: Sendable {
             }
             if let refusal { throw refusal }
             dialer.logger?.debug("watch failed to start", metadata: ["reason": "\(trouble)"])
-            let isLate = .now >= deadline
             // The other nodes may never return, as after `vikdb recover`.
-            if gone.count == endpoints.count || isLate && !gone.isEmpty && attempts >= endpoints.count {
+            if gone.count == endpoints.count || .now >= deadline && !gone.isEmpty && schedule.hasTriedOthers {
                 throw VikError(.gone, "the changes after entry \(position?.version ?? 0) are gone")
             }
-            current = (current + 1) % endpoints.count
-            if !hasBegun, isLate, isStrict || attempts >= endpoints.count { break }
-            guard attempts % endpoints.count == 0 else { continue }
+            let step = schedule.fail(at: .now)
+            current = schedule.position
+            if step == .giveUp { break }
+            guard case .pause(let duration) = step else { continue }
             observer(.retrying(VikError(.unavailable, trouble)))
-            await backoff.pause(notBeyond: limit.deadline)
+            await dialer.pause(duration, notBeyond: limit.deadline)
         }
         throw VikError(.unavailable, trouble)
     }

@@ -14,7 +14,8 @@ struct BackupCommand: Subcommand {
         discussion: """
             Any node can provide the backup, and keeps serving while it does. The request must come from the node's \
             own machine, go to its -admin-addr, or have an admin token. If a node refuses this machine or fails \
-            partway, the backup restarts from the next of the -endpoints.
+            partway, the backup restarts from the next of the -endpoints, until -timeout has passed. A node may be \
+            silent for as long as -timeout, or without that flag for a minute. A transfer may take any time.
 
             The backup is verified as it is written, and the file appears only when it is complete. Use vikdb restore \
             to create a new cluster from it.
@@ -54,17 +55,19 @@ struct BackupCommand: Subcommand {
         print(try read { () throws(BackupError) in try input.nextOfBackup() })
     }
 
-    /// Timeouts for the start of the response and for later pauses, used while there are other nodes to try. A node
-    /// that is waiting for a majority gives up sooner.
-    private static let patience: (atFirst: Duration, later: Duration) = (.seconds(6), .seconds(20))
-    /// For the last node.
-    private static let fullPatience = Duration.seconds(60)
-    private static let connectLimit = WaitLimit(silence: .seconds(5))
+    /// How long a node may be silent: before its response begins, and later.
+    private typealias Silence = (atFirst: Duration, later: Duration)
 
-    private enum Trouble: Error {
+    /// For a node that is not the last to try. One that is waiting for a majority responds sooner.
+    private static let shortSilence: Silence = (.seconds(6), .seconds(20))
+    private static let maxConnectTime = Duration.seconds(5)
+
+    private enum AttemptError: Error {
+        /// Any node may succeed, and this one later.
+        case temporary(CommandFailure)
         /// Another node may succeed.
-        case withNode(CommandFailure)
-        /// No other node would.
+        case rejected(CommandFailure)
+        /// No node would.
         case final(CommandFailure)
     }
 
@@ -73,28 +76,38 @@ struct BackupCommand: Subcommand {
     private func write() throws(CommandFailure) {
         if isStandardOutput(file) { try StandardOutput.requireOpen() }
         let db = try cluster.client(for: "backup")
-        let targets = db.endpoints
+        let (targets, deadline) = (db.endpoints, ContinuousClock.now + db.timeout)
+        let longest = Duration.milliseconds(max(cluster.timeout ?? 60_000, 3_000))
+        var schedule = RetrySchedule(endpointCount: targets.count, deadline: deadline, triesEveryEndpoint: true)
         var output = try OutputStream(file)
-        for (number, target) in targets.enumerated() {
-            let isLast = number == targets.count - 1
+        while true {
+            let silence: Silence =
+                schedule.hasTriedOthers && !schedule.hasTriedAll
+                ? (longest, longest) : (min(Self.shortSilence.atFirst, longest), min(Self.shortSilence.later, longest))
             var written = 0
             let summary: String
-            do throws(Trouble) {
-                summary = try read(from: target, db, hasTime: isLast) { piece throws(CommandFailure) in
+            do throws(AttemptError) {
+                summary = try read(from: targets[schedule.position], db, silence) { piece throws(CommandFailure) in
                     try output.write(piece)
                     written += piece.readableBytes
                 }
             } catch {
-                switch error {
-                case .withNode(let failure) where !isLast && (output.isHidden || written == 0):
-                    StandardError.writeProgress("")
-                    StandardError.write(
-                        line: "vikdb backup: \(LogText.escaped(failure.sentence)); starting over with "
-                            + "\(targets[number + 1])")
-                    if written > 0 { output = try OutputStream(file) }
-                    continue
-                case .withNode(let failure), .final(let failure): throw failure
+                let (failure, isTemporary): (CommandFailure, Bool) =
+                    switch error {
+                    case .temporary(let failure): (failure, true)
+                    case .rejected(let failure): (failure, false)
+                    case .final(let failure): throw failure
+                    }
+                let step = schedule.fail(at: .now, isTemporary: isTemporary)
+                guard step != .giveUp, output.isHidden || written == 0 else { throw failure }
+                StandardError.writeProgress("")
+                if schedule.failures <= targets.count {
+                    let next = step == .retry ? "starting over with \(targets[schedule.position])" : "retrying until -timeout"
+                    StandardError.write(line: "vikdb backup: \(LogText.escaped(failure.sentence)); \(next)")
                 }
+                if written > 0 { output = try OutputStream(file) }
+                if case .pause(let time) = step { try? Self.wait { try await Task.sleep(until: min(.now + time, deadline)) } }
+                continue
             }
             try output.finish()
             StandardError.writeProgress("")
@@ -113,37 +126,38 @@ struct BackupCommand: Subcommand {
 
     /// Streams a node's backup to `write`, verifying it along the way.
     ///
-    /// - Parameter hasTime: whether to wait for the node's full timeout.
     /// - Returns: a summary of the backup.
     private func read(
-        from target: APITarget, _ db: VikClient, hasTime: Bool,
+        from target: APITarget, _ db: VikClient, _ silence: Silence,
         _ write: @escaping (ByteBuffer) throws(CommandFailure) -> Void
-    ) throws(Trouble) -> String {
-        let firstLimit = WaitLimit(silence: hasTime ? Self.fullPatience : Self.patience.atFirst)
-        let laterLimit = WaitLimit(silence: hasTime ? Self.fullPatience : Self.patience.later)
+    ) throws(AttemptError) -> String {
+        let (firstLimit, laterLimit) = (WaitLimit(silence: silence.atFirst), WaitLimit(silence: silence.later))
+        let connectLimit = WaitLimit(silence: min(silence.atFirst, Self.maxConnectTime))
         let node: NodeConnection
-        let refusal: ByteBuffer?
+        let refusal: (status: UInt, body: ByteBuffer)?
         do {
-            node = try Self.wait { try await db.connect(to: target, Self.connectLimit) }
+            node = try Self.wait { try await db.connect(to: target, connectLimit) }
         } catch {
-            throw .withNode(CommandFailure("\(error)", status: 2))
+            throw .temporary(CommandFailure("\(error)", status: 2))
         }
         do {
             let request = APIRequest(.get, "/cluster/backup" + (stale ? "?consistency=stale" : ""))
             refusal = try Self.wait {
-                try await node.send(request, firstLimit).status == 200 ? nil : node.body(firstLimit)
+                let status = UInt(try await node.send(request, firstLimit).status)
+                return status == 200 ? nil : (status, try await node.body(firstLimit))
             }
         } catch {
-            throw .withNode(CommandFailure("\(error)"))
+            throw .temporary(CommandFailure("\(error)"))
         }
-        if let refusal {
-            let reason = refusal.decoded(as: APIResponse.Refusal.self)?.error ?? String(buffer: refusal)
+        if let (status, body) = refusal {
+            let reason = body.decoded(as: APIResponse.Refusal.self)?.error ?? String(buffer: body)
             let failure = CommandFailure("\(target) rejected the request: \(reason)", status: 2)
+            if status == 429 || 502...504 ~= status { throw .temporary(failure) }
             // A token has the same rights at every node, whereas the next one may accept this machine's address.
-            throw reason.hasPrefix("token \"") ? .final(failure) : .withNode(failure)
+            throw reason.hasPrefix("token \"") ? .final(failure) : .rejected(failure)
         }
         var pace = Pace(bytesPerSecond: rate)
-        var trouble: Trouble?
+        var cause: AttemptError?
         do throws(CommandFailure) {
             return try read { () throws(BackupError) in
                 do {
@@ -151,18 +165,18 @@ struct BackupCommand: Subcommand {
                     do throws(CommandFailure) {
                         try write(piece)
                     } catch {
-                        trouble = .final(error)
+                        cause = .final(error)
                         return ByteBuffer()
                     }
                     pace.wait(after: piece.readableBytes)
                     return piece
                 } catch {
-                    trouble = .withNode(CommandFailure("\(error)"))
+                    cause = .temporary(CommandFailure("\(error)"))
                     return ByteBuffer()
                 }
             }
         } catch {
-            throw trouble ?? .withNode(error)
+            throw cause ?? .temporary(error)
         }
     }
 

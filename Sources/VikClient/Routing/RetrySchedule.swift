@@ -1,0 +1,45 @@
+/// Chooses the endpoint and the time of each attempt at one request, watch or backup. It has no clock or connection.
+///
+/// Endpoints are tried in turn without a pause. After each round there is a pause, which grows.
+package struct RetrySchedule: Sendable {
+    package enum Step: Equatable, Sendable {
+        case retry
+        /// Retry after about this long, but not after the deadline.
+        case pause(Duration)
+        case giveUp
+    }
+
+    /// The endpoint of the current attempt.
+    package private(set) var position: Int
+    package private(set) var failures = 0
+
+    private let endpointCount: Int
+    private let deadline: ContinuousClock.Instant?
+    private let triesEveryEndpoint: Bool
+    /// Whether any attempt has failed for a reason that may pass.
+    private var hasTemporaryFailure = false
+
+    /// - Parameters:
+    ///   - deadline: nil to retry for ever.
+    ///   - triesEveryEndpoint: whether the first round is completed even after the deadline.
+    package init(endpointCount: Int, first: Int = 0, deadline: ContinuousClock.Instant?, triesEveryEndpoint: Bool) {
+        (self.endpointCount, position) = (endpointCount, first)
+        (self.deadline, self.triesEveryEndpoint) = (deadline, triesEveryEndpoint)
+    }
+
+    /// Whether all other endpoints were tried before the current attempt.
+    package var hasTriedOthers: Bool { failures + 1 >= endpointCount }
+    /// Whether every endpoint has failed.
+    package var hasTriedAll: Bool { failures >= endpointCount }
+
+    /// Ends the current attempt, and moves to the next endpoint.
+    ///
+    /// - Parameter isTemporary: whether asking the same endpoint again could help.
+    package mutating func fail(at now: ContinuousClock.Instant, isTemporary: Bool = true) -> Step {
+        (failures, position) = (failures + 1, (position + 1) % endpointCount)
+        hasTemporaryFailure = hasTemporaryFailure || isTemporary
+        let isLate = deadline.map { now >= $0 } ?? false
+        if hasTriedAll ? isLate || !hasTemporaryFailure : isLate && !triesEveryEndpoint { return .giveUp }
+        return failures % endpointCount == 0 ? .pause(Backoff.pause(number: failures / endpointCount)) : .retry
+    }
+}

@@ -1,42 +1,48 @@
 import Synchronization
 import VikWire
 
-/// Views pinned for paginated reads. Each retains its memtables and tables, so they are few and short-lived. Except for
-/// the most recently used view, their memtables and the engine's own must fit in the engine's memory budget.
-/// Thread-safe.
+/// The engine views that paginated scans and watchers' initial states read their later pages from. Thread-safe.
+///
+/// Each view retains memtables and tables, so they are few and short-lived, and all count against the engine's memtable
+/// budget. Freeing one takes a while, so views are released outside the lock, and mostly on a thread that may block.
 final class PinnedViews: Sendable {
+    enum Owner: Equatable {
+        case scan(TokenID)
+        /// All listings that begin between two flushes or merges share a view, so any number can start at once.
+        case listings
+    }
+
     private struct Pinned {
         let view: EngineView
-        let token: TokenID
+        let owner: Owner
+        /// Readers that have not reached their last page. Those that have left are never subtracted.
+        var readers = 1
         /// The tick of the last page.
         var usedAt: UInt64
-        /// Whether the last page was read. The view is kept in case the client retries, until its slot is needed.
-        var isOver = false
+
+        var isScan: Bool { owner != .listings }
+
+        /// Whether it may be evicted: a client that has stopped reading must not hold up the others. A listing is read
+        /// at least at the minimum transfer rate, whereas a scan's client chooses its own pace.
+        func isIdle(at now: UInt64) -> Bool { readers == 0 || usedAt + (isScan ? 1_000 : 500) <= now }
     }
 
     private struct State {
         var pinned: [UInt64: Pinned] = [:]
-        /// Memory or disk space is short.
-        var takesNone = false
+        /// The number of views that scans may have, and that listings may have.
+        var limits = PinnedViews.fullLimits
         /// A job that calls ``fit(into:)`` is under way.
         var isFitting = false
         /// For ids, so that a later process of this node does not mistake one for its own.
         var random: SplitMix64
 
-        /// The least recently used view that is finished or idle, or else belongs to a token that would still have as
-        /// many as `token`.
-        func victim(for token: TokenID, now: UInt64) -> UInt64? {
-            func count(of token: TokenID) -> Int { pinned.values.count { $0.token == token } }
-            var candidates = pinned.filter { $0.value.isOver || $0.value.usedAt + PinnedViews.idleTicks <= now }
-            if candidates.isEmpty { candidates = pinned.filter { count(of: $0.value.token) > count(of: token) + 1 } }
-            return candidates.min { ($0.value.usedAt, $0.key) < ($1.value.usedAt, $1.key) }?.key
+        /// The views of scans or of listings, the most recently used last.
+        func views(ofScans: Bool) -> [(key: UInt64, value: Pinned)] {
+            pinned.filter { $0.value.isScan == ofScans }.sorted { ($0.value.usedAt, $0.key) < ($1.value.usedAt, $1.key) }
         }
     }
 
-    /// The maximum number of pinned views.
-    static let limit = 4
-    /// A view that has not been read for this many ticks (10 seconds) can be evicted for a new one.
-    private static let idleTicks: UInt64 = 1_000
+    private static let fullLimits = (scans: 4, listings: 4)
 
     private let state: Mutex<State>
 
@@ -44,102 +50,103 @@ final class PinnedViews: Sendable {
         state = Mutex(State(random: SplitMix64(seed: seed)))
     }
 
-    /// Runs a query, and pins its view for further pages.
+    var count: Int { state.withLock(\.pinned.count) }
+
+    /// Whether there is anything to release, or a shortage to end.
+    var needUpkeep: Bool { state.withLock { !$0.pinned.isEmpty || $0.limits != Self.fullLimits } }
+
+    /// If all slots are taken, evicts the least recently used view that is idle, or else belongs to an owner that would
+    /// still have as many as this one.
     ///
-    /// - Parameter current: the engine's current state. It also says whether to wait for the disk.
-    /// - Throws: ``StorageError`` if a table cannot be read or is damaged.
-    func answer(
-        _ pin: Pin, _ range: RangeQuery, for token: TokenID, current: EngineView, now: UInt64
-    ) throws(StorageError) -> ReadOutcome {
-        guard case .kept(let id) = pin else { return try answerFirst(range, for: token, current, now: now) }
-        guard let pinned = state.withLock({ $0.pinned[id] }) else { return .notServed(.gone) }
-        // Another token could otherwise end the scan. A read without a token means that tokens are not enforced.
-        guard pinned.token == token || pinned.token == 0 || token == 0 else { return .notServed(.gone) }
-        let view = pinned.view
-        var page = try view.with(current.state.access).page(range)
-        let isKept = state.withLock { state in
+    /// - Returns: the view's id; nil if no slot is available.
+    func pin(_ view: EngineView, for owner: Owner, now: UInt64) -> UInt64? {
+        var evicted: Pinned?
+        defer { withExtendedLifetime(evicted) {} }
+        return state.withLock { state in
+            let isScan = owner != .listings
+            let (rivals, limit) = (state.views(ofScans: isScan), isScan ? state.limits.scans : state.limits.listings)
+            if !isScan, let id = rivals.first(where: { $0.value.view.sharesStorage(with: view) })?.key {
+                state.pinned[id]?.readers += 1
+                state.pinned[id]?.usedAt = now
+                return id
+            }
+            if rivals.count >= limit {
+                func count(of owner: Owner) -> Int { rivals.count { $0.value.owner == owner } }
+                let victim =
+                    rivals.first { $0.value.isIdle(at: now) }
+                    ?? rivals.first { count(of: $0.value.owner) > count(of: owner) + 1 }
+                guard let victim else { return nil }
+                evicted = state.pinned.removeValue(forKey: victim.key)
+            }
+            let id = UInt64.random(in: 1 ... .max, using: &state.random)
+            state.pinned[id] = Pinned(view: view, owner: owner, usedAt: now)
+            return id
+        }
+    }
+
+    func view(_ id: UInt64) -> (view: EngineView, owner: Owner)? {
+        state.withLock { $0.pinned[id].map { ($0.view, $0.owner) } }
+    }
+
+    /// Records that a page was read.
+    ///
+    /// - Returns: whether the view is still pinned.
+    func didRead(_ id: UInt64, isLastPage: Bool, now: UInt64) -> Bool {
+        state.withLock { state in
+            guard let pinned = state.pinned[id] else { return false }
+            // A scan has one reader, who may repeat any page.
+            state.pinned[id]?.readers = (pinned.isScan ? 1 : pinned.readers) - (isLastPage ? 1 : 0)
             state.pinned[id]?.usedAt = now
-            state.pinned[id]?.isOver = page.next == nil
-            return state.pinned[id] != nil
+            return true
         }
-        // Without the pinned view, the next page would show a different state.
-        guard isKept || page.next == nil else { return .notServed(.gone) }
-        page.pin = page.next == nil ? nil : id
-        return .served(.page(page), index: view.index)
     }
 
-    /// The view is pinned only if there are more pages.
-    private func answerFirst(
-        _ range: RangeQuery, for token: TokenID, _ view: EngineView, now: UInt64
-    ) throws(StorageError) -> ReadOutcome {
-        var page = try view.page(range)
-        if page.next != nil {
-            let id = state.withLock { UInt64.random(in: 1 ... .max, using: &$0.random) }
-            guard keep(Pinned(view: view, token: token, usedAt: now), as: id, now: now) else {
-                return .notServed(.tooManyPins)
+    /// Releases unused views, and sets the limits. In a shortage scans get no view, and listings one while they read it.
+    /// A finished scan keeps its view, in case its client retries. Call this on a thread that may block.
+    func release(unusedSince oldest: UInt64, isDiskFull: Bool, isRunning: Bool, _ engine: Engine, now: UInt64) {
+        let before = state.withLock(\.pinned)
+        let isShortForScans = isDiskFull || engine.pressure == .stall || !isRunning
+        let isShortForListings = isDiskFull || engine.isShortOfMemory(because: before.values.map(\.view))
+        state.withLock { state in
+            state.limits = (isShortForScans ? 0 : Self.fullLimits.scans, isShortForListings ? 1 : Self.fullLimits.listings)
+            state.pinned = state.pinned.filter { _, pinned in
+                guard isRunning, pinned.usedAt > oldest || oldest == 0 else { return false }
+                return pinned.isScan ? !isShortForScans : isShortForListings ? !pinned.isIdle(at: now) : pinned.readers > 0
             }
-            page.pin = id
+            for (id, _) in state.views(ofScans: false).dropLast(state.limits.listings) { state.pinned[id] = nil }
         }
-        return .served(.page(page), index: view.index)
-    }
-
-    /// - Returns: whether a slot was available.
-    private func keep(_ view: Pinned, as id: UInt64, now: UInt64) -> Bool {
-        let (isKept, displaced) = state.withLock { state -> (Bool, Pinned?) in
-            if state.takesNone { return (false, nil) }
-            var displaced: Pinned?
-            if state.pinned.count >= Self.limit {
-                guard let victim = state.victim(for: view.token, now: now) else { return (false, nil) }
-                displaced = state.pinned.removeValue(forKey: victim)
-            }
-            state.pinned[id] = view
-            return (true, displaced)
-        }
-        // Release it outside the lock, because freeing memory takes a while.
-        withExtendedLifetime(displaced) {}
-        return isKept
-    }
-
-    /// Releases the views unused since `tick`, or all views if memory or disk space is low. Freeing memory and removing
-    /// files takes a while, so call this on a thread that may block.
-    func drop(unusedSince tick: UInt64, isShort: Bool) {
-        let dropped = state.withLock { state in
-            state.takesNone = isShort
-            let dropped = state.pinned.filter { isShort || $0.value.usedAt <= tick }
-            for id in dropped.keys { state.pinned[id] = nil }
-            return dropped
-        }
-        withExtendedLifetime(dropped) {}
+        withExtendedLifetime(before) {}
     }
 
     /// Whether to start a job that calls ``fit(into:)``. Only one runs at a time, because jobs would pile up behind a
     /// stalled disk.
     func beginFitting() -> Bool {
         state.withLock { state in
-            guard !state.pinned.isEmpty, !state.isFitting else { return false }
+            guard state.pinned.count > 1, !state.isFitting else { return false }
             state.isFitting = true
             return true
         }
     }
 
-    /// Releases the least recently used views until the rest fit in the engine's memtable budget. The most recently
-    /// used view is kept, or a long scan could never finish under concurrent writes. Call this on a thread that may
+    /// Releases the least recently used views until the rest fit in the engine's memtable budget. One scan and one
+    /// listing keep theirs, or a long one could never finish under concurrent writes. Call this on a thread that may
     /// block.
     func fit(into engine: Engine) {
-        var kept = state.withLock { Array($0.pinned) }.sorted { $0.value.usedAt > $1.value.usedAt }
-        var dropped: [(key: UInt64, value: Pinned)] = []
-        while kept.count > 1, engine.isShortOfMemory(because: kept.map(\.value.view)) {
-            dropped.append(kept.removeLast())
+        let before = state.withLock { $0 }
+        var kept = before.pinned
+        let candidates = before.views(ofScans: true).dropLast() + before.views(ofScans: false).dropLast()
+        for (id, _) in candidates.sorted(by: { ($0.value.usedAt, $0.key) < ($1.value.usedAt, $1.key) }) {
+            guard engine.isShortOfMemory(because: kept.values.map(\.view)) else { break }
+            kept[id] = nil
         }
         state.withLock { state in
-            for (id, _) in dropped { state.pinned[id] = nil }
+            for (id, pinned) in before.pinned where kept[id] == nil {
+                state.pinned[id] = nil
+                // Otherwise each new listing would end an older one.
+                if !pinned.isScan { state.limits.listings = 1 }
+            }
             state.isFitting = false
         }
-        withExtendedLifetime(dropped) {}
+        withExtendedLifetime(before) {}
     }
-
-    var count: Int { state.withLock(\.pinned.count) }
-
-    /// Whether there is anything to drop, or a shortage to end.
-    var needUpkeep: Bool { state.withLock { !$0.pinned.isEmpty || $0.takesNone } }
 }

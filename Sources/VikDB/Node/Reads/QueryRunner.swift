@@ -7,7 +7,6 @@ import VikWire
 /// way of the ``DiskReadQueue``, so it delays neither its batch nor any other read from memory.
 final class QueryRunner: Sendable {
     let pins: PinnedViews
-    let listings = ListingViews()
     private let lanes: NodeLanes
     private let board: StatusBoard
     private let diskReads: Mutex<DiskReadQueue>
@@ -109,13 +108,57 @@ final class QueryRunner: Sendable {
         of query: Query, for token: TokenID, _ view: EngineView, now: UInt64
     ) throws(StorageError) -> ReadOutcome {
         switch query {
-        case .pinned(let pin, let range): try pins.answer(pin, range, for: token, current: view, now: now)
-        case .listing(let query): try listings.page(query, current: view, now: now)
+        case .pinned(let pin, let range): try page(range, pin, for: token, current: view, now: now)
+        case .listing(let query): try page(query, current: view, now: now)
         case .changes(nil, _): .served(.changes(ChangeBatch(through: view.index)), index: view.index)
         case .changes(let index?, let maxBytes):
             .served(.changes(try lanes.changes(after: index, maxBytes: maxBytes)), index: view.index)
         case .get, .range, .stateHash, .decide, .lease, .leases, .tokens:
             .served(try view.execute(query), index: view.index)
         }
+    }
+
+    // MARK: Pages
+
+    /// Reads a page of a scan, and pins its view if there are more.
+    ///
+    /// - Parameter current: the engine's latest view. The pinned view waits for the disk only if this one may.
+    private func page(
+        _ range: RangeQuery, _ pin: Pin, for token: TokenID, current: EngineView, now: UInt64
+    ) throws(StorageError) -> ReadOutcome {
+        guard case .kept(let id) = pin else {
+            var page = try current.page(range)
+            if page.next != nil {
+                guard let id = pins.pin(current, for: .scan(token), now: now) else { return .notServed(.tooManyPins) }
+                page.pin = id
+            }
+            return .served(.page(page), index: current.index)
+        }
+        // Another token could otherwise end the scan. A read without a token means that tokens are not enforced.
+        guard case (let view, .scan(let owner))? = pins.view(id), owner == token || owner == 0 || token == 0 else {
+            return .notServed(.gone)
+        }
+        var page = try view.with(current.state.access).page(range)
+        // Without the pinned view, the next page would show a different state.
+        guard pins.didRead(id, isLastPage: page.next == nil, now: now) || page.next == nil else { return .notServed(.gone) }
+        page.pin = page.next == nil ? nil : id
+        return .served(.page(page), index: view.index)
+    }
+
+    /// The same for a watcher's initial state.
+    private func page(_ query: ListingQuery, current: EngineView, now: UInt64) throws(StorageError) -> ReadOutcome {
+        guard let position = query.position else {
+            var page = try current.page(query)
+            if page.next != nil {
+                guard let id = pins.pin(current, for: .listings, now: now) else { return .notServed(.tooManyPins) }
+                page.next?.pin = id
+            }
+            return .served(.listing(page), index: current.index)
+        }
+        guard case (let view, .listings)? = pins.view(position.pin) else { return .notServed(.gone) }
+        var page = try view.view(at: position.index).with(current.state.access).page(query)
+        page.next?.pin = position.pin
+        _ = pins.didRead(position.pin, isLastPage: page.next == nil, now: now)
+        return .served(.listing(page), index: position.index)
     }
 }

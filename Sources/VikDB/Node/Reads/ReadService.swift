@@ -22,8 +22,7 @@ struct ReadService {
     }
 
     private var pins: PinnedViews { runner.pins }
-    private var listings: ListingViews { runner.listings }
-    var pinnedViews: Int { pins.count + listings.count }
+    var pinnedViews: Int { pins.count }
 
     /// - Parameter obstacle: why the node serves no reads at all, if so.
     mutating func admit(
@@ -112,16 +111,9 @@ struct ReadService {
     /// Views use memory and disk space, so they are dropped first when either runs low.
     func dropUnusedViews(isDiskFull: Bool, isRunning: Bool, now: UInt64) {
         let oldest = now - min(now, UInt64(options.pinTicks))
-        let isShort = isDiskFull || lanes.engine.pressure == .stall || !isRunning
-        if isShort || pins.needUpkeep {
-            lanes.run(.fetch) { [pins] in
-                pins.drop(unusedSince: oldest, isShort: isShort)
-                return nil
-            }
-        }
-        guard listings.needUpkeep else { return }
-        lanes.run(.fetch) { [listings, engine = lanes.engine] in
-            listings.drop(unusedSince: isRunning ? oldest : .max, isDiskFull: isDiskFull, engine, now: now)
+        guard isDiskFull || lanes.engine.pressure == .stall || !isRunning || pins.needUpkeep else { return }
+        lanes.run(.fetch) { [pins, engine = lanes.engine] in
+            pins.release(unusedSince: oldest, isDiskFull: isDiskFull, isRunning: isRunning, engine, now: now)
             return nil
         }
     }

@@ -3,12 +3,9 @@ import VikWire
 
 /// Serves the watchers of one event loop. Bound to that loop.
 ///
-/// Two readers share the log among them. The *tail* reader follows new entries, and wakes the idle watchers that the
-/// ``FilterIndex`` finds. The *history* reader serves those that are further behind than the ``WindowCache`` reaches.
-/// Either reads on only after each of its watchers has rendered one part, so nothing piles up. A slow client just falls
-/// behind.
-///
-/// All work goes through one queue, which yields to the loop's sockets whenever it has used up its budget.
+/// The ``TailReader`` follows new entries, and the ``FilterIndex`` finds the idle watchers that they wake. The
+/// ``HistoryReader`` serves watchers that are behind. Either reads on only after each of its watchers has rendered one
+/// part, so nothing piles up, and a slow client just falls behind. All work goes through the ``FeedScheduler``.
 final class ChangeFeed {
     private enum Job {
         case start(Subscription, at: LogIndex?)
@@ -34,22 +31,6 @@ final class ChangeFeed {
         case confirmation
     }
 
-    /// Work is counted in estimated nanoseconds, so that a turn does not depend on a clock. A rendered byte costs one.
-    private enum Cost {
-        static let turn = 1_000_000
-        static let job = 100
-        static let send = 8_000
-        static let comparison = 25
-        static let indexTerm = 300
-        static let accessCheck = 2_000
-    }
-
-    /// The maximum number of pages that the node reads at once, so that other reads get their turn.
-    private static let maxPageReads = 4
-    /// The tail reader lets entries accumulate: briefly if they match no watcher, or for a time per woken watcher.
-    private static let idlePause = TimeAmount.milliseconds(4)
-    private static let pausePerWatcher = TimeAmount.microseconds(16)
-    private static let pauses = TimeAmount.milliseconds(2)...TimeAmount.milliseconds(50)
     /// In ticks of 100 ms: how often the node must confirm that it is not behind, how long confirmation may keep
     /// failing, how long a stream may be silent, and how often to check that a silent client is still connected.
     private static let confirmationTicks: UInt64 = 40
@@ -79,22 +60,12 @@ final class ChangeFeed {
     private var memory: WatchMemory
     private var cache: WindowCache
 
-    private var jobs = CircularBuffer<Job>()
-    /// Whether jobs are running, or the next turn is scheduled.
-    private var isBusy = false
-    /// The work since the feed last yielded to the loop.
-    private var work = 0
-    private var longestTurn = 0
-
-    /// Where the tail reader continues, and how far idle watchers are known to lack nothing. Nil without watchers.
-    private var tail: (position: LogIndex, matched: LogIndex)?
-    private var isTailBusy = false
-    /// The last entry that the node is known to have applied.
-    private var latest: LogIndex = 0
+    private var scheduler = FeedScheduler<Job>()
+    private var tail = TailReader()
+    private var history = HistoryReader<Subscription>()
+    private var listings = ListingReader<Subscription>()
     /// As of the node's last reply.
     private var node = EtcdHeader()
-    private var history = (waiting: [(subscription: Subscription, position: LogIndex)](), isBusy: false)
-    private var pages = (waiting: CircularBuffer<Subscription>(), deferred: [Subscription](), reading: 0)
     /// When and at which index the node last confirmed that it was not behind, and whether idle watchers are due a
     /// progress line for that.
     private var confirmation = (tick: UInt64(0), index: LogIndex(0), isPending: false, isUnreported: false)
@@ -114,8 +85,8 @@ final class ChangeFeed {
     var usage: FeedUsage {
         FeedUsage(
             watchers: places.total, bytes: cache.bytes + memory.unsentBytes,
-            items: index.count + jobs.count + history.waiting.count + pages.waiting.count + pages.deferred.count,
-            longestTurn: longestTurn)
+            items: index.count + scheduler.jobs.count + history.count + listings.count,
+            longestTurn: scheduler.longestTurn)
     }
 
     // MARK: Clients
@@ -148,11 +119,14 @@ final class ChangeFeed {
         places.remove(slot)
         service.observeWatchers(-1)
         // Pending reads keep their own reference to the sink.
-        if places.total == 0 { (tail, sink) = (nil, nil) }
+        if places.total == 0 {
+            tail.stop()
+            sink = nil
+        }
         guard let id = subscription.indexID else { return }
-        jobs.append(.unindex(id: id, subscription.watcher.request.filter))
+        enqueue(.unindex(id: id, subscription.watcher.request.filter))
         // The caller may be in the middle of serving another connection.
-        if !isBusy { scheduleTurn() }
+        if scheduler.claim() { scheduleTurn() }
     }
 
     /// Called when the kernel has taken the part sent to this watcher.
@@ -176,17 +150,15 @@ final class ChangeFeed {
         subscription.wait = .service
         switch subscription.watcher.need(partBytes: memory.partBytes) {
         case .start(let position): read(.changes(after: position, maxBytes: 0), .linearizable, .start(subscription))
-        case .page: pages.waiting.append(subscription)
+        case .page: listings.add(subscription)
         case .changes(let position):
             if subscription.indexID == nil { addToIndex(subscription) }
-            let tail = self.tail ?? (max(position, latest), max(position, latest))
-            self.tail = tail
-            if position >= tail.position, subscription.watcher.isBetweenLines {
+            if tail.join(at: position), subscription.watcher.isBetweenLines {
                 subscription.wait = .changes
             } else if let window = cache.window(after: position, at: now) {
-                jobs.append(.changes(subscription, window))
+                enqueue(.changes(subscription, window))
             } else {
-                history.waiting.append((subscription, position))
+                history.add(subscription, at: position)
             }
         }
     }
@@ -195,22 +167,22 @@ final class ChangeFeed {
         lastID += 1
         subscription.indexID = lastID
         index.insert(subscription, id: lastID, subscription.watcher.request.filter)
-        work += subscription.watcher.request.filter.ranges.count * Cost.indexTerm
+        scheduler.work += subscription.watcher.request.filter.ranges.count * FeedCost.indexTerm
     }
 
     /// Takes a watcher out of its idle state, in which its position is implied.
     private func wake(_ subscription: Subscription) {
         guard subscription.isIdle else { return }
-        subscription.watcher.skip(through: tail?.matched ?? 0)
+        subscription.watcher.skip(through: tail.cursor?.matched ?? 0)
         subscription.wait = .service
     }
 
     private func perform(_ action: Watcher.Action, for subscription: Subscription) {
-        if action != .none { work += Cost.send }
+        if action != .none { scheduler.work += FeedCost.send }
         switch action {
         case .none: serve(subscription)
         case .send(let part):
-            work += part.readableBytes
+            scheduler.work += part.readableBytes
             memory.unsentBytes += part.readableBytes
             (subscription.wait, subscription.activeAt) = (.socket(part.readableBytes), now)
             subscription.connection.send(part, isLast: false)
@@ -218,7 +190,7 @@ final class ChangeFeed {
             remove(subscription.slot)
             subscription.connection.send(part, isLast: true)
         case .respond(let answer):
-            work += answer.lines.readableBytes
+            scheduler.work += answer.lines.readableBytes
             subscription.connection.end(.success(answer))
         case .reject(let failure): subscription.connection.end(.failure(failure))
         case .abort:
@@ -238,27 +210,21 @@ final class ChangeFeed {
 
     // MARK: Jobs
 
+    private func enqueue(_ job: Job) { scheduler.jobs.append(job) }
+
     /// Runs jobs until the budget is used up, and starts the reads that they call for.
     private func run() {
-        guard !isBusy else { return }
-        isBusy = true
-        while work < Cost.turn, let job = jobs.popFirst() {
-            work += Cost.job
-            run(job)
-        }
-        (isBusy, longestTurn) = (false, max(longestTurn, work))
-        if !jobs.isEmpty { scheduleTurn() }
-        readTail()
-        readHistory()
-        readPages()
+        guard scheduler.claim() else { return }
+        while let job = scheduler.nextJob() { run(job) }
+        if scheduler.release() { scheduleTurn() }
+        beginReads()
         service.handOver()
     }
 
     private func scheduleTurn() {
-        isBusy = true
         // The loop polls its sockets only when no task is due.
         eventLoop.assumeIsolated().scheduleTask(in: .microseconds(50)) { [self] in
-            (isBusy, work) = (false, 0)
+            scheduler.beginTurn()
             run()
         }
     }
@@ -271,14 +237,14 @@ final class ChangeFeed {
             subscription.watcher.node = node
             perform(subscription.watcher.start(at: position, inCluster: service.status.clusterToken), for: subscription)
         case .page(let subscription, let page, let index):
-            pages.reading -= 1
+            listings.endRead()
             if mayServe(subscription) { perform(subscription.watcher.render(page, at: index), for: subscription) }
         case .changes(let subscription, let window):
             guard mayServe(subscription) else { return }
             var comparisons = 0
             subscription.watcher.node = node
             var action = subscription.watcher.render(window, partBytes: memory.partBytes, comparisons: &comparisons)
-            work += comparisons * Cost.comparison
+            scheduler.work += comparisons * FeedCost.comparison
             // The watcher may have to pass a long stretch of the log without a match.
             if action == .none, isQuiet(subscription), window.through <= confirmation.index {
                 action = subscription.watcher.reportProgress()
@@ -291,19 +257,19 @@ final class ChangeFeed {
             perform(subscription.watcher.reportProgress(), for: subscription)
         case .end(let subscription, let reason, let failure): end(subscription, reason, failure)
         case .checkAccess(let subscription):
-            work += Cost.accessCheck + subscription.watcher.request.filter.ranges.count * Cost.indexTerm
+            scheduler.work += FeedCost.accessCheck + subscription.watcher.request.filter.ranges.count * FeedCost.indexTerm
             if subscription.hasStarted { _ = mayServe(subscription) }
         case .unindex(let id, let filter):
             index.remove(id: id, filter)
-            work += filter.ranges.count * Cost.indexTerm
+            scheduler.work += filter.ranges.count * FeedCost.indexTerm
         case .match(let window, let first, let woken): match(window, from: first, woken: woken)
-        case .resumeTail(let pause) where pause < Self.pauses.lowerBound: isTailBusy = false
+        case .resumeTail(.zero): tail.resume()
         case .resumeTail(let pause):
-            eventLoop.assumeIsolated().scheduleTask(in: min(pause, Self.pauses.upperBound)) { [self] in
-                isTailBusy = false
+            eventLoop.assumeIsolated().scheduleTask(in: pause) { [self] in
+                tail.resume()
                 run()
             }
-        case .resumeHistory: history.isBusy = false
+        case .resumeHistory: history.resume()
         }
     }
 
@@ -323,21 +289,19 @@ final class ChangeFeed {
     private func match(_ window: ChangeWindow, from first: Int, woken: Int) {
         var woken = woken
         for position in first..<window.changes.count {
-            guard work < Cost.turn else { return jobs.prepend(.match(window, from: position, woken: woken)) }
+            guard scheduler.hasBudget else { return scheduler.jobs.prepend(.match(window, from: position, woken: woken)) }
             let key = window.changes[position].key
             let steps = key.withUnsafeReadableBytes { key in
                 index.visit(matching: key) { subscription in
                     guard subscription.isIdle else { return }
                     wake(subscription)
-                    jobs.append(.changes(subscription, window))
+                    enqueue(.changes(subscription, window))
                     woken += 1
                 }
             }
-            work += key.readableBytes + steps * Cost.comparison
+            scheduler.work += key.readableBytes + steps * FeedCost.comparison
         }
-        if tail?.position == window.through { tail?.matched = window.through }
-        let pause = woken == 0 ? Self.idlePause : Self.pausePerWatcher * woken
-        jobs.append(.resumeTail(after: window.through < latest ? .zero : pause))
+        enqueue(.resumeTail(after: tail.didMatch(through: window.through, woken: woken)))
         reportConfirmation()
     }
 
@@ -358,28 +322,16 @@ final class ChangeFeed {
         service.read(query, options, for: Caller(sink, token: lastID))
     }
 
-    /// Stale reads are enough here and below: every node applies the same entries, and each watcher's start was
-    /// linearizable.
-    private func readTail() {
-        guard !isTailBusy, let position = tail?.position else { return }
-        isTailBusy = true
-        let options = ReadOptions(.stale, minIndex: position + 1)
-        read(.changes(after: position, maxBytes: memory.windowBytes), options, .tail(after: position))
-    }
-
-    private func readHistory() {
-        guard !history.isBusy, !history.waiting.isEmpty else { return }
-        history.waiting.removeAll { $0.subscription.isOver }
-        guard let position = history.waiting.first?.position else { return }
-        history.isBusy = true
-        read(.changes(after: position, maxBytes: memory.windowBytes), .stale, .history(after: position))
-    }
-
-    private func readPages() {
-        while pages.reading < Self.maxPageReads, let subscription = pages.waiting.popFirst() {
-            guard !subscription.isOver, case .page(let query) = subscription.watcher.need(partBytes: memory.partBytes)
-            else { continue }
-            pages.reading += 1
+    /// Stale reads are enough: every node applies the same entries, and each watcher's start was linearizable.
+    private func beginReads() {
+        if let start = tail.beginRead() {
+            let options = ReadOptions(.stale, minIndex: start + 1)
+            read(.changes(after: start, maxBytes: memory.windowBytes), options, .tail(after: start))
+        }
+        if let start = history.beginRead(skipping: \.isOver) {
+            read(.changes(after: start, maxBytes: memory.windowBytes), .stale, .history(after: start))
+        }
+        while let (subscription, query) = listings.beginRead({ [memory] in $0.nextPage(partBytes: memory.partBytes) }) {
             read(.listing(query), .stale, .page(subscription))
         }
     }
@@ -388,27 +340,27 @@ final class ChangeFeed {
         guard let read = reads.removeValue(forKey: reply.token) else { return }
         var refusal = Refusal.overloaded
         if case .notServed(let reason) = reply.outcome { refusal = reason }
-        if case .served(_, let index) = reply.outcome { latest = max(latest, index) }
-        node = EtcdHeader(service.status, revision: latest)
+        if case .served(_, let index) = reply.outcome { tail.observe(applied: index) }
+        node = EtcdHeader(service.status, revision: tail.applied)
         switch (read, reply.outcome) {
         case (.start(let subscription), .served(.changes(let batch), _)):
-            jobs.append(.start(subscription, at: batch?.through))
+            enqueue(.start(subscription, at: batch?.through))
         case (.start(let subscription), _):
-            jobs.append(.end(subscription, .unavailable, .read(refused: refusal, mayBeStale: false)))
+            enqueue(.end(subscription, .unavailable, .read(refused: refusal, mayBeStale: false)))
         case (.page(let subscription), .served(.listing(let page), let index)):
-            jobs.append(.page(subscription, page, at: index))
+            enqueue(.page(subscription, page, at: index))
         case (.page(let subscription), _):
-            pages.reading -= 1
+            listings.endRead()
             if refusal == .tooManyPins || refusal == .overloaded, now < subscription.activeAt + Self.maxRetryTicks {
-                pages.deferred.append(subscription)
+                listings.retryLater(subscription)
             } else {
-                jobs.append(
+                enqueue(
                     .end(subscription, .unavailable, .tryAgain(.notReady, "the node cannot list the state now")))
             }
         case (.tail(let start), .served(.changes(let batch), _)): receiveTail(batch, after: start)
         case (.tail, _):
             // Either nothing has changed for a while, or the node is not serving.
-            jobs.append(.resumeTail(after: refusal == .behind ? .zero : Self.pauses.upperBound))
+            enqueue(.resumeTail(after: refusal == .behind ? .zero : TailReader.maxPause))
         case (.history(let start), .served(.changes(let batch), _)): receiveHistory(batch, after: start, or: .gone)
         case (.history(let start), _): receiveHistory(nil, after: start, or: .unavailable)
         case (.confirmation, .served(.changes(let batch?), _)):
@@ -419,35 +371,30 @@ final class ChangeFeed {
     }
 
     private func receiveTail(_ batch: ChangeBatch?, after start: LogIndex) {
-        // All watchers may have left, and others joined, since the read was issued.
-        guard let position = tail?.position, batch.map({ $0.through > position }) ?? (start == position) else {
-            return jobs.append(.resumeTail(after: .zero))
-        }
-        guard let batch else {
-            // A snapshot has replaced the log. The history reader will tell which watchers cannot continue.
+        switch tail.receive(batch, after: start) {
+        case .outdated: enqueue(.resumeTail(after: .zero))
+        case .logReplaced:
+            // The history reader will tell which watchers cannot continue.
             let idle = subscriptions.compactMap { $0?.isIdle == true ? $0 : nil }
             for subscription in idle { wake(subscription) }
-            tail = (latest, latest)
+            tail.skipToApplied()
             for subscription in idle { serve(subscription) }
-            return jobs.append(.resumeTail(after: Self.idlePause))
+            enqueue(.resumeTail(after: TailReader.idlePause))
+        case .changes(let window):
+            cache.insert(window, at: now)
+            index.beginRound()
+            enqueue(.match(window, from: 0, woken: 0))
         }
-        let window = ChangeWindow(batch, after: start)
-        cache.insert(window, at: now)
-        tail?.position = window.through
-        index.beginRound()
-        jobs.append(.match(window, from: 0, woken: 0))
     }
 
     /// - Parameter reason: why the watchers at `start` end if there is no batch.
     private func receiveHistory(_ batch: ChangeBatch?, after start: LogIndex, or reason: WatchEnd) {
         let window = batch.map { ChangeWindow($0, after: start) }
         if let window { cache.insert(window, at: now) }
-        history.waiting.removeAll { subscription, position in
-            guard position == start || window?.continues(position) == true else { return false }
-            jobs.append(window.map { .changes(subscription, $0) } ?? .end(subscription, reason, nil))
-            return true
+        for subscription in history.takeClients(servedBy: window, after: start) {
+            enqueue(window.map { .changes(subscription, $0) } ?? .end(subscription, reason, nil))
         }
-        jobs.append(.resumeHistory)
+        enqueue(.resumeHistory)
     }
 
     // MARK: Time
@@ -456,28 +403,25 @@ final class ChangeFeed {
     func tick() {
         now += 1
         cache.evict(unusedSince: now - min(now, Self.cacheTicks))
-        if now % Self.retryTicks == 0 {
-            pages.waiting.append(contentsOf: pages.deferred)
-            pages.deferred = []
-        }
+        if now % Self.retryTicks == 0 { listings.retryDeferred() }
         if places.total > 0 { checkWatchers() }
         run()
     }
 
     private func checkWatchers() {
-        if case let version = service.tokens.version, version != tokenVersion, jobs.count < subscriptions.count {
+        if case let version = service.tokens.version, version != tokenVersion, scheduler.jobs.count < subscriptions.count {
             tokenVersion = version
-            for case let subscription? in subscriptions { jobs.append(.checkAccess(subscription)) }
+            for case let subscription? in subscriptions { enqueue(.checkAccess(subscription)) }
         }
         let isInDoubt = now >= confirmation.tick + Self.maxDoubtTicks
         for case let subscription? in subscriptions
         where isInDoubt || subscription.deadline < .max || subscription.watcher.isSilent {
             let isChecked = (now + UInt64(subscription.slot)) % Self.presenceTicks == 0
             if isInDoubt || isChecked && subscription.connection.hasGivenUp {
-                jobs.append(.end(subscription, .unavailable, nil))
+                enqueue(.end(subscription, .unavailable, nil))
             } else if now >= subscription.deadline {
                 subscription.deadline = .max
-                jobs.append(.progress(subscription))
+                enqueue(.progress(subscription))
             } else if isChecked, subscription.watcher.isSilent {
                 subscription.connection.waitsForOthers()
             }
@@ -490,10 +434,10 @@ final class ChangeFeed {
 
     /// Sends a progress line to quiet watchers once the tail reader has reached the confirmed index.
     private func reportConfirmation() {
-        guard confirmation.isUnreported, let tail, tail.matched >= confirmation.index else { return }
+        guard confirmation.isUnreported, let matched = tail.cursor?.matched, matched >= confirmation.index else { return }
         confirmation.isUnreported = false
         for case let subscription? in subscriptions where subscription.isIdle && isQuiet(subscription) {
-            jobs.append(.progress(subscription))
+            enqueue(.progress(subscription))
         }
     }
 }

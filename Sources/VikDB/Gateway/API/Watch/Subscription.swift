@@ -37,6 +37,11 @@ final class Subscription {
 
     var isIdle: Bool { if case .changes = wait { true } else { false } }
     var isOver: Bool { if case .over = wait { true } else { false } }
+
+    /// The query for the next page of its initial state, if it needs one.
+    func nextPage(partBytes: Int) -> ListingQuery? {
+        if !isOver, case .page(let query) = watcher.need(partBytes: partBytes) { query } else { nil }
+    }
 }
 
 /// A watcher's connection.

@@ -282,15 +282,12 @@ extension ProcessTests {
             let (single, directory) = (try SingleNode(), TemporaryDirectory())
             defer { extendLifetime((single, directory)) }
             single.process.kill()
-            let starter = Background {
-                sleep(1)
-                try single.process.start()
-            }
-            let run = try Finished(
+            let run = try ChildProcess(
                 Program.vikdb, ["backup", directory.path + "/b", "-endpoints", "127.0.0.1:\(single.process.apiPort)"],
-                within: 20)
-            try starter.join()
-            #expect(run.exit == .code(0) && run.errors.contains("retrying until -timeout"), "\(run.errors)")
+                logs: directory.path + "/backup")
+            try poll(within: 8, for: "the notice") { run.errors.contains("retrying until -timeout") ? () : nil }
+            try single.process.start()
+            #expect(try run.wait(within: 20) == .code(0), "\(run.errors)")
         }
 
         /// All machines have moved: the same stores are at new addresses.

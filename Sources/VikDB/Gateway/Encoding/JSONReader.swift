@@ -34,7 +34,7 @@ struct JSONReader {
             offset += 1
             return nil
         }
-        guard try fields.isEmpty || !endsList(UInt8(ascii: "}"), in: bytes) else { return nil }
+        if !fields.isEmpty, try endsList(UInt8(ascii: "}"), in: bytes) { return nil }
         let token = try readString(bytes)
         try expect(UInt8(ascii: ":"), in: bytes)
         return try withText(of: token, in: bytes) { name throws(HTTPFailure) in try fields.insert(named: name) }

@@ -29,24 +29,24 @@ extension NodeShell {
         let pause = UInt64(4 * options.raft.electionTicks.lowerBound)
         guard isStalled || health.isSlowLeader, core.isLeader, !core.isTransferringLeadership,
             now - successors.lastAttempt >= pause,
-            transferLeadership(toOneWhere: { isStalled ? $0.isDiskFull != true || disk.isFull : isMuchFaster($0) })
+            transferLeadership(toOneWhere: { isStalled ? $0.isDiskFull != true || disk.isFull : reportsPace($0) })
                 != nil
         else { return }
         events.transfersLeadership(isStalled: isStalled, in: core.term)
     }
 
-    /// Whether this leader's engine delays expiry or even small writes, although another voter's would not. Overload
-    /// alone does not cause that, because every member applies the same entries.
+    /// Whether this leader's engine delays expiry or even small writes, although no other voter's would. Under overload
+    /// one follower may finish a long merge well before the rest, so a single fast one proves nothing.
     private var isBottleneck: Bool {
         guard core.isLeader, !disk.isFull,
             applier.stage.ticksBehind >= options.successorLagTicks || pace.isVeryLow(options)
         else { return false }
-        return core.progressOfPeers.contains { canLead($0) && isMuchFaster($0) }
+        let peers = core.progressOfPeers.filter { canLead($0) && reportsPace($0) }
+        return !peers.isEmpty && peers.allSatisfy { WritePace.isAmple(reported: $0.health.pace, options) }
     }
 
-    private func isMuchFaster(_ peer: RaftCore.PeerProgress) -> Bool {
+    private func reportsPace(_ peer: RaftCore.PeerProgress) -> Bool {
         members.understands(.healthReports, peer.member) && peer.isDiskFull != true
-            && WritePace.isAmple(reported: peer.health.pace, options)
     }
 
     /// Transfers leadership to a member that reports free space, if this node leads with a full disk.

@@ -24,14 +24,15 @@ import VikWire
     ///
     /// - Returns: whether a transfer began.
     private static func transfers(
-        _ node: ShellHarness, running lanes: [Lane], followers health: HealthReport, eachTick: (Int) -> Void
+        _ node: ShellHarness, running lanes: [Lane], followers health: HealthReport, third: HealthReport? = nil,
+        eachTick: (Int) -> Void
     ) -> Bool {
         defer { #expect(node.status.applyStall == nil && node.status.diskStall == nil) }
-        return (0..<450).contains { tick in
+        return (0..<480).contains { tick in
             eachTick(tick)
             node.tick(running: lanes)
             for number in [2, 3] {
-                let term = node.core.term
+                let (term, health) = (node.core.term, number == 3 ? third ?? health : health)
                 node.step(.appendReply(AppendReply(term: term, outcome: .matched(node.core.lastIndex))), from: number)
                 node.step(
                     .heartbeatReply(HeartbeatReply(term: term, round: 0, verified: 0, health: health)), from: number)
@@ -53,6 +54,12 @@ import VikWire
         let node = try Self.leader()
         _ = node.put("bulk", bytes: 100_000)
         #expect(Self.transfers(node, running: [.log, .fetch], followers: health) { _ in } == moves)
+    }
+
+    @Test func oneFastVoterBesideASlowOneCausesNoTransfer() throws {
+        let (node, slow) = (try Self.leader(), HealthReport(pace: 500))
+        _ = node.put("bulk", bytes: 100_000)
+        #expect(!Self.transfers(node, running: [.log, .fetch], followers: HealthReport(), third: slow) { _ in })
     }
 
     @Test func slowFlushThatDelaysNoWriteCausesNoTransfer() throws {

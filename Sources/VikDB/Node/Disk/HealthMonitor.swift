@@ -27,12 +27,12 @@ struct HealthMonitor {
     /// A disk that stalls again and again does not look healthy in between.
     var wasRecentlyStalled: Bool { log.isInEpisode || lanes.isInEpisode || apply.isInEpisode }
 
-    /// Whether the node has been the bottleneck for as long as a write to the log may take.
-    var isSlowLeader: Bool { bottleneckTicks >= log.limit }
+    /// Whether the node has been the bottleneck for half as long again as a write to the log may take.
+    var isSlowLeader: Bool { bottleneckTicks >= log.limit * 3 / 2 }
 
     /// Call once per tick.
     mutating func observe(isBottleneck: Bool) {
-        bottleneckTicks = isBottleneck ? min(bottleneckTicks + 1, log.limit) : max(bottleneckTicks, 1) - 1
+        bottleneckTicks = isBottleneck ? min(bottleneckTicks + 1, log.limit * 3 / 2) : max(bottleneckTicks, 1) - 1
     }
 
     /// Call once per tick.

@@ -151,11 +151,22 @@ extension Simulation {
             if oracle.committedIndex == 0, violation == nil, !profile.isBootstrapCalm { return }
             return fail("the cluster does not settle: \(nodes.map(describe).joined(separator: "; "))")
         }
-        let reads = members.flatMap { node in
-            oracle.model.allKeys.map { issue(.get(key: $0, .linearizable), client: .max, at: node) }
+        var write = issueWrite(["final"], client: .max, at: nodes[leaderPosition!])
+        var reads: [UInt64] = []
+        // A node rejects a larger burst of reads that need the disk.
+        var keys = Array(oracle.model.allKeys)[...]
+        repeat {
+            reads += members.flatMap { node in
+                keys.prefix(500).map { issue(.get(key: $0, .linearizable), client: .max, at: node) }
+            }
+            keys = keys.dropFirst(500)
+            run(within: Self.livenessBound) { clients.pending.isEmpty }
+        } while !keys.isEmpty
+        // The last fault may have had a transfer of leadership as its aftermath.
+        if case .notApplied(.notLeader)? = clients.outcomes[write], run(within: Self.livenessBound, until: { isSettled }) {
+            write = issueWrite(["final"], client: .max, at: nodes[leaderPosition!])
+            run(within: Self.livenessBound) { clients.pending.isEmpty }
         }
-        let write = issueWrite(["final"], client: .max, at: nodes[leaderPosition!])
-        run(within: Self.livenessBound) { clients.pending.isEmpty }
         guard violation == nil else { return }
         for read in reads {
             guard case .served? = clients.outcomes[read] else {

@@ -73,7 +73,7 @@ extension VikClient {
                 var client = attempt.client
                 if !local.hasReachedCluster {
                     client = client.withTimeout(contactDeadline - Instant.now)
-                    client.patience.isStrict = patience.isStrict
+                    client.attemptTimeouts.isStrict = attemptTimeouts.isStrict
                 }
                 let keeper = try await LeaseKeeper(client, ttl: options.ttl)
                 local.markClusterReached()

@@ -54,7 +54,7 @@ public struct VikClient: Sendable {
     let localLocks = LocalLocks()
     /// Nil: the client chooses one for each write.
     private(set) var idempotencyKey: String?
-    var patience: Patience
+    var attemptTimeouts: AttemptTimeouts
 
     /// Creates a client without connecting. If an argument is invalid, every request fails with
     /// ``VikError/Code/invalidConfiguration``.
@@ -67,14 +67,14 @@ public struct VikClient: Sendable {
     public init(_ endpoints: [String], timeout: Duration = .seconds(10), configuration: Configuration = .init()) {
         pool = Result { () throws(VikError) in try Self.makePool(endpoints, configuration) }
         self.timeout = min(timeout, Self.maxTimeout)
-        patience = Patience(isStrict: !configuration.triesEveryEndpoint)
+        attemptTimeouts = AttemptTimeouts(isStrict: !configuration.triesEveryEndpoint)
     }
 
     /// For programs that have checked their endpoints, of which there must be at least one.
     package init(targets: [APITarget], timeout: Duration, configuration: Configuration = .init()) {
         pool = .success(RouterPool(targets, configuration))
         self.timeout = timeout
-        patience = Patience(isStrict: !configuration.triesEveryEndpoint)
+        attemptTimeouts = AttemptTimeouts(isStrict: !configuration.triesEveryEndpoint)
     }
 
     /// A client with another timeout that shares this one's connections.
@@ -151,7 +151,7 @@ public struct VikClient: Sendable {
             throw VikError(.badRequest, "the idempotency key must not contain control characters")
         }
         do {
-            return try await pool.get().send(request, until: .now + timeout, patience)
+            return try await pool.get().send(request, until: .now + timeout, attemptTimeouts)
         } catch {
             throw Self.publicError(error)
         }

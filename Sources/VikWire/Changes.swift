@@ -6,12 +6,12 @@ package struct KeyMetadata: Equatable, Sendable {
     package var created: LogIndex
     package var writes: UInt64
     /// When the key expires; nil if it never does.
-    package var ending: Ending?
+    package var expiration: Expiration?
 
-    package init(created: LogIndex, writes: UInt64 = 1, ending: Ending? = nil) {
+    package init(created: LogIndex, writes: UInt64 = 1, expiration: Expiration? = nil) {
         self.created = created
         self.writes = writes
-        self.ending = ending
+        self.expiration = expiration
     }
 }
 

@@ -77,7 +77,7 @@ package struct ForwardedReply: Equatable, Sendable {
         case applied(LogIndex)
         /// The transaction was applied at this index, with this decision and these read results. The decision omits the
         /// keys of deleted ranges.
-        case decided(LogIndex, Decision, [ReadAlong])
+        case decided(LogIndex, Decision, [TransactionReadResult])
         /// The lease command was applied at this index.
         case leased(LogIndex, LeaseOutcome)
         /// The token command was applied at this index.
@@ -129,8 +129,8 @@ package struct ForwardedReply: Equatable, Sendable {
 
     /// The smallest body is a rejection. The largest has the maximum number of ranges and values, all at full size.
     static let bodyBytes =
-        10...17 + 27 + 2 + WireLimits.maxReadAlongBytes
-        + WireLimits.maxOperationsPerCommand * (4 + WireLimits.maxKeyBytes + ReadAlong.headerBytes)
+        10...17 + 27 + 2 + WireLimits.maxTransactionReadBytes
+        + WireLimits.maxOperationsPerCommand * (4 + WireLimits.maxKeyBytes + TransactionReadResult.headerBytes)
 
     private enum Kind: UInt8 {
         case applied = 0
@@ -170,8 +170,8 @@ package struct ForwardedReply: Equatable, Sendable {
             let index = try Self.index(from: &body)
             let decision = try Decision(from: &body)
             guard let count: UInt16 = body.readInteger() else { throw .truncated("forwarded reply") }
-            var reads: [ReadAlong] = []
-            for _ in 0..<count { reads.append(try ReadAlong(from: &body)) }
+            var reads: [TransactionReadResult] = []
+            for _ in 0..<count { reads.append(try TransactionReadResult(from: &body)) }
             outcome = .decided(index, decision, reads)
         case .leased:
             let index = try Self.index(from: &body)

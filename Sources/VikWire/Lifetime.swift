@@ -49,7 +49,7 @@ package enum Lifetime: Hashable, Sendable {
 }
 
 /// When a stored key expires.
-package enum Ending: Hashable, Sendable {
+package enum Expiration: Hashable, Sendable {
     /// Once the cluster's clock is past this, in milliseconds.
     case at(UInt64)
     /// With the lease that has this etcd id (see ``LeaseID``), which watchers need even after the lease has ended.
@@ -61,7 +61,7 @@ package enum Ending: Hashable, Sendable {
     package var lease: LogIndex? { if case .withLease(let etcdID) = self { LeaseID.from(etcdID: etcdID) } else { nil } }
 
     /// Makes an absolute expiry relative to the current `time`, for recipients that do not know the cluster's clock.
-    package func told(at time: UInt64) -> Ending {
+    package func relative(to time: UInt64) -> Expiration {
         if case .at(let end) = self { .after(end - min(end, time)) } else { self }
     }
 }

@@ -14,7 +14,7 @@ package enum WireLimits {
     package static let maxEntryPayloadBytes =
         maxCommandPayloadBytes + maxOperationsPerCommand * Command.operationHeaderBytes + Command.headerBytes
     /// Maximum total size of the values that a client reads along with a transaction, in bytes.
-    package static let maxReadAlongBytes = 4 << 20
+    package static let maxTransactionReadBytes = 4 << 20
     /// Maximum number of entries in an AppendRequest.
     package static let maxEntriesPerAppend = 4_096
     /// Maximum size of a frame's body, in bytes: an AppendRequest with the largest entry and 1 MiB of others.

@@ -107,7 +107,7 @@ package enum QueryResult: Equatable, Sendable {
     /// Nil if the log no longer has those entries, or the node has not reached them yet.
     case changes(ChangeBatch?)
     case listing(ListingPage)
-    case decided(Decision, [ReadAlong])
+    case decided(Decision, [TransactionReadResult])
     /// Nil if there is no such lease.
     case lease(LeaseState?)
     /// With the id at which the next page begins, if there is one.
@@ -123,25 +123,25 @@ package struct StoredValue: Equatable, Sendable {
     package var created: LogIndex
     package var writes: UInt64
     /// When the key expires; nil if it never does.
-    package var ending: Ending?
+    package var expiration: Expiration?
 
     /// - Parameter created: nil for a value that a plain put wrote.
     package init(
-        bytes: [UInt8], version: LogIndex, created: LogIndex? = nil, writes: UInt64 = 1, ending: Ending? = nil
+        bytes: [UInt8], version: LogIndex, created: LogIndex? = nil, writes: UInt64 = 1, expiration: Expiration? = nil
     ) {
-        self.ending = ending
+        self.expiration = expiration
         self.bytes = bytes
         self.version = version
         self.created = created ?? version
         self.writes = writes
     }
 
-    package var metadata: KeyMetadata { KeyMetadata(created: created, writes: writes, ending: ending) }
+    package var metadata: KeyMetadata { KeyMetadata(created: created, writes: writes, expiration: expiration) }
 
     /// Returns the value with its expiry relative to `time`, for recipients that do not know the cluster's clock.
-    package func told(at time: UInt64) -> StoredValue {
+    package func relative(to time: UInt64) -> StoredValue {
         var value = self
-        value.ending = ending?.told(at: time)
+        value.expiration = expiration?.relative(to: time)
         return value
     }
 }
@@ -169,7 +169,7 @@ package struct RangePage: Equatable, Sendable {
         package var storedValue: StoredValue {
             StoredValue(
                 bytes: value, version: version, created: metadata.created, writes: metadata.writes,
-                ending: metadata.ending)
+                expiration: metadata.expiration)
         }
     }
 
@@ -196,7 +196,7 @@ package enum CommandResult: Equatable, Sendable {
     /// All operations of a ``Command`` took effect.
     case applied(operations: Int)
     /// A ``Transaction``'s decision and read results.
-    indirect case decided(Decision, [ReadAlong])
+    indirect case decided(Decision, [TransactionReadResult])
     /// The result of a ``LeaseCommand``.
     case leased(LeaseOutcome)
     /// The result of a ``TokenCommand``.

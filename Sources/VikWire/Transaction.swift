@@ -266,7 +266,7 @@ package struct TransactionReads: Equatable, Sendable {
     var keyBytes: Int { (then + otherwise).reduce(0) { $0 + $1.key.count + ($1.end?.count ?? 0) } }
 }
 
-package enum ReadAlong: Equatable, Sendable {
+package enum TransactionReadResult: Equatable, Sendable {
     /// Nil if there was no such key.
     case value(StoredValue?)
     /// All keys of a range, in ascending order.

@@ -27,9 +27,10 @@ extension TransactionReads {
         guard let (maxBytes, thenCount) = buffer.readMultipleIntegers(as: (UInt32, UInt16).self) else {
             throw .truncated("reads of a transaction")
         }
-        guard maxBytes <= WireLimits.maxReadAlongBytes else {
+        guard maxBytes <= WireLimits.maxTransactionReadBytes else {
             throw .tooLarge(
-                field: "transaction read size", value: UInt64(maxBytes), limit: UInt64(WireLimits.maxReadAlongBytes))
+                field: "transaction read size", value: UInt64(maxBytes),
+                limit: UInt64(WireLimits.maxTransactionReadBytes))
         }
         var reads: [Read] = []
         while buffer.readableBytes > 0 {
@@ -60,18 +61,18 @@ extension TransactionReads {
     }
 }
 
-extension ReadAlong {
+extension TransactionReadResult {
     private enum Tag: UInt8 {
         case omitted = 0
         case missing = 1
         case value = 2
-        /// An ``Ending`` follows the first fields: its kind (1) and a number (8).
+        /// An ``Expiration`` follows the first fields: its kind (1) and a number (8).
         case valueThatEnds = 3
         /// The number of keys (2), and for each its length (2), its bytes, and its value as for a single key.
         case range = 4
     }
 
-    private enum EndingKind: UInt8 {
+    private enum ExpirationKind: UInt8 {
         case after = 1
         case withLease = 2
     }
@@ -95,17 +96,17 @@ extension ReadAlong {
             for item in items {
                 buffer.writeInteger(UInt16(item.key.count))
                 buffer.writeBytes(item.key)
-                ReadAlong.value(item.storedValue).write(into: &buffer)
+                TransactionReadResult.value(item.storedValue).write(into: &buffer)
             }
         case .value(nil): buffer.writeInteger(Tag.missing.rawValue)
         case .value(let value?):
-            let tag = value.ending == nil ? Tag.value : .valueThatEnds
+            let tag = value.expiration == nil ? Tag.value : .valueThatEnds
             buffer.writeMultipleIntegers(
                 tag.rawValue, value.version, value.created, value.writes, UInt32(value.bytes.count))
-            switch value.ending {
+            switch value.expiration {
             case .after(let milliseconds):
-                buffer.writeMultipleIntegers(EndingKind.after.rawValue, milliseconds)
-            case .withLease(let lease): buffer.writeMultipleIntegers(EndingKind.withLease.rawValue, lease)
+                buffer.writeMultipleIntegers(ExpirationKind.after.rawValue, milliseconds)
+            case .withLease(let lease): buffer.writeMultipleIntegers(ExpirationKind.withLease.rawValue, lease)
             case .at: preconditionFailure("another node may not know the clock yet")
             case nil: break
             }
@@ -125,10 +126,10 @@ extension ReadAlong {
                 let (version, created, writes, length) = buffer.readMultipleIntegers(
                     as: (UInt64, UInt64, UInt64, UInt32).self)
             else { throw .truncated("read result") }
-            let ending = tag == .value ? nil : try Self.ending(from: &buffer)
+            let expiration = tag == .value ? nil : try Self.expiration(from: &buffer)
             guard let bytes = buffer.readBytes(length: Int(length)) else { throw .truncated("read result") }
             self = .value(
-                StoredValue(bytes: bytes, version: version, created: created, writes: writes, ending: ending))
+                StoredValue(bytes: bytes, version: version, created: created, writes: writes, expiration: expiration))
         case nil: throw .unknown(field: "read result", value: UInt64(raw))
         }
     }
@@ -139,18 +140,18 @@ extension ReadAlong {
         for _ in 0..<count {
             guard let length: UInt16 = buffer.readInteger(), let key = buffer.readBytes(length: Int(length)),
                 buffer.getInteger(at: buffer.readerIndex) != Tag.range.rawValue,
-                case .value(let value?) = try ReadAlong(from: &buffer)
+                case .value(let value?) = try TransactionReadResult(from: &buffer)
             else { throw .invalid("a key of a range has no value") }
             items.append(RangePage.Item(key: key, value))
         }
         return items
     }
 
-    private static func ending(from buffer: inout ByteBuffer) throws(WireError) -> Ending {
+    private static func expiration(from buffer: inout ByteBuffer) throws(WireError) -> Expiration {
         guard let (kind, number) = buffer.readMultipleIntegers(as: (UInt8, UInt64).self) else {
             throw .truncated("read result")
         }
-        switch EndingKind(rawValue: kind) {
+        switch ExpirationKind(rawValue: kind) {
         case .after:
             guard number <= WireLimits.maxTime else { throw .invalid("a key's remaining TTL is out of range") }
             return .after(number)

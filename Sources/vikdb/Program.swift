@@ -16,7 +16,7 @@ enum Program {
         }
         var arguments = Arguments.all.dropFirst().map { String(decoding: $0, as: UTF8.self) }
         if Arguments.all[0].elementsEqual(Supervisor.processName.utf8) { Supervisor.main(arguments) }
-        let signals = AllCommands.areForNode(arguments) ? EndingSignals() : nil
+        let signals = AllCommands.areForNode(arguments) ? TerminationSignals() : nil
         if signals == nil {
             Signals.actNormallyAsFirstProcess()
             // Before anything is opened.
@@ -33,7 +33,7 @@ enum Program {
                 if flags.version {
                     print("vikdb \(version)")
                 } else {
-                    NodeProgram.run(flags, signals ?? EndingSignals(), notes: repeated + (settings?.notes ?? []))
+                    NodeProgram.run(flags, signals ?? TerminationSignals(), notes: repeated + (settings?.notes ?? []))
                 }
             } else if let command = command as? any RemoteCommand {
                 command.runAndExit()

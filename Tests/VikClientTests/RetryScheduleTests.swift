@@ -5,7 +5,8 @@ import VikClient
     private let start = ContinuousClock.now
 
     private func schedule(triesEveryEndpoint: Bool = false) -> RetrySchedule {
-        RetrySchedule(endpointCount: 3, first: 1, deadline: start + .seconds(10), triesEveryEndpoint: triesEveryEndpoint)
+        RetrySchedule(
+            endpointCount: 3, first: 1, deadline: start + .seconds(10), triesEveryEndpoint: triesEveryEndpoint)
     }
 
     @Test func endpointsTakeTurnsWithAGrowingPauseAfterEachRound() {

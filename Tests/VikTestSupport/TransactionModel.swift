@@ -105,7 +105,7 @@ package struct ClusterModel {
 
     /// A key as a client sees it.
     package func told(_ key: [UInt8]) -> StoredValue? {
-        values[key]?.told(at: time)
+        values[key]?.relative(to: time)
     }
 
     // MARK: Entries
@@ -210,7 +210,7 @@ package struct ClusterModel {
         var decision = Decision(failed == nil ? .then : .otherwise)
         if let failed {
             let stored = values[failed.key]
-            (decision.found, decision.lease) = (stored?.version ?? 0, stored?.ending?.lease ?? 0)
+            (decision.found, decision.lease) = (stored?.version ?? 0, stored?.expiration?.lease ?? 0)
             if case .counter = failed.test, let stored, stored.number == nil {
                 return Decision(.notANumber, found: stored.version)
             }
@@ -218,7 +218,7 @@ package struct ClusterModel {
         var (changed, changes) = (values, [Change]())
         func store(_ key: [UInt8], _ value: StoredValue?) {
             changed[key] = value
-            let (bytes, metadata) = (value.map { ByteBuffer(bytes: $0.bytes) }, value?.told(at: time).metadata)
+            let (bytes, metadata) = (value.map { ByteBuffer(bytes: $0.bytes) }, value?.relative(to: time).metadata)
             changes.append(Change(key: ByteBuffer(bytes: key), value: bytes, metadata: metadata))
         }
         for operation in failed == nil ? transaction.then : transaction.otherwise {
@@ -227,27 +227,28 @@ package struct ClusterModel {
                 store(key, StoredValue(bytes: value, version: index))
             case .put(let key, let value, let lifetime):
                 let before = changed[key]
-                let ending: Ending?
+                let expiration: Expiration?
                 switch lifetime {
-                case .unlimited: ending = nil
-                case .limited(let milliseconds): ending = .at(time + milliseconds)
-                case .kept: ending = before?.ending
+                case .unlimited: expiration = nil
+                case .limited(let milliseconds): expiration = .at(time + milliseconds)
+                case .kept: expiration = before?.expiration
                 case .leased(let lease):
                     guard leases[lease] != nil else {
                         return Decision(.leaseOver, found: decision.found, lease: lease)
                     }
                     if isForbidden(lease) { return Decision(.leaseForbidden, found: decision.found, lease: lease) }
-                    ending = .withLease(leases[lease]?.etcdID ?? lease)
+                    expiration = .withLease(leases[lease]?.etcdID ?? lease)
                 }
                 store(
                     key,
                     StoredValue(
                         bytes: value, version: index, created: before.map(\.created) ?? index,
-                        writes: before.map { $0.writes + 1 } ?? 1, ending: ending))
+                        writes: before.map { $0.writes + 1 } ?? 1, expiration: expiration))
             case .increment(let key, let amount, let milliseconds):
-                let ending = milliseconds.map { Ending.at(time + $0) }
+                let expiration = milliseconds.map { Expiration.at(time + $0) }
                 var value =
-                    changed[key] ?? StoredValue(bytes: [0x30], version: 0, created: index, writes: 0, ending: ending)
+                    changed[key]
+                    ?? StoredValue(bytes: [0x30], version: 0, created: index, writes: 0, expiration: expiration)
                 guard let number = value.number else {
                     return Decision(.notANumber, found: value.version)
                 }
@@ -260,10 +261,10 @@ package struct ClusterModel {
             case .touch(let key, let milliseconds, let version):
                 guard let value = changed[key] else { return Decision(.keyMissing) }
                 if let version, version != value.version { return Decision(.versionDiffers, found: value.version) }
-                if let lease = value.ending?.lease {
+                if let lease = value.expiration?.lease {
                     return Decision(.keyLeased, found: value.version, lease: lease)
                 }
-                changed[key]?.ending = .at(time + milliseconds)
+                changed[key]?.expiration = .at(time + milliseconds)
             case .delete(let key): store(key, nil)
             case .deleteRange(let start, let end, let limit):
                 let found = changed.keys.filter {
@@ -288,7 +289,7 @@ package struct ClusterModel {
         var (expired, leased): ([[UInt8]], [[UInt8]]) = ([], [])
         for deadline in clock.due where deadline.time < time && expired.count + leased.count < 1_000 {
             switch deadline.subject {
-            case .key(let key) where values[key]?.ending == .at(deadline.time):
+            case .key(let key) where values[key]?.expiration == .at(deadline.time):
                 values[key] = nil
                 expired.append(key)
             case .lease(let id) where leases[id]?.listed == deadline.time:
@@ -343,7 +344,7 @@ package struct ClusterModel {
 
     private mutating func end(_ id: LogIndex) -> [[UInt8]] {
         leases[id] = nil
-        let keys = values.filter { $0.value.ending?.lease == id }.keys.sorted { $0.lexicographicallyPrecedes($1) }
+        let keys = values.filter { $0.value.expiration?.lease == id }.keys.sorted { $0.lexicographicallyPrecedes($1) }
         for key in keys { values[key] = nil }
         return keys
     }
@@ -354,7 +355,7 @@ extension ClockEntry {
     package static func random(on model: ClusterModel, in term: Term, _ random: inout SplitMix64) -> ClockEntry {
         var due: [Deadline] = []
         for key in model.values.keys.sorted(by: { $0.lexicographicallyPrecedes($1) }) {
-            guard case .at(let time) = model.values[key]?.ending, Int.random(in: 0..<4, using: &random) > 0 else {
+            guard case .at(let time) = model.values[key]?.expiration, Int.random(in: 0..<4, using: &random) > 0 else {
                 continue
             }
             due.append(Deadline(Int.random(in: 0..<8, using: &random) == 0 ? time - 1 : time, .key(key)))

@@ -71,8 +71,8 @@ import VikWire
             .decided(
                 7, Decision(.then),
                 [
-                    .value(StoredValue(bytes: key, version: 5, ending: .after(1_500))),
-                    .value(StoredValue(bytes: key, version: 5, ending: .withLease(812))),
+                    .value(StoredValue(bytes: key, version: 5, expiration: .after(1_500))),
+                    .value(StoredValue(bytes: key, version: 5, expiration: .withLease(812))),
                 ]),
         ] as [ForwardedReply.Outcome])
     func whatTheLeaderReplies(_ outcome: ForwardedReply.Outcome) throws {

@@ -22,10 +22,10 @@ final class LockAttempt: Sendable {
     init(_ client: VikClient, _ key: VikBytes, _ options: VikClient.LockOptions) throws(VikError) {
         _ = try VikClient.path(of: key)
         var strict = client.withoutIdempotencyKey()
-        if !client.patience.isStrict {
+        if !client.attemptTimeouts.isStrict {
             strict = strict.withTimeout(max(client.timeout, RequestRouter.defaultMaxAttempt))
         }
-        strict.patience = Patience(isStrict: true, maxAttempt: Self.maxAttempt)
+        strict.attemptTimeouts = AttemptTimeouts(isStrict: true, maxAttempt: Self.maxAttempt)
         self.client = strict
         self.key = key
         self.options = options

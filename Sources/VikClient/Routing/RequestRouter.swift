@@ -125,7 +125,7 @@ struct RequestRouter: Sendable {
             endpointCount: endpoints.count, first: route.position, deadline: deadline, triesEveryEndpoint: !isStrict)
         // A node's own explanation is more useful than the news that another node is down.
         var busy: APIResponse?
-        var trouble = "timed out before the request was sent"
+        var reason = "timed out before the request was sent"
         let tokenDeadline = isStrict ? deadline : max(deadline, start + maxAttempt)
         var token = try await dialer.token?.obtain(until: tokenDeadline, on: dialer.group.any())
         attempts: while !call.isOver {
@@ -150,13 +150,13 @@ struct RequestRouter: Sendable {
                 if !request.isPatient { return response }
                 busy = response
                 call.isLost = call.isLost || request.isWrite && response.leavesOutcomeOpen
-                trouble = "\(endpoint) cannot serve it yet"
+                reason = "\(endpoint) cannot serve it yet"
             case .failed(let why), .misdirected(let why):
                 // An attempt that the deadline cut short says less than the one before it.
-                if schedule.failures == 0 || !call.isOver { trouble = why }
+                if schedule.failures == 0 || !call.isOver { reason = why }
             }
             if !Task.isCancelled {
-                dialer.logger?.debug("request failed", metadata: ["endpoint": "\(endpoint)", "reason": "\(trouble)"])
+                dialer.logger?.debug("request failed", metadata: ["endpoint": "\(endpoint)", "reason": "\(reason)"])
             }
             // The request itself may be slow, wherever it goes.
             if isStrict, .now - now >= call.silence { call.silence *= 2 }
@@ -167,22 +167,22 @@ struct RequestRouter: Sendable {
             case .retry: break
             case .giveUp: break attempts
             case .pause(let duration):
-                whenPausing(unavailable(trouble))
+                whenPausing(unavailable(reason))
                 await dialer.pause(duration, notBeyond: deadline)
             }
         }
-        if call.isLost { throw .lost(trouble) }
-        guard let busy else { throw unavailable(trouble) }
+        if call.isLost { throw .lost(reason) }
+        guard let busy else { throw unavailable(reason) }
         return busy
     }
 
     private var endpoint: APITarget { endpoints[route.position] }
 
-    /// - Parameter trouble: why the last attempt failed.
-    private func unavailable(_ trouble: String) -> VikError {
-        let others = endpoints.map(\.description).filter { !trouble.contains($0) }
+    /// - Parameter reason: why the last attempt failed.
+    private func unavailable(_ reason: String) -> VikError {
+        let others = endpoints.map(\.description).filter { !reason.contains($0) }
         let tried = others.isEmpty ? "" : "; tried \(others.joined(separator: ", ")) too"
-        return VikError(.unavailable, trouble + tried, origin: hasConnected ? .client : .noConnection)
+        return VikError(.unavailable, reason + tried, origin: hasConnected ? .client : .noConnection)
     }
 
     /// Tries the current endpoint and the nodes that it redirects to.
@@ -315,7 +315,7 @@ struct RequestRouter: Sendable {
 }
 
 extension VikError {
-    fileprivate static func lost(_ trouble: String) -> VikError {
-        VikError(.unavailable, "\(trouble); the write may have taken effect, or may still do so", outcome: .unknown)
+    fileprivate static func lost(_ reason: String) -> VikError {
+        VikError(.unavailable, "\(reason); the write may have taken effect, or may still do so", outcome: .unknown)
     }
 }

@@ -11,7 +11,7 @@ package enum WaitEvent: Sendable {
 }
 
 /// How long a request waits for each node.
-struct Patience {
+struct AttemptTimeouts {
     /// If false, every endpoint gets a full attempt even after the deadline.
     var isStrict: Bool
     /// How long one node may be silent while there are others to try.
@@ -49,14 +49,14 @@ final class RouterPool: Sendable {
     func moveOn() { state.withLock { $0.template.moveOn() } }
 
     func send(
-        _ request: APIRequest, until deadline: Instant, _ patience: Patience
+        _ request: APIRequest, until deadline: Instant, _ attemptTimeouts: AttemptTimeouts
     ) async throws(VikError) -> APIResponse {
         guard try await turnstile.enter(until: deadline) else {
             throw VikError(.unavailable, "timed out waiting for one of the client's maxConnections")
         }
         var (router, route) = state.withLock { ($0.idle.popLast() ?? $0.template, $0.template.route) }
         router.route = route
-        router.maxAttempt = patience.maxAttempt
+        router.maxAttempt = attemptTimeouts.maxAttempt
         if request.isPatient { observer(.began) }
         defer {
             if request.isPatient { observer(.ended) }
@@ -66,7 +66,7 @@ final class RouterPool: Sendable {
             }
             turnstile.leave()
         }
-        return try await router.send(request, until: deadline, isStrict: patience.isStrict) {
+        return try await router.send(request, until: deadline, isStrict: attemptTimeouts.isStrict) {
             observer(.retrying($0))
         }
     }

@@ -81,7 +81,7 @@ struct WatchReader: Sendable {
         let router = pool.dedicatedRouter()
         (endpoints, dialer, current, observer) = (router.endpoints, pool.dialer, router.route.position, pool.observer)
         (self.query, self.position, self.wantsState) = (query, position, wantsState)
-        (timeout, isStrict) = (client.timeout, client.patience.isStrict)
+        (timeout, isStrict) = (client.timeout, client.attemptTimeouts.isStrict)
         maxAttempt = isStrict ? router.firstAttempt(within: timeout) : Self.fullAttempt
         backoff = Backoff(router.dialer)
     }
@@ -147,7 +147,7 @@ struct WatchReader: Sendable {
         let deadline = Instant.now + timeout
         // A node that has just installed a snapshot has no old entries, but others may.
         var gone: Set<Int> = []
-        var trouble = "cancelled"
+        var reason = "cancelled"
         var schedule = RetrySchedule(
             endpointCount: endpoints.count, first: current, deadline: hasBegun ? nil : deadline,
             triesEveryEndpoint: !isStrict)
@@ -160,13 +160,13 @@ struct WatchReader: Sendable {
             do throws(ConnectionError) {
                 guard let response = try await open(limit) else { return }
                 let error = VikError(response, toWrite: false)
-                trouble = "\(endpoints[current]): \(error.message)"
+                reason = "\(endpoints[current]): \(error.message)"
                 if error.code == .gone { gone.insert(current) }
                 // A proxy that has served the watch before may be in the middle of a reload.
                 let isTemporary = hasBegun && error.origin == .otherServer || response.status >= 500
                 if !isTemporary, response.status != 429, error.code != .gone { refusal = error }
             } catch {
-                if schedule.failures == 0 || limit.deadline.map({ .now < $0 }) ?? true { trouble = "\(error)" }
+                if schedule.failures == 0 || limit.deadline.map({ .now < $0 }) ?? true { reason = "\(error)" }
             }
             if refusal?.code == .unauthorized, let rejected = token.take(),
                 await dialer.token?.replace(rejected: rejected, until: .now + maxAttempt, on: dialer.group.any())
@@ -175,7 +175,7 @@ struct WatchReader: Sendable {
                 continue
             }
             if let refusal { throw refusal }
-            dialer.logger?.debug("watch failed to start", metadata: ["reason": "\(trouble)"])
+            dialer.logger?.debug("watch failed to start", metadata: ["reason": "\(reason)"])
             // The other nodes may never return, as after `vikdb recover`.
             if gone.count == endpoints.count || .now >= deadline && !gone.isEmpty && schedule.hasTriedOthers {
                 throw VikError(.gone, "the changes after entry \(position?.version ?? 0) are gone")
@@ -184,10 +184,10 @@ struct WatchReader: Sendable {
             current = schedule.position
             if step == .giveUp { break }
             guard case .pause(let duration) = step else { continue }
-            observer(.retrying(VikError(.unavailable, trouble)))
+            observer(.retrying(VikError(.unavailable, reason)))
             await dialer.pause(duration, notBeyond: limit.deadline)
         }
-        throw VikError(.unavailable, trouble)
+        throw VikError(.unavailable, reason)
     }
 
     /// - Returns: the error response; nil if the node serves the watch.

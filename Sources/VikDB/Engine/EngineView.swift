@@ -25,7 +25,7 @@ package struct EngineView: Sendable {
         switch query {
         case .get(let key):
             let value = try get(.user, key)
-            if case .at = value?.ending { return .value(value?.told(at: try clock().time)) }
+            if case .at = value?.expiration { return .value(value?.relative(to: try clock().time)) }
             return .value(value)
         case .range(let range):
             return .page(try page(range))

@@ -26,15 +26,15 @@ struct ValueHead: Equatable {
 
     var created: LogIndex
     var writes: UInt64
-    var ending: Ending?
+    var expiration: Expiration?
     /// Nil if the version is the index of the entry that wrote this head.
     var version: LogIndex?
 
-    init(created: LogIndex, writes: UInt64, ending: Ending? = nil, version: LogIndex? = nil) {
+    init(created: LogIndex, writes: UInt64, expiration: Expiration? = nil, version: LogIndex? = nil) {
         self.version = version
         self.created = created
         self.writes = writes
-        self.ending = ending
+        self.expiration = expiration
     }
 
     /// Parses the head of a stored value. Returns nil if it is damaged or has fields that this build does not know.
@@ -42,20 +42,20 @@ struct ValueHead: Equatable {
         guard let length = stored.first.map(Int.init), length % Self.fieldBytes == 0, length < stored.count else {
             return nil
         }
-        var (created, writes, ending, version): (LogIndex?, UInt64?, Ending?, LogIndex?)
+        var (created, writes, expiration, version): (LogIndex?, UInt64?, Expiration?, LogIndex?)
         for field in stride(from: 1, to: 1 + length, by: Self.fieldBytes) {
             let number = stored.loadUnaligned(fromByteOffset: field + 1, as: UInt64.self).bigEndian
             switch Tag(rawValue: stored[field]) {
             case .created: created = number
             case .writes: writes = number
-            case .deadline where ending == nil && number <= 2 * WireLimits.maxTime: ending = .at(number)
-            case .lease where ending == nil && number != 0: ending = .withLease(number)
+            case .deadline where expiration == nil && number <= 2 * WireLimits.maxTime: expiration = .at(number)
+            case .lease where expiration == nil && number != 0: expiration = .withLease(number)
             case .version where 1...WireLimits.maxIndex ~= number: version = number
             case .deadline, .lease, .version, nil: return nil
             }
         }
         guard let created, let writes else { return nil }
-        self.init(created: created, writes: writes, ending: ending, version: version)
+        self.init(created: created, writes: writes, expiration: expiration, version: version)
     }
 
     /// The oldest table format that can hold this value's head, judged by its number of fields and its lease.
@@ -80,7 +80,7 @@ struct ValueHead: Equatable {
     /// Returns `value` prefixed with this head.
     func with(_ value: [UInt8]) -> [UInt8] {
         var fields = [(Tag.created, created), (Tag.writes, writes)]
-        switch ending {
+        switch expiration {
         case .at(let time): fields.append((.deadline, time))
         case .withLease(let lease): fields.append((.lease, lease))
         case .after: preconditionFailure("stored expiry times are absolute")
@@ -112,7 +112,7 @@ extension StoredValue {
         self.init(
             bytes: Self.copy(ValueHead.value(of: stored), atMost: limit),
             version: head.version ?? InternalKey.index(key),
-            created: head.created, writes: head.writes, ending: head.ending)
+            created: head.created, writes: head.writes, expiration: head.expiration)
     }
 
     @inline(__always)

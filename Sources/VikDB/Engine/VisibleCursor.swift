@@ -57,7 +57,7 @@ package struct VisibleCursor: ~Copyable {
         let head = InternalKey.hasHead(key) ? ValueHead(of: storedValue) : nil
         return RangePage.Item(
             key: [UInt8](userKey), value: value, version: head?.version ?? index,
-            metadata: head.map { KeyMetadata(created: $0.created, writes: $0.writes, ending: $0.ending) })
+            metadata: head.map { KeyMetadata(created: $0.created, writes: $0.writes, expiration: $0.expiration) })
     }
 
     /// Moves to the first key at or after `key`.

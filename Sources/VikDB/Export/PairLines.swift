@@ -5,14 +5,14 @@ import VikWire
 /// `vikdb import` reads it, and also accepts the output of `vikdb scan -output json`.
 package enum PairLines {
     package static func write(
-        key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, _ ending: Ending? = nil,
+        key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, _ expiration: Expiration? = nil,
         into buffer: inout ByteBuffer
     ) {
         buffer.writeStaticString("{\"key\":\"")
         Base64.encode(Array(key).span, into: &buffer)
         buffer.writeStaticString("\",\"value\":\"")
         Base64.encode(Array(value).span, into: &buffer)
-        switch ending {
+        switch expiration {
         case .after(let time):
             buffer.writeString("\",\"expires_in\":\(Seconds.roundedUp(milliseconds: time))}\n")
         case .withLease(let lease): buffer.writeString("\",\"lease\":\(LeaseID.from(etcdID: lease))}\n")
@@ -31,7 +31,7 @@ package struct PairBatch {
     }
 
     private var lasting = Pairs()
-    private var ending = Pairs()
+    private var expiration = Pairs()
     /// The TTL of each expiring pair, in seconds; 0 if a later line overrides the key.
     private var lifetimes: [UInt64] = []
     /// Maps each expiring key to its position in `ending`.
@@ -48,8 +48,8 @@ package struct PairBatch {
 
     package init() {}
 
-    package var count: Int { lasting.keys.count + ending.keys.count }
-    package var bytes: Int { lasting.bytes + ending.bytes }
+    package var count: Int { lasting.keys.count + expiration.keys.count }
+    package var bytes: Int { lasting.bytes + expiration.bytes }
     /// Whether a pair of the maximum size still fits.
     package var hasRoom: Bool {
         count < limits.maxBatchPairs
@@ -84,9 +84,9 @@ package struct PairBatch {
             if record.isLeased {
                 leftOut += 1
             } else if let lifetime = record.seconds {
-                try Self.add(record, to: &ending, object, limits)
+                try Self.add(record, to: &expiration, object, limits)
                 lifetimes.append(lifetime)
-                replace(Array(ending.keys[ending.keys.count - 1]), by: lifetimes.count - 1)
+                replace(Array(expiration.keys[expiration.keys.count - 1]), by: lifetimes.count - 1)
             } else {
                 try Self.add(record, to: &lasting, object, limits)
                 if !positions.isEmpty { replace(Array(lasting.keys[lasting.keys.count - 1]), by: nil) }
@@ -166,9 +166,9 @@ package struct PairBatch {
         for position in positions {
             body.writeStaticString(position == positions.first ? "{" : ",{")
             body.writeStaticString("\"op\":\"put\",\"key\":\"")
-            Base64.encode(Array(ending.keys[position]).span, into: &body)
+            Base64.encode(Array(expiration.keys[position]).span, into: &body)
             body.writeStaticString("\",\"value\":\"")
-            Base64.encode(Array(ending.values[position]).span, into: &body)
+            Base64.encode(Array(expiration.values[position]).span, into: &body)
             body.writeString("\",\"ttl\":\(lifetimes[position])}")
         }
         body.writeStaticString("]}")

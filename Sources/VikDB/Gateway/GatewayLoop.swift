@@ -50,7 +50,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
 
     /// In ticks, the unit of all deadlines: one sweep over the connections replaces a timer for each request.
     private(set) var now: UInt64 = 1
-    let times: HTTPExchange.Times
+    let timeouts: HTTPExchange.Timeouts
     private static let tick = TimeAmount.milliseconds(Int64(1_000 / RequestContext.ticksPerSecond))
     private static let slotBits = 24
     private static let ticksBetweenRenewals: UInt64 = 10
@@ -116,7 +116,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
         self.budget = budget
         self.logger = logger
         slowRequests = options.slowNanoseconds.map { SlowRequests(limit: $0, logger: logger) }
-        times = HTTPExchange.Times(options, tick: Self.tick)
+        timeouts = HTTPExchange.Timeouts(options, tick: Self.tick)
         ticksBetweenChecks = UInt64(max(1, options.acknowledgementInterval.nanoseconds / Self.tick.nanoseconds))
         bodies = Quota(limit: options.maxCollectedBytes)
         answers = Quota(limit: options.maxUnsentBytes)
@@ -212,7 +212,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
         if writes > 0 { service.observeAnswers(writes, nanoseconds: end - delivery) }
         readWaitingPages()
         // Hand over now. At the end of the turn, the next round could become due first and starve the sockets.
-        service.handOver()
+        service.flush()
     }
 
     /// Uses up a token. Returns nil if its request is no longer in progress.
@@ -234,7 +234,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     }
 
     /// The node's status as reported to clients (invariant 36).
-    var status: NodeStatus { service.status.told }
+    var status: NodeStatus { service.status.reportable }
 
     /// What the loop holds for its clients. An abandoned request counts as a connection until the node replies.
     package var usage: (connections: Int, bytes: Int, feed: FeedUsage) {
@@ -326,7 +326,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
         case .watch(let request, _, _):
             guard let connection = slots[slot].connection else { return }
             try feed.add(request, for: connection, slot: slot, of: source(of: slot))
-            connection.waitsForOthers()
+            connection.markAsLongPoll()
         }
     }
 
@@ -469,7 +469,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
                 turns.removeFirst().takeTurn()
                 if nanoseconds - start >= Self.maxBusyNanoseconds { break }
             }
-            service.handOver()
+            service.flush()
             isRoundDue = false
             if !turns.isEmpty || !heldReplies.isEmpty { scheduleRound() }
         }

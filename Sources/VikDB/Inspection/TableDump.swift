@@ -101,7 +101,7 @@ extension FileDump {
         guard InternalKey.hasHead(key) else { return "put \(quoted(value))" }
         guard let head = ValueHead(of: value) else { return "put with a damaged head \(quoted(value))" }
         let end =
-            switch head.ending {
+            switch head.expiration {
             case .at(let time): ", ends at \(time) ms"
             case .withLease(let lease): ", ends with lease \(LeaseID.from(etcdID: lease))"
             case .after, nil: ""

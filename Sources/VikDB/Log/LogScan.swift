@@ -167,7 +167,7 @@ struct LogScan {
             }
         }
         let end = LogPosition(segment: number, offset: reader.offset)
-        let behind = try lookBehind(segment, &reader)
+        let behind = try scanPastLastRecord(segment, &reader)
         let wasDurable = max(known, behind.durable)
         if wasDurable > end {
             throw .corrupt(
@@ -179,7 +179,7 @@ struct LogScan {
 
     /// Searches everything after the last record for nonzero bytes, and for intact records that show how far the log
     /// was durable.
-    private func lookBehind(
+    private func scanPastLastRecord(
         _ segment: Segment, _ reader: inout LogRecordReader
     ) throws(StorageError) -> (hasBytes: Bool, durable: LogPosition) {
         var hasBytes = false

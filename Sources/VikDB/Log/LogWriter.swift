@@ -244,7 +244,7 @@ struct LogWriter: Sendable {
     private mutating func flush() throws(StorageError) {
         guard buffer.readableBytes > 0 else { return }
         let next = end + UInt32(buffer.readableBytes)
-        writeAhead(of: next)
+        zeroFill(after: next)
         do throws(StorageError) {
             try file.write(buffer, at: UInt64(end))
         } catch {
@@ -266,7 +266,7 @@ struct LogWriter: Sendable {
     /// Appends zeros to records that extend into unwritten blocks, so that later records overwrite existing data.
     /// Preallocated blocks already read as zeros, but only through file system metadata that each sync would have to
     /// update. This pays off when few records share a sync.
-    private mutating func writeAhead(of next: UInt32) {
+    private mutating func zeroFill(after next: UInt32) {
         guard let writtenEnd, next > writtenEnd else { return }
         guard durable == position, buffer.readableBytes < Self.aheadBytes / 2 else {
             self.writtenEnd = next

@@ -30,7 +30,7 @@ extension NodeShell {
         write.proposal = write.proposal.lowered(to: level)
         let proposal = write.proposal
         var reads = proposal.reads
-        if let wanted = reads?.maxBytes { reads?.maxBytes = min(wanted, forwarded.readAlongBytes) }
+        if let wanted = reads?.maxBytes { reads?.maxBytes = min(wanted, forwarded.transactionReadBytes) }
         let id = forwarded.add(write, to: leader, now: now, deadline: now + UInt64(options.requestWaitTicks))
         let message = ForwardedWrite(
             id: id, kind: proposal.kind, payload: proposal.payload, reads: reads, stamp: proposal.stamp)

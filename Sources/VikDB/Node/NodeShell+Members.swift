@@ -201,7 +201,7 @@ extension NodeShell {
             bootstrap.noteCaller(hello)
             return bootstrapIfPossible()
         }
-        acquaintances.meet(hello, room: WireLimits.maxMembers - 1 - knownPeers.count)
+        provisionalPeers.add(hello, room: WireLimits.maxMembers - 1 - knownPeers.count)
     }
 
     /// Whether a node that this log does not name may be a member. For that, even a cluster id that is not known to
@@ -263,7 +263,7 @@ extension NodeShell {
 
     /// A member of this cluster says that another store is on record for this node.
     func noteRefused(by hello: Hello) {
-        guard objections.noteRefused(by: hello.nodeName) else { return }
+        guard rejections.noteRefused(by: hello.nodeName) else { return }
         events.isRefused(StoreTexts.refused(by: hello.nodeName, patienceSeconds: usedStorePatienceSeconds))
     }
 

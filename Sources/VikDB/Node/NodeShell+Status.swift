@@ -85,8 +85,8 @@ extension NodeShell {
             return "this node was removed from the cluster: stop it, or re-add it to make it a member again"
         }
         if core.leader == nil {
-            if objections.isUnknown { return MemberObjections.unknown }
-            if let nodeName = objections.refusedBy {
+            if rejections.isUnknown { return PeerRejections.unknown }
+            if let nodeName = rejections.refusedBy {
                 return StoreTexts.refused(by: nodeName, patienceSeconds: usedStorePatienceSeconds)
             }
         }

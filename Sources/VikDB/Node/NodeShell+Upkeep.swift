@@ -50,7 +50,7 @@ extension NodeShell {
             flushed: lanes.engine.flushed.index, last: core.lastIndex, tailEntries: options.logTailEntries,
             tailStart: log.firstIndex(keepingBytes: Int(tailBytes)),
             neededByPeers: isShort ? nil : needed(by: progress),
-            neededAgain: hasRoom ? outgoing.neededAgain(by: progress, baseIndex: core.baseIndex) : nil,
+            snapshotRetryLimit: hasRoom ? outgoing.compactionLimit(for: progress, baseIndex: core.baseIndex) : nil,
             resumable: hasRoom ? resumable : nil, logBytes: log.bytesOnDisk, maxLogBytes: options.logRetentionMaxBytes)
         upkeep.discard(retention, on: lanes)
     }

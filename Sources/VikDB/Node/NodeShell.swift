@@ -55,8 +55,8 @@ package final class NodeShell {
 
     // The cluster.
     var bootstrap: BootstrapAttempt
-    var acquaintances = Acquaintances()
-    var objections = MemberObjections()
+    var provisionalPeers = ProvisionalPeers()
+    var rejections = PeerRejections()
     /// The list of members that the transport was last given.
     private var lastPeers: [Member]?
 
@@ -184,7 +184,7 @@ package final class NodeShell {
         case .snapshotDisconnected(let member): outgoing.connection(to: member, isOpen: false)
         case .unknownToPeer(let hello):
             // Without a cluster of its own, this node may have to join that one.
-            if !bootstrap.exclude(hello), objections.noteUnknown() { events.isUnknown(to: hello) }
+            if !bootstrap.exclude(hello), rejections.noteUnknown() { events.isUnknown(to: hello) }
         case .storeRefused(let hello): noteRefused(by: hello)
         case .acquainted(let hello): acquaint(hello)
 
@@ -396,10 +396,10 @@ package final class NodeShell {
 
     /// Tells the transport which members to dial.
     private func updatePeers() {
-        acquaintances.keep { core.mayBeNew($0) }
+        provisionalPeers.keep { core.mayBeNew($0) }
         // The transport has known the first peers since the start.
-        guard logTellsMembers || !acquaintances.members.isEmpty else { return }
-        let wanted = Array((knownPeers + acquaintances.members).prefix(WireLimits.maxMembers - 1))
+        guard logTellsMembers || !provisionalPeers.members.isEmpty else { return }
+        let wanted = Array((knownPeers + provisionalPeers.members).prefix(WireLimits.maxMembers - 1))
         guard wanted != lastPeers else { return }
         lastPeers = wanted
         peers.setPeers(wanted)
@@ -407,7 +407,7 @@ package final class NodeShell {
 
     private func noteLeader() {
         let isLeaderNamed = leaderHello != nil
-        if status.isNewLeader(core.leader, isKnown: isLeaderNamed) { objections = MemberObjections() }
+        if status.isNewLeader(core.leader, isKnown: isLeaderNamed) { rejections = PeerRejections() }
         guard elections?.isDue(term: core.term, leader: core.leader, now: now) == true else { return }
         let state = ElectionLog.State(
             role: core.role, term: core.term, leader: core.leader, isTransferring: core.isTransferringLeadership,

@@ -29,8 +29,8 @@ package final class LineWriter: @unchecked Sendable {
 
     /// What the thread does next.
     private enum Step {
-        /// `told`: how many dropped lines this one reports.
-        case write([UInt8], told: Int)
+        /// `reported`: how many dropped lines this one reports.
+        case write([UInt8], reported: Int)
         case move(Opening)
     }
 
@@ -49,7 +49,7 @@ package final class LineWriter: @unchecked Sendable {
     /// The number of dropped lines that no line has reported yet.
     private var lost = 0
     /// The number of dropped lines already reported.
-    private var told = 0
+    private var reported = 0
     /// Opens the file that the next line goes to.
     private var opening: Opening?
     private var isDropping = false
@@ -132,7 +132,7 @@ package final class LineWriter: @unchecked Sendable {
     }
 
     /// The total number of lines dropped.
-    package var dropped: Int { monitor.locked { lost + told } }
+    package var dropped: Int { monitor.locked { lost + reported } }
 
     // MARK: Under the lock
 
@@ -168,11 +168,11 @@ package final class LineWriter: @unchecked Sendable {
                 close(descriptor)
                 descriptor = new
                 endsMidLine = false
-            case .write(let bytes, let told):
+            case .write(let bytes, let reported):
                 let code = write(bytes)
                 if let code, !isFailing { failed(code) }
                 isFailing = code != nil
-                monitor.locked { finishFirst(isWritten: code == nil, told: told) }
+                monitor.locked { finishFirst(isWritten: code == nil, reported: reported) }
                 monitor.notifyAll()
             }
         }
@@ -185,12 +185,12 @@ package final class LineWriter: @unchecked Sendable {
             return .move(open)
         }
         switch items[0] {
-        case .line(let bytes): return .write(bytes, told: 0)
-        case .loss: return .write(Array((sentence(lost) + "\n").utf8), told: lost)
+        case .line(let bytes): return .write(bytes, reported: 0)
+        case .loss: return .write(Array((sentence(lost) + "\n").utf8), reported: lost)
         }
     }
 
-    private func finishFirst(isWritten: Bool, told: Int) {
+    private func finishFirst(isWritten: Bool, reported: Int) {
         switch items.removeFirst() {
         case .line(let line):
             bytes -= line.count
@@ -198,8 +198,8 @@ package final class LineWriter: @unchecked Sendable {
         case .loss:
             lossIsQueued = false
             if isWritten {
-                lost -= told
-                self.told += told
+                lost -= reported
+                self.reported += reported
             }
         }
         done += 1

@@ -163,14 +163,14 @@ struct Progress {
     // MARK: Replies
 
     /// What the leader must do after a reply to an append.
-    enum Consequence {
+    enum AppendReplyAction {
         /// The member has more of the log than was known.
         case matchGrew
         /// It needs entries that this log no longer has.
         case needsSnapshot
     }
 
-    mutating func answered(_ outcome: AppendReply.Outcome, log: RaftLog) -> Consequence? {
+    mutating func answered(_ outcome: AppendReply.Outcome, log: RaftLog) -> AppendReplyAction? {
         switch outcome {
         case .matched(let index):
             if mode == .installing {

@@ -32,7 +32,7 @@ extension RaftCore {
     /// Members adopt each other's terms, so a few messages with terms near the maximum would leave none for further
     /// elections. Any jump up to ``WireLimits/maxElectedTerm`` is accepted, because this node may have missed elections
     /// while offline. A node in term 0 is new, and accepts any term from its cluster.
-    func leap(to messageTerm: Term) -> PeerViolation? {
+    func checkTermJump(to messageTerm: Term) -> PeerViolation? {
         guard term > 0, messageTerm > max(term, WireLimits.maxElectedTerm) + WireLimits.maxTermLeap else { return nil }
         return .leapsAhead(to: messageTerm, from: term)
     }

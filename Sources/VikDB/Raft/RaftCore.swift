@@ -176,7 +176,7 @@ package struct RaftCore {
             heard(from, store: sender)
             return false
         }
-        if message.term >= term, let violation = leap(to: message.term) ?? violation(of: message, from: from) {
+        if message.term >= term, let violation = checkTermJump(to: message.term) ?? violation(of: message, from: from) {
             throw violation
         }
         heard(from, store: sender)

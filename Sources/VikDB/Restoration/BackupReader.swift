@@ -92,7 +92,7 @@ package struct BackupReader: ~Copyable {
 
     /// Like ``next()``, but also calls `body` with each user key, its value and its expiry.
     package mutating func next(
-        _ body: (_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, _ ending: Ending?) -> Void
+        _ body: (_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, _ expiration: Expiration?) -> Void
     ) throws(BackupError) -> ByteBuffer? {
         guard !isOver else { return nil }
         if ahead.isEmpty { try readAhead() }
@@ -151,7 +151,7 @@ package struct BackupReader: ~Copyable {
 
     private mutating func check(
         _ raw: ByteBuffer, at start: UInt64,
-        _ body: (_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, _ ending: Ending?) -> Void
+        _ body: (_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, _ expiration: Expiration?) -> Void
     ) throws(WireError) {
         var keys: UInt64 = 0
         let outcome: Result<Void, SnapshotError> = raw.withUnsafeReadableBytes { bytes in
@@ -167,7 +167,7 @@ package struct BackupReader: ~Copyable {
                     guard InternalKey.hasHead(key) else { return body(InternalKey.userKey(key), value, nil) }
                     body(
                         InternalKey.userKey(key), ValueHead.value(of: value),
-                        ValueHead(of: value)?.ending?.told(at: time))
+                        ValueHead(of: value)?.expiration?.relative(to: time))
                 }
             }
         }

@@ -8,7 +8,7 @@ package struct APICredentials: Sendable {
     /// The CAs trusted to sign client certificates; nil if clients need no certificate.
     private let clientAuthorities: TrustedAuthorities?
     /// The validity periods, starting with the node's certificate.
-    package let ends: [CertificateEnd]
+    package let ends: [CertificateValidity]
 
     /// - Parameters:
     ///   - certificate: the node's certificate and any intermediates up to a CA that clients trust, in PEM.

@@ -129,8 +129,8 @@ struct CertifiedKey {
     }
 
     /// The certificates whose expiry matters to a verifier. A root included in the chain is never checked.
-    var ends: [CertificateEnd] {
+    var ends: [CertificateValidity] {
         chain.enumerated().filter { place, certificate in place == 0 || !certificate.isIssued(by: certificate) }
-            .map { place, certificate in CertificateEnd(certificate, source: .own, isAuthority: place > 0) }
+            .map { place, certificate in CertificateValidity(certificate, source: .own, isAuthority: place > 0) }
     }
 }

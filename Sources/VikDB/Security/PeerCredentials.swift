@@ -14,7 +14,7 @@ package struct PeerCredentials: Sendable {
     /// The fingerprint of this node's certificate.
     package let fingerprint: CertificateFingerprint
     /// The validity periods of operator-supplied certificates, if any, starting with this node's own.
-    package let ends: [CertificateEnd]
+    package let ends: [CertificateValidity]
     private let context: NIOSSLContext
     /// This node's certificate, followed by any intermediates.
     private let chain: [ParsedCertificate]
@@ -50,7 +50,7 @@ package struct PeerCredentials: Sendable {
 
     private init(
         _ chain: [ParsedCertificate], key: NIOSSLPrivateKey, authorities: TrustedAuthorities? = nil,
-        secrets: [ClusterSecret], ends: [CertificateEnd] = []
+        secrets: [ClusterSecret], ends: [CertificateValidity] = []
     ) throws(CredentialsError) {
         // Peers must always present a certificate. The handlers' callbacks decide whether it is acceptable.
         var tls = TLSConfiguration.makeServerConfigurationWithMTLS(

@@ -20,11 +20,11 @@ struct TrustedAuthorities: Sendable {
     }
 
     /// Among certificates with the same name and key, only the latest to expire counts.
-    var ends: [CertificateEnd] {
+    var ends: [CertificateValidity] {
         let lasting = Dictionary(certificates.map { ($0.owner, $0) }) { one, other in
             one.validity.upperBound < other.validity.upperBound ? other : one
         }
-        return lasting.values.map { CertificateEnd($0, source: .authorities, isAuthority: true) }
+        return lasting.values.map { CertificateValidity($0, source: .authorities, isAuthority: true) }
     }
 
     /// Why the first certificate in `chain` is rejected, or nil if it is valid. The others are intermediates.
@@ -87,10 +87,10 @@ package struct CertificateObjection: Equatable, Sendable, CustomStringConvertibl
         let validity = culprit?.validity ?? 0...0
         description =
             switch code {
-            case X509_V_ERR_CERT_HAS_EXPIRED: "\(name) expired on \(CertificateEnd.date(validity.upperBound))"
+            case X509_V_ERR_CERT_HAS_EXPIRED: "\(name) expired on \(CertificateValidity.date(validity.upperBound))"
             case X509_V_ERR_CERT_NOT_YET_VALID:
-                "\(name) is not valid until \(CertificateEnd.date(validity.lowerBound)), and it is "
-                    + "\(CertificateEnd.date(time(nil))) by this machine's clock"
+                "\(name) is not valid until \(CertificateValidity.date(validity.lowerBound)), and it is "
+                    + "\(CertificateValidity.date(time(nil))) by this machine's clock"
             case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT, X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY,
                 X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE, X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN,
                 X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:

@@ -93,7 +93,7 @@ final class JoinRounds {
         JoinClient.ask(member.address, request, on: eventLoop, options: options).assumeIsolated().whenComplete {
             guard !self.isOver else { return }
             guard let joined = self.judge($0, from: member) else { return self.askLater(member) }
-            self.findOutWhetherItIsHere(joined) { isHere in
+            self.checkAddressIsLocal(joined) { isHere in
                 guard !self.isOver else { return }
                 guard isHere else { return self.askLater(member) }
                 self.isOver = true
@@ -108,7 +108,7 @@ final class JoinRounds {
 
     /// Checks whether the member's recorded address belongs to this machine. It does not if this machine was replaced
     /// and has come back, in which case the node could not even listen on that address.
-    private func findOutWhetherItIsHere(_ joined: JoinedMember, _ found: @escaping (Bool) -> Void) {
+    private func checkAddressIsLocal(_ joined: JoinedMember, _ found: @escaping (Bool) -> Void) {
         guard join.keepsAddress, join.advertised == nil, let member = joined.configuration.member(joined.id),
             let address = try? HostPort.parse(member.address)
         else { return found(true) }

@@ -118,12 +118,12 @@ package final class LoopInbox: NodeInbox {
         switch notice {
         case nil: break
         case .now: wake()
-        case .atEndOfTurn(let sender): sender.execute { [self] in handOver() }
+        case .atEndOfTurn(let sender): sender.execute { [self] in flush() }
         }
     }
 
     /// Wakes the node's loop, unless it has already been woken or there are no inputs.
-    func handOver() {
+    func flush() {
         let isDue = state.withLock { state in
             guard !state.isAnnounced, !state.inputs.isEmpty else { return false }
             state.isAnnounced = true

@@ -106,7 +106,7 @@ extension Node {
 
     /// Clients are still served meanwhile, and redirected once there is a new leader.
     private func transferLeadership() {
-        let status = status.told
+        let status = status.reportable
         let mayFollow = status.members.contains { member in
             member.role == .voter && !member.isLeader
                 && member.lastContactMilliseconds.map { $0 < Self.transferContactMilliseconds } ?? false

@@ -83,7 +83,7 @@ package final class Node: KeyValueService {
     /// If the inbox is full, the backup times out instead.
     package func abandonBackup(_ id: UInt64) { _ = inbox.offer(.abandonBackup(id), bytes: 0) }
 
-    package func handOver() { inbox.handOver() }
+    package func flush() { inbox.flush() }
 
     package func observeAnswers(_ count: Int, nanoseconds: UInt64) {
         board.observeAnswers(count, nanoseconds: nanoseconds)
@@ -135,7 +135,7 @@ extension LoopInbox.Offer {
 extension Node {
     /// The probe results, and a short description of the node's state.
     package var health: (isLive: Bool, isReady: Bool, status: String) {
-        let status = status.told
+        let status = status.reportable
         let words =
             status.complaint ?? (status.isReplicated ? "\(status.role.rawValue) in term \(status.term)" : "alone")
         return (ProbeText.live(self.status).isPassed, ProbeText.ready(status).isPassed, words)
@@ -144,10 +144,11 @@ extension Node {
     /// This node's report for clients of other members, exactly as its own clients see it. Nil for a change.
     func text(about subject: PeerRequest.Subject) -> ByteBuffer? {
         switch subject {
-        case .status: Response.clusterStatus(status.told).body
+        case .status: Response.clusterStatus(status.reportable).body
         case .metrics:
             ByteBuffer(
-                string: MetricsText(status.told, counters, metrics, droppedAuditLines: api.auditLog?.droppedLines).text)
+                string: MetricsText(status.reportable, counters, metrics, droppedAuditLines: api.auditLog?.droppedLines)
+                    .text)
         case .tokenUse(let ids): tokens.usage.report(on: ids).text
         case .change: nil
         }

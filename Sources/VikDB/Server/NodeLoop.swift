@@ -190,18 +190,18 @@ final class NodeLoop: TransportDelegate, NIOScheduledCallbackHandler {
         let mayBeNew = shell.mayBeNew(stranger)
         handle(.acquainted(stranger))
         schedulePump()
-        if !mayBeNew, shell.cluster == .zero { findOutWhoThisIs(from: stranger) }
+        if !mayBeNew, shell.cluster == .zero { verifyOwnIdentity(from: stranger) }
         return mayBeNew
     }
 
     func transportIsUnknown(to peer: Hello) {
         handle(.unknownToPeer(peer))
-        findOutWhoThisIs(from: peer)
+        verifyOwnIdentity(from: peer)
         schedulePump()
     }
 
     /// A member of a cluster does not know this node, or knows it although its store is empty.
-    private func findOutWhoThisIs(from member: Hello) {
+    private func verifyOwnIdentity(from member: Hello) {
         let members = shell.knownPeers.map(\.address) + [member.address]
         identityCheck?.start(asking: members.compactMap { try? HostPort.parse($0) }) { [unowned self] in shell.cluster }
     }

@@ -106,7 +106,7 @@ package struct NodeSettings: Sendable {
 
     /// Makes the node ask these members for its identity before it relies on anything else. Used when an earlier run
     /// learned that the node is, or was, a member of a cluster.
-    package mutating func askWhoThisIs(_ members: [HostPort]) {
+    package mutating func requireIdentityCheck(_ members: [HostPort]) {
         guard !members.isEmpty, let replication else { return }
         var join =
             switch replication.start {

@@ -71,7 +71,7 @@ package struct OpenedStores {
             member.store == identity.id || ["", replication.nodeName].contains(member.nodeName)
                 || member.address == Member.loneAddress
         }
-        if !mayBeListed { settings.askWhoThisIs(OwnMember.peers(configuration.members).map(\.address)) }
+        if !mayBeListed { settings.requireIdentityCheck(OwnMember.peers(configuration.members).map(\.address)) }
         return settings
     }
 

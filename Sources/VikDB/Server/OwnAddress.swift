@@ -12,7 +12,7 @@ package struct OwnAddress {
 
     /// Timeouts for name resolution, so that other nodes' names cannot delay startup. A name that times out is treated
     /// as unresolvable.
-    package struct Patience: Sendable {
+    package struct ResolverTimeouts: Sendable {
         /// The timeout while no entry has matched.
         package var withoutMatch = DispatchTimeInterval.seconds(10)
         /// The timeout once an entry has matched. A second match would be a mistake in the flags, which shows up as
@@ -27,7 +27,7 @@ package struct OwnAddress {
     ///   - advertised: `-advertise-replication`, which overrides the search.
     package static func find(
         in cluster: [HostPort], port: Int, advertised: HostPort?, isLocal: @escaping HostCheck = isBindable,
-        patience: Patience = Patience()
+        timeouts: ResolverTimeouts = ResolverTimeouts()
     ) throws(StartError) -> HostPort {
         if let advertised {
             guard cluster.contains(advertised) else {
@@ -41,7 +41,7 @@ package struct OwnAddress {
                 "no entry of -cluster has the port \(port) of -replication-port: add this node's own address to "
                     + "-cluster, or correct -replication-port")
         }
-        let verdicts = HostChecks.verdicts(on: candidates.map(\.host), isLocal, patience)
+        let verdicts = HostChecks.verdicts(on: candidates.map(\.host), isLocal, timeouts)
         let checked = zip(candidates, verdicts).map { (address: $0, isLocal: $1) }
         var matches = checked.filter { $0.isLocal == true }.map(\.address)
         if matches.isEmpty { matches = checked.filter { $0.isLocal == nil }.map(\.address) }
@@ -89,7 +89,7 @@ private final class HostChecks: Sendable {
     }
 
     static func verdicts(
-        on hosts: [String], _ isLocal: @escaping OwnAddress.HostCheck, _ patience: OwnAddress.Patience
+        on hosts: [String], _ isLocal: @escaping OwnAddress.HostCheck, _ timeouts: OwnAddress.ResolverTimeouts
     ) -> [Bool?] {
         let start = DispatchTime.now()
         let checks = HostChecks(hosts.count)
@@ -101,7 +101,7 @@ private final class HostChecks: Sendable {
                 checks.settle(place, nil)
             }
         }
-        return checks.wait(since: start, patience)
+        return checks.wait(since: start, timeouts)
     }
 
     private func settle(_ place: Int, _ verdict: Bool?) {
@@ -109,12 +109,12 @@ private final class HostChecks: Sendable {
         news.signal()
     }
 
-    private func wait(since start: DispatchTime, _ patience: OwnAddress.Patience) -> [Bool?] {
+    private func wait(since start: DispatchTime, _ timeouts: OwnAddress.ResolverTimeouts) -> [Bool?] {
         while true {
             let known = verdicts.withLock { $0 }
             let hasMatch = known.contains { $0 == .some(true) }
             if !known.contains(where: { $0 == nil })
-                || news.wait(timeout: start + (hasMatch ? patience.withMatch : patience.withoutMatch)) == .timedOut
+                || news.wait(timeout: start + (hasMatch ? timeouts.withMatch : timeouts.withoutMatch)) == .timedOut
             {
                 return known.map { $0 ?? nil }
             }

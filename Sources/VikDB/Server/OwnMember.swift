@@ -47,7 +47,7 @@ package struct OwnMember: Sendable {
         if let stored {
             let member = try StoredIdentity.member(of: store, replication.nodeName, isReplicated: true, in: stored)
             if let member, member.address == Member.loneAddress {
-                return try noLongerAlone(member, replication, isLocal)
+                return try promoteStandalone(member, replication, isLocal)
             }
             warnOfDifference(replication, stored, logger)
             if let member { return try OwnMember(member, of: stored) }
@@ -95,7 +95,7 @@ package struct OwnMember: Sendable {
     }
 
     /// A standalone node becomes a single-member cluster, to which others can be added.
-    private static func noLongerAlone(
+    private static func promoteStandalone(
         _ member: Member, _ replication: NodeSettings.Replication, _ isLocal: @escaping OwnAddress.HostCheck
     ) throws(StartError) -> OwnMember {
         guard case .bootstrap(let founders) = replication.start else {

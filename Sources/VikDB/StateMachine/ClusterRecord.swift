@@ -135,7 +135,7 @@ package enum ClusterRecord: Equatable {
     }
 
     /// The user key that this record is about, and the expiry that the key has unless the record is stale.
-    var attachment: (key: [UInt8], ending: Ending)? {
+    var attachment: (key: [UInt8], expiration: Expiration)? {
         switch self {
         case .deadline(let deadline):
             if case .key(let key) = deadline.subject { (key, .at(deadline.time)) } else { nil }
@@ -174,9 +174,9 @@ package enum ClusterRecord: Equatable {
     static let leasedKeys = [Tag.leasedKey.rawValue]
 }
 
-extension Ending? {
+extension Expiration? {
     /// Whether a key with this expiry is the one that a record's ``ClusterRecord/attachment`` describes.
-    func matches(_ attachment: Ending) -> Bool {
+    func matches(_ attachment: Expiration) -> Bool {
         if let lease = attachment.lease { self?.lease == lease } else { self == attachment }
     }
 }

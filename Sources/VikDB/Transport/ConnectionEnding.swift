@@ -1,7 +1,7 @@
 import VikWire
 
 /// Why a replication connection ended.
-struct ConnectionEnding: Error, Equatable {
+struct CloseReason: Error, Equatable {
     /// The same text for the same cause, so that repetitions are recognized.
     var cause: String
     /// Details that vary between occurrences.
@@ -40,7 +40,7 @@ struct ConnectionEnding: Error, Equatable {
 }
 
 /// The cluster's secret, and certificates.
-extension ConnectionEnding {
+extension CloseReason {
     static let onlyPeerEncrypts = Self(
         cause: "the peer encrypts using -cluster-secret-file or -peer-cert-file, and this node has neither")
     static let onlyThisNodeHasSecret = Self(cause: "this node uses -cluster-secret-file, the peer has none")
@@ -70,7 +70,7 @@ extension ConnectionEnding {
 }
 
 /// Name resolution.
-extension ConnectionEnding {
+extension CloseReason {
     static let lookUpTimedOut = Self(cause: "looking up its name takes too long")
 
     static func failed(toLookUp reason: String) -> Self {
@@ -78,7 +78,7 @@ extension ConnectionEnding {
     }
 }
 
-extension ConnectionEnding: CustomStringConvertible {
+extension CloseReason: CustomStringConvertible {
     var description: String {
         detail.isEmpty ? cause : "\(cause): \(detail)"
     }

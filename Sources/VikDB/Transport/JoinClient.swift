@@ -16,7 +16,7 @@ package final class JoinClient: PeerConnectionOwner {
         package let cause: String
         package let description: String
 
-        init(_ ending: ConnectionEnding) {
+        init(_ ending: CloseReason) {
             cause = ending.cause
             description = ending.description
         }
@@ -44,7 +44,7 @@ package final class JoinClient: PeerConnectionOwner {
         return client.promise.futureResult
     }
 
-    private func dialled(_ result: Result<any Channel, ConnectionEnding>, _ options: TransportOptions) {
+    private func dialled(_ result: Result<any Channel, CloseReason>, _ options: TransportOptions) {
         switch result {
         case .failure(let ending): promise.fail(Failure(ending))
         case .success(let socket):
@@ -55,7 +55,7 @@ package final class JoinClient: PeerConnectionOwner {
             do {
                 try socket.pipeline.syncOperations.addHandler(connection)
             } catch {
-                connection.end(ConnectionEnding(cause: errorText(of: error)))
+                connection.end(CloseReason(cause: errorText(of: error)))
             }
         }
     }
@@ -77,7 +77,7 @@ package final class JoinClient: PeerConnectionOwner {
 
     func connectionReadComplete(_ connection: PeerConnection) {}
 
-    func connectionEnded(_ connection: PeerConnection, _ ending: ConnectionEnding) {
+    func connectionEnded(_ connection: PeerConnection, _ ending: CloseReason) {
         if let answer {
             member.reached(at: connection.remoteAddress)
             promise.succeed(answer)

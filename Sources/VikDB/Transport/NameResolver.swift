@@ -17,7 +17,7 @@ package final class NameResolver {
 
     private let eventLoop: any EventLoop
     private let lookUp: HostLookUp
-    private let wayBack = WayBack()
+    private let resultSink = LookupResultSink()
     /// The waiting callbacks by name, then by owner.
     private var underWay: [String: [ObjectIdentifier: (Answer) -> Void]] = [:]
 
@@ -25,7 +25,7 @@ package final class NameResolver {
         eventLoop.preconditionInEventLoop()
         self.eventLoop = eventLoop
         self.lookUp = lookUp
-        wayBack.open(to: NIOLoopBound(self, eventLoop: eventLoop))
+        resultSink.open(to: NIOLoopBound(self, eventLoop: eventLoop))
     }
 
     /// Calls `found` once, but never synchronously, nor after ``forget(_:)`` or ``close()``. May take forever.
@@ -49,19 +49,19 @@ package final class NameResolver {
 
     /// Drops all callbacks. The loop may end after this; threads that hang are abandoned.
     package func close() {
-        wayBack.close()
+        resultSink.close()
         underWay = [:]
     }
 
     private func start(_ host: String) -> Bool {
-        DetachedThread.run { [lookUp, wayBack] in
+        DetachedThread.run { [lookUp, resultSink] in
             let answer: Answer
             do throws(HostLookUpError) {
                 answer = .success(try lookUp(host))
             } catch {
                 answer = .failure(error)
             }
-            wayBack.deliver(host, answer)
+            resultSink.deliver(host, answer)
         }
     }
 
@@ -71,7 +71,7 @@ package final class NameResolver {
 }
 
 /// Delivers results from lookup threads to the resolver's loop until the resolver is closed. Thread-safe.
-private final class WayBack: Sendable {
+private final class LookupResultSink: Sendable {
     private let resolver = Mutex<NIOLoopBound<NameResolver>?>(nil)
 
     func open(to resolver: NIOLoopBound<NameResolver>) {

@@ -17,7 +17,7 @@ package final class PeerAddress {
     private let isLiteral: Bool
     /// In dialling order.
     private var known: [SocketAddress] = []
-    private var waiting: [(Result<[SocketAddress], ConnectionEnding>) -> Void] = []
+    private var waiting: [(Result<[SocketAddress], CloseReason>) -> Void] = []
     private var lookUp = LookUp.none
     /// Why the last lookup failed, as logged.
     private var trouble: String?
@@ -65,7 +65,7 @@ package final class PeerAddress {
     /// Tries the addresses in turn, each with the full connect timeout.
     ///
     /// - Parameter dialled: called once.
-    func dial(_ dialled: @escaping (Result<any Channel, ConnectionEnding>) -> Void) {
+    func dial(_ dialled: @escaping (Result<any Channel, CloseReason>) -> Void) {
         find { [self] result in
             switch result {
             case .success(let addresses): dial(addresses[...], failure: nil, dialled)
@@ -75,8 +75,8 @@ package final class PeerAddress {
     }
 
     private func dial(
-        _ addresses: ArraySlice<SocketAddress>, failure: ConnectionEnding?,
-        _ dialled: @escaping (Result<any Channel, ConnectionEnding>) -> Void
+        _ addresses: ArraySlice<SocketAddress>, failure: CloseReason?,
+        _ dialled: @escaping (Result<any Channel, CloseReason>) -> Void
     ) {
         guard !isStopped else { return dialled(.failure(.stopped)) }
         guard let address = addresses.first else { return dialled(.failure(failure!)) }
@@ -92,7 +92,7 @@ package final class PeerAddress {
                 case .failure(let error):
                     // The first address is the most likely one, so its error is the one to report.
                     self.dial(
-                        addresses.dropFirst(), failure: failure ?? ConnectionEnding(cause: errorText(of: error)),
+                        addresses.dropFirst(), failure: failure ?? CloseReason(cause: errorText(of: error)),
                         dialled)
                 }
             }
@@ -117,7 +117,7 @@ package final class PeerAddress {
     // MARK: Looking up
 
     /// Calls `found` once, synchronously if no lookup is needed. On success there is at least one address.
-    func find(_ found: @escaping (Result<[SocketAddress], ConnectionEnding>) -> Void) {
+    func find(_ found: @escaping (Result<[SocketAddress], CloseReason>) -> Void) {
         guard !isStopped else { return found(.failure(.stopped)) }
         if isLiteral { return found(.success(known)) }
         if case .overdue = lookUp { return found(answer(without: .lookUpTimedOut)) }
@@ -156,7 +156,7 @@ package final class PeerAddress {
         tell(.success(known))
     }
 
-    private func fail(_ ending: ConnectionEnding) {
+    private func fail(_ ending: CloseReason) {
         if !known.isEmpty, trouble != ending.cause {
             logger.warning("using the peer's last known address: \(ending)", metadata: ["peer": "\(address)"])
         }
@@ -165,12 +165,12 @@ package final class PeerAddress {
     }
 
     private func answer(
-        without ending: ConnectionEnding
-    ) -> Result<[SocketAddress], ConnectionEnding> {
+        without ending: CloseReason
+    ) -> Result<[SocketAddress], CloseReason> {
         known.isEmpty ? .failure(ending) : .success(known)
     }
 
-    private func tell(_ result: Result<[SocketAddress], ConnectionEnding>) {
+    private func tell(_ result: Result<[SocketAddress], CloseReason>) {
         let told = waiting
         waiting = []
         for found in told { found(result) }

@@ -15,7 +15,7 @@ struct PeerAuthentication {
     enum Verdict {
         /// The other side knows this secret. Send the reply, if there is one; the handshake follows.
         case known(ClusterSecret, answer: ByteBuffer?)
-        case refused(ConnectionEnding)
+        case refused(CloseReason)
     }
 
     private let side: Side
@@ -66,7 +66,7 @@ struct PlainAuthentication {
         case send(ByteBuffer, next: FrameDecoder.Mode)
         /// The other side knows this secret. Send the reply, if there is one; the handshake follows.
         case known(ClusterSecret, answer: ByteBuffer?)
-        case refused(ConnectionEnding)
+        case refused(CloseReason)
     }
 
     private let side: PeerAuthentication.Side

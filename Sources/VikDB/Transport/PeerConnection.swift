@@ -13,7 +13,7 @@ protocol PeerConnectionOwner: AnyObject {
     func connection(_ connection: PeerConnection, received frame: Frame) throws(WireError)
     func connectionReadComplete(_ connection: PeerConnection)
     /// Called once, before the socket is closed; no call follows it.
-    func connectionEnded(_ connection: PeerConnection, _ ending: ConnectionEnding)
+    func connectionEnded(_ connection: PeerConnection, _ ending: CloseReason)
 }
 
 extension PeerConnectionOwner {
@@ -132,7 +132,7 @@ final class PeerConnection: ChannelInboundHandler {
         end(.outdatedCredentials)
     }
 
-    func end(_ ending: ConnectionEnding) {
+    func end(_ ending: CloseReason) {
         guard let owner else { return }
         self.owner = nil
         timer?.cancel()
@@ -214,7 +214,7 @@ final class PeerConnection: ChannelInboundHandler {
         if let error = error as? SecureChannelError { return end(.failed(toEncrypt: error)) }
         // A peer without encryption may close before reading the whole TLS greeting, which shows up here as an error.
         if case .encrypting = trust, side == .dialler { return end(.closedAtEncryption) }
-        end(ConnectionEnding(cause: errorText(of: error)))
+        end(CloseReason(cause: errorText(of: error)))
     }
 
     /// A dialled socket is active when the handler is added, an accepted one becomes active later.
@@ -257,7 +257,7 @@ final class PeerConnection: ChannelInboundHandler {
             let handlers = side == .dialler ? try credentials.dialling() : credentials.accepting()
             try pipeline.addHandlers(handlers, position: .before(self))
         } catch {
-            return end(ConnectionEnding(cause: errorText(of: error)))
+            return end(CloseReason(cause: errorText(of: error)))
         }
         guard rest.readableBytes > 0 else { return }
         let first = rest
@@ -330,7 +330,7 @@ final class PeerConnection: ChannelInboundHandler {
     }
 
     /// The most likely reason if the other side closes the connection now.
-    private var closedByPeer: ConnectionEnding {
+    private var closedByPeer: CloseReason {
         switch trust {
         case .encrypting where side == .dialler: .closedAtEncryption
         case .proving where side == .dialler: .closedAtProof
@@ -340,7 +340,7 @@ final class PeerConnection: ChannelInboundHandler {
     }
 
     /// If only one side has a secret, neither violates the protocol, so the log must name the configuration error.
-    private func ending(after error: WireError) -> ConnectionEnding {
+    private func ending(after error: WireError) -> CloseReason {
         let type = MessageType.allCases.first { error == .frameType($0.rawValue) }
         switch (trust, type) {
         case (.unknown, .hello), (.unknown, .joinRequest), (.provingPlainly, .hello), (.provingPlainly, .joinRequest):

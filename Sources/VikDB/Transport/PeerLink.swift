@@ -91,7 +91,7 @@ final class PeerLink: PeerConnectionOwner {
         open.end(.otherStore)
     }
 
-    func stop(_ ending: ConnectionEnding) {
+    func stop(_ ending: CloseReason) {
         let last = state
         state = .stopped
         switch last {
@@ -102,7 +102,7 @@ final class PeerLink: PeerConnectionOwner {
     }
 
     /// Ends the connection, if there is one; redials after a pause.
-    func end(_ ending: ConnectionEnding) {
+    func end(_ ending: CloseReason) {
         if case .connected(let connection) = state { connection.end(ending) }
     }
 
@@ -148,7 +148,7 @@ final class PeerLink: PeerConnectionOwner {
         }
     }
 
-    private func dialled(_ result: Result<any Channel, ConnectionEnding>) {
+    private func dialled(_ result: Result<any Channel, CloseReason>) {
         guard case .dialling = state else {
             if case .success(let socket) = result { socket.close(promise: nil) }
             return
@@ -168,12 +168,12 @@ final class PeerLink: PeerConnectionOwner {
             do {
                 try socket.pipeline.syncOperations.addHandler(connection)
             } catch {
-                connection.end(ConnectionEnding(cause: errorText(of: error)))
+                connection.end(CloseReason(cause: errorText(of: error)))
             }
         }
     }
 
-    private func retry(after ending: ConnectionEnding, wasOpen: Bool = false) {
+    private func retry(after ending: CloseReason, wasOpen: Bool = false) {
         if ending == .closedAtEncryption, transport.options.plainPeers != nil { return dial(at: target, isPlain: true) }
         let wasTurnedAway = ending == .unknownToPeer || ending == .storeRefused
         // Failures at a second address are not logged, because the two causes would alternate.
@@ -215,7 +215,7 @@ final class PeerLink: PeerConnectionOwner {
         let hello = try Hello(from: frame)
         if let refusal = transport.refusal(of: hello, dialled: (member, channel)) {
             if refusal.isByStrangers { transport.delegate.transportIsUnknown(to: hello) }
-            return connection.end(ConnectionEnding(cause: refusal.cause))
+            return connection.end(CloseReason(cause: refusal.cause))
         }
         if hello.isStoreRefused {
             connection.end(.storeRefused)
@@ -236,7 +236,7 @@ final class PeerLink: PeerConnectionOwner {
 
     func connectionReadComplete(_ connection: PeerConnection) {}
 
-    func connectionEnded(_ connection: PeerConnection, _ ending: ConnectionEnding) {
+    func connectionEnded(_ connection: PeerConnection, _ ending: CloseReason) {
         let wasOpen = open != nil
         if !wasOpen { target.failed(at: connection.remoteAddress) }
         if wasOpen {

@@ -92,7 +92,7 @@ final class PeerListener: PeerConnectionOwner {
     }
 
     /// Ends the connections that a member has dialled.
-    func end(_ ending: ConnectionEnding, ofMember member: MemberID) {
+    func end(_ ending: CloseReason, ofMember member: MemberID) {
         for (key, connection) in accepted where key.member == member { connection.end(ending) }
     }
 
@@ -188,7 +188,7 @@ final class PeerListener: PeerConnectionOwner {
         transport.delegate.transportReadComplete()
     }
 
-    func connectionEnded(_ connection: PeerConnection, _ ending: ConnectionEnding) {
+    func connectionEnded(_ connection: PeerConnection, _ ending: CloseReason) {
         guard let peer = connection.peer else {
             forgetStranger(connection)
             return logRefusal(of: connection, ending)
@@ -212,7 +212,7 @@ final class PeerListener: PeerConnectionOwner {
         if let refusal = transport.refusal(of: hello, dialled: nil) {
             if refusal.mayBeNew, transport.delegate.transportAcquainted(hello) {
                 // It is a peer from now on, and will redial in a moment.
-                return connection.end(ConnectionEnding(cause: "\(hello.nodeName) was previously unknown"))
+                return connection.end(CloseReason(cause: "\(hello.nodeName) was previously unknown"))
             }
             if refusal.isOfFormerMember {
                 reply.isPeerUnknown = true
@@ -229,7 +229,7 @@ final class PeerListener: PeerConnectionOwner {
             }
             if refusal.isOutdated { send(reply, on: connection) }
             if refusal.isOfOtherCluster { send(transport.refusal(to: hello), on: connection) }
-            return connection.end(ConnectionEnding(cause: refusal.cause))
+            return connection.end(CloseReason(cause: refusal.cause))
         }
         forgetStranger(connection)
         let host = connection.remoteHost
@@ -268,14 +268,14 @@ final class PeerListener: PeerConnectionOwner {
     private func answer(_ connection: PeerConnection, _ request: JoinRequest, _ reply: JoinReply?) {
         guard let reply else {
             return connection.end(
-                ConnectionEnding(
+                CloseReason(
                     cause:
                         "\(request.nodeName) asks for its member id, but no majority has confirmed the membership")
             )
         }
         if case .member(_, let configuration) = reply, configuration.level.rawValue > request.maxVersion {
             return connection.end(
-                ConnectionEnding(
+                CloseReason(
                     cause:
                         "\(request.nodeName) asks to join, but speaks version \(request.maxVersion) of the protocol, and "
                         + "this cluster needs \(configuration.level): start it with a newer vikdb"))
@@ -284,13 +284,13 @@ final class PeerListener: PeerConnectionOwner {
         FrameEncoder.write(reply, into: &bytes)
         connection.write(bytes)
         if case .unknown = reply {
-            connection.end(ConnectionEnding(cause: "\(request.nodeName) asks to join, but is no member yet"))
+            connection.end(CloseReason(cause: "\(request.nodeName) asks to join, but is no member yet"))
         } else {
             connection.end(.joinAnswered)
         }
     }
 
-    private func logRefusal(of connection: PeerConnection, _ ending: ConnectionEnding) {
+    private func logRefusal(of connection: PeerConnection, _ ending: CloseReason) {
         let host = connection.remoteHost
         // Neither a probe that only connects nor an answered request is worth a line.
         let isNews = ending != .closedByPeer && ending != .stopped && ending != .joinAnswered

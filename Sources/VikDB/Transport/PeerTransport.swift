@@ -35,7 +35,7 @@ package final class PeerTransport {
             snapshot?.endUnlessTrusted(by: credentials)
         }
 
-        func end(_ ending: ConnectionEnding) {
+        func end(_ ending: CloseReason) {
             control.end(ending)
             bulk.end(ending)
             snapshot?.end(ending)
@@ -47,7 +47,7 @@ package final class PeerTransport {
             snapshot?.keep(store)
         }
 
-        func stop(_ ending: ConnectionEnding) {
+        func stop(_ ending: CloseReason) {
             control.stop(ending)
             bulk.stop(ending)
             snapshot?.stop(ending)
@@ -205,7 +205,7 @@ package final class PeerTransport {
 
     /// Ends all connections to and from a peer that sent an illegal message. Both sides redial after the usual pause.
     package func refuse(_ member: MemberID, reason: String) {
-        let ending = ConnectionEnding.refused(reason)
+        let ending = CloseReason.refused(reason)
         links[member]?.end(ending)
         listener.end(ending, ofMember: member)
     }

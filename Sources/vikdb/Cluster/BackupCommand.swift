@@ -102,11 +102,14 @@ struct BackupCommand: Subcommand {
                 guard step != .giveUp, output.isHidden || written == 0 else { throw failure }
                 StandardError.writeProgress("")
                 if schedule.failures <= targets.count {
-                    let next = step == .retry ? "starting over with \(targets[schedule.position])" : "retrying until -timeout"
+                    let next =
+                        step == .retry ? "starting over with \(targets[schedule.position])" : "retrying until -timeout"
                     StandardError.write(line: "vikdb backup: \(LogText.escaped(failure.sentence)); \(next)")
                 }
                 if written > 0 { output = try OutputStream(file) }
-                if case .pause(let time) = step { try? Self.wait { try await Task.sleep(until: min(.now + time, deadline)) } }
+                if case .pause(let time) = step {
+                    try? Self.wait { try await Task.sleep(until: min(.now + time, deadline)) }
+                }
                 continue
             }
             try output.finish()

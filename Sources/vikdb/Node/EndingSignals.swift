@@ -5,7 +5,7 @@ import VikDB
 ///
 /// Create it on the main thread before any other thread starts, so that all threads inherit the signal mask. Call
 /// ``wait(whenHungUp:)`` and ``restoreDefaults()`` on the main thread; ``end()`` is safe on any thread.
-struct EndingSignals: Sendable {
+struct TerminationSignals: Sendable {
     private let mainThread = pthread_self()
 
     init() {

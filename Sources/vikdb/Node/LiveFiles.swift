@@ -19,7 +19,7 @@ struct LiveFiles: Sendable {
     private var refusal: String?
     private let read: @Sendable () throws(StartError) -> Void
     /// The validity periods of the certificates in use.
-    let ends: @Sendable () -> [CertificateEnd]
+    let ends: @Sendable () -> [CertificateValidity]
 
     /// Reads the files for the first time.
     ///
@@ -27,7 +27,7 @@ struct LiveFiles: Sendable {
     /// - Throws: any error from `read`.
     static func reading<Value: Sendable>(
         _ paths: [String], certificate: String?, authorities: String?,
-        ends: @escaping @Sendable (Value) -> [CertificateEnd], fallback: Value? = nil,
+        ends: @escaping @Sendable (Value) -> [CertificateValidity], fallback: Value? = nil,
         _ read: @escaping @Sendable () throws(StartError) -> Value
     ) throws(StartError) -> (Rotating<Value>, LiveFiles) {
         let versions = paths.map(FileVersion.init)
@@ -56,7 +56,7 @@ struct LiveFiles: Sendable {
 
     private init(
         paths: [String], certificate: String?, authorities: String?, _ versions: [FileVersion?],
-        read: @escaping @Sendable () throws(StartError) -> Void, ends: @escaping @Sendable () -> [CertificateEnd]
+        read: @escaping @Sendable () throws(StartError) -> Void, ends: @escaping @Sendable () -> [CertificateValidity]
     ) {
         self.paths = paths
         self.certificate = certificate
@@ -67,17 +67,18 @@ struct LiveFiles: Sendable {
     }
 
     /// Describes the problem if none of the certificates is currently valid.
-    private static func problem(with ends: [CertificateEnd]) -> String? {
+    private static func problem(with ends: [CertificateValidity]) -> String? {
         let now = time(nil)
         guard let last = ends.max(by: { $0.validity.upperBound < $1.validity.upperBound }),
             !ends.contains(where: { $0.validity.contains(now) })
         else { return nil }
         if last.validity.upperBound < now { return "has expired" }
-        return "is not valid until \(CertificateEnd.date(last.validity.lowerBound)): is this machine's clock behind?"
+        return
+            "is not valid until \(CertificateValidity.date(last.validity.lowerBound)): is this machine's clock behind?"
     }
 
     /// The file that holds a certificate.
-    func path(of end: CertificateEnd) -> String {
+    func path(of end: CertificateValidity) -> String {
         (end.source == .own ? certificate : authorities) ?? ""
     }
 

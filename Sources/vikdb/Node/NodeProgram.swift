@@ -14,7 +14,7 @@ enum NodeProgram {
     /// - Parameters:
     ///   - signals: blocked before the flags were read, so that an early SIGHUP does not kill the process.
     ///   - notes: warnings to log about the configuration file and the environment.
-    static func run(_ flags: Flags, _ signals: EndingSignals, notes: [String]) -> Never {
+    static func run(_ flags: Flags, _ signals: TerminationSignals, notes: [String]) -> Never {
         // After re-executing itself, the process would otherwise be called "exe".
         nameThread("vikdb")
         logFormat.withLock { $0 = flags.logFormat }
@@ -22,7 +22,7 @@ enum NodeProgram {
             label: "vikdb", factory: { _ in LineLogHandler(level: flags.logLevel, format: flags.logFormat) })
         for note in notes { logger.warning("\(note)") }
         manager?.starts()
-        let ending = Mutex(Ending())
+        let termination = Mutex(Termination())
         let started: Node?
         let reloading: Reloading
         do throws(StartError) {
@@ -30,14 +30,14 @@ enum NodeProgram {
             for warning in credentials.warnings { logger.warning("\(warning)") }
             reloading = Reloading(credentials.files, logger: logger)
             var settings = flags.settings(credentials)
-            settings.askWhoThisIs(Successor.membersToAsk)
+            settings.requireIdentityCheck(SelfRestart.membersToAsk)
             settings.gateway.maxConnections = try DescriptorLimit.raised().connections(
                 wanted: flags.api.maxConnections, httpThreads: settings.httpThreads, logger: logger)
             started = try start(settings, signals, reloading, logger) { members in
-                ending.withLock { ending in
-                    ending.membersToAsk = members
+                termination.withLock { termination in
+                    termination.membersToAsk = members
                     // While the node is stopping nobody waits for signals, so one would kill the process.
-                    if !ending.isStopping { signals.end() }
+                    if !termination.isStopping { signals.end() }
                 }
             }
             if started != nil {
@@ -56,28 +56,28 @@ enum NodeProgram {
 
         node.onEnd { error in
             guard let error else { return }
-            ending.withLock { ending in
-                ending.failure = error
-                if !ending.isStopping { signals.end() }
+            termination.withLock { termination in
+                termination.failure = error
+                if !termination.isStopping { signals.end() }
             }
         }
         let signal = signals.wait {
             reloading.ask()
             node.api.auditLog?.reopen()
         }
-        let membersToAsk = ending.withLock { ending in
-            ending.isStopping = true
-            return ending.membersToAsk
+        let membersToAsk = termination.withLock { termination in
+            termination.isStopping = true
+            return termination.membersToAsk
         }
         let isReplaced = membersToAsk != nil
-        exitIfFailed(ending.withLock { $0.failure })
+        exitIfFailed(termination.withLock { $0.failure })
         if !isReplaced {
             signals.restoreDefaults()
             logger.notice("stopping", metadata: ["signal": "\(signal)"])
         }
         manager?.end(isForGood: !isReplaced)
         let unfinished = node.stop()
-        exitIfFailed(ending.withLock { $0.failure })
+        exitIfFailed(termination.withLock { $0.failure })
         guard unfinished.isEmpty else {
             refuse("stopped without waiting for \(unfinished.joined(separator: ", "))", status: EXIT_FAILURE)
         }
@@ -92,13 +92,13 @@ enum NodeProgram {
     /// inherited.
     private static func startAnew(asking members: [HostPort]) -> Never {
         StandardError.drain()
-        Successor.start(asking: members)
+        SelfRestart.start(asking: members)
         refuse("cannot restart: \(errorText(errno))", status: EXIT_FAILURE)
     }
 
     /// Opens the stores and starts the node. Returns nil if a signal came while the node was waiting to join a cluster.
     private static func start(
-        _ settings: NodeSettings, _ signals: EndingSignals, _ reloading: Reloading, _ logger: Logger,
+        _ settings: NodeSettings, _ signals: TerminationSignals, _ reloading: Reloading, _ logger: Logger,
         whenReplaced: @escaping @Sendable ([HostPort]) -> Void
     ) throws(StartError) -> Node? {
         let stores = try signals.endingWhile { () throws(StartError) in
@@ -124,7 +124,7 @@ enum NodeProgram {
 
     /// Asks the cluster for this node's member id until it gets one; returns nil if a signal comes first.
     private static func join(
-        _ settings: NodeSettings, _ request: JoinRequest, _ signals: EndingSignals, _ logger: Logger,
+        _ settings: NodeSettings, _ request: JoinRequest, _ signals: TerminationSignals, _ logger: Logger,
         whenHungUp: () -> Void
     ) -> JoinedMember? {
         guard let replication = settings.replication, case .joining(let join) = replication.start else {
@@ -149,7 +149,7 @@ enum NodeProgram {
         return joined
     }
 
-    private struct Ending {
+    private struct Termination {
         var isStopping = false
         /// Set if the node's member id turns out to be wrong: the members that know the right one.
         var membersToAsk: [HostPort]?

@@ -62,7 +62,7 @@ struct Reloading: Sendable {
             var metadata: Logger.Metadata = ["file": "\(files.path(of: end))"]
             if end.isAuthority { metadata["authority"] = "\(end.subject)" }
             if cause == .notYetValid {
-                metadata["valid_from"] = "\(CertificateEnd.date(end.validity.lowerBound))"
+                metadata["valid_from"] = "\(CertificateValidity.date(end.validity.lowerBound))"
                 logger.warning("\(subject) is not valid yet: this machine's clock may be behind", metadata: metadata)
             } else {
                 metadata["days_left"] = "\(daysLeft)"

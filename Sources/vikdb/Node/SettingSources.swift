@@ -89,7 +89,9 @@ struct SettingSources {
     /// Explains why the parser has rejected the arguments, if a setting is no flag.
     func requireKnownFlags() throws(Misuse) {
         let flags = Array(CommandLineFlag.takesValue(in: Flags.self).keys)
-        if let setting = settings.first(where: { !flags.contains($0.name) }) { throw Self.unknown(setting, among: flags) }
+        if let setting = settings.first(where: { !flags.contains($0.name) }) {
+            throw Self.unknown(setting, among: flags)
+        }
     }
 
     private static func unknown(_ setting: Setting, among flags: [String]) -> Misuse {

@@ -2,7 +2,7 @@
 import Synchronization
 import VikDB
 
-/// Signal handling for commands. A node has its own, in ``EndingSignals``.
+/// Signal handling for commands. A node has its own, in ``TerminationSignals``.
 enum Signals {
     struct Received: Sendable {
         let number: Int32

@@ -116,14 +116,14 @@ struct CertsCommand: Subcommand {
             throw NewFile.Failure(
                 path: certificatePath,
                 reason:
-                    "it expired on \(CertificateEnd.date(validity.upperBound)), so new certificates would be rejected; "
+                    "it expired on \(CertificateValidity.date(validity.upperBound)), so new certificates would be rejected; "
                     + "-renew-authority renews it for ten years")
         }
         if now < validity.lowerBound {
             throw NewFile.Failure(
                 path: certificatePath,
-                reason: "it is not valid before \(CertificateEnd.date(validity.lowerBound)), and it is "
-                    + "\(CertificateEnd.date(now)) by this machine's clock; correct the clock")
+                reason: "it is not valid before \(CertificateValidity.date(validity.lowerBound)), and it is "
+                    + "\(CertificateValidity.date(now)) by this machine's clock; correct the clock")
         }
         return authority
     }
@@ -140,8 +140,8 @@ struct CertsCommand: Subcommand {
         try NewFile.write(authority.files.certificate, to: certificatePath, mode: 0o644)
         let (end, formerEnd) = (authority.validity.upperBound, former.validity.upperBound)
         print(
-            "\(certificatePath) is valid until \(CertificateEnd.date(end)); copy it to nodes and clients; the old "
-                + "one \(formerEnd < time(nil) ? "expired" : "expires") on \(CertificateEnd.date(formerEnd))")
+            "\(certificatePath) is valid until \(CertificateValidity.date(end)); copy it to nodes and clients; the old "
+                + "one \(formerEnd < time(nil) ? "expired" : "expires") on \(CertificateValidity.date(formerEnd))")
         return authority
     }
 
@@ -169,7 +169,7 @@ struct CertsCommand: Subcommand {
         } else {
             return
         }
-        StandardError.write(line: "vikdb certs: valid until \(CertificateEnd.date(end)) only: \(cause)")
+        StandardError.write(line: "vikdb certs: valid until \(CertificateValidity.date(end)) only: \(cause)")
     }
 
     private static let maxFileBytes = 1 << 16

@@ -37,8 +37,10 @@ struct ExportCommand: Subcommand {
                 var reader = try BackupReader { () throws(BackupError) in try input.nextOfBackup() }
                 while true {
                     var lines = ByteBuffer()
-                    let records = try reader.next { key, value, ending in
-                        if key.starts(with: prefix) { PairLines.write(key: key, value: value, ending, into: &lines) }
+                    let records = try reader.next { key, value, expiration in
+                        if key.starts(with: prefix) {
+                            PairLines.write(key: key, value: value, expiration, into: &lines)
+                        }
                     }
                     guard records != nil else { return }
                     do throws(CommandFailure) {

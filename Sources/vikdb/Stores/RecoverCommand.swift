@@ -63,7 +63,7 @@ struct RecoverCommand: Subcommand {
             try confirm(best)
             var system = SystemRandomNumberGenerator()
             do throws(StorageError) {
-                let index = try best.standAlone(at: WallClock.seconds, above: succession.floor, using: &system)
+                let index = try best.forceNewCluster(at: WallClock.seconds, above: succession.floor, using: &system)
                 print(
                     "\(best.member.nodeName) is the only member of a new cluster, which continues after index "
                         + "\(index). Start it with its previous flags.")
@@ -75,7 +75,7 @@ struct RecoverCommand: Subcommand {
 
     /// Whether the survivors are a majority of the voters in their newest configuration. A sole member needs no
     /// recovery either, unless its recovery was interrupted.
-    private static func isMajority(_ survivors: [Survivor]) -> Bool {
+    private static func isMajority(_ survivors: [StoreRecovery]) -> Bool {
         guard let newest = survivors.max(by: { $0.last < $1.last }) else { return false }
         let voters = newest.configuration.voters
         return voters.count { voter in survivors.contains { $0.member.id == voter.id && !$0.isInterrupted } } > voters
@@ -92,20 +92,20 @@ struct RecoverCommand: Subcommand {
         return store
     }
 
-    private static func open(_ store: StoreDirectories) throws(CommandFailure) -> Survivor {
+    private static func open(_ store: StoreDirectories) throws(CommandFailure) -> StoreRecovery {
         guard let log = store.log, let tables = store.tables else {
             throw CommandFailure(
                 "\(store.log ?? store.tables ?? "") is only half of a store: name the log with -wal-path and the tables "
                     + "with -sstable-dir", status: 2)
         }
         do throws(StorageError) {
-            return try Survivor.open(logDirectory: log, tableDirectory: tables, fileSystem: PosixFileSystem())
+            return try StoreRecovery.open(logDirectory: log, tableDirectory: tables, fileSystem: PosixFileSystem())
         } catch {
             throw CommandFailure("\(error)", status: 2)
         }
     }
 
-    private static func describe(_ survivor: Survivor) {
+    private static func describe(_ survivor: StoreRecovery) {
         let members = survivor.configuration.members.map { member in
             "\(member.nodeName)\(member.address.isEmpty ? "" : " at \(member.address)")\(member.role == .voter ? "" : " (does not vote)")"
         }
@@ -121,7 +121,7 @@ struct RecoverCommand: Subcommand {
     }
 
     /// Fails if a majority is reachable: it needs no recovery, and would continue without this member.
-    private static func refuseIfAlive(_ survivor: Survivor) throws(CommandFailure) {
+    private static func refuseIfAlive(_ survivor: StoreRecovery) throws(CommandFailure) {
         let voters = survivor.configuration.voters
         let others = voters.filter { $0.id != survivor.member.id }
         let answering = others.filter { answers($0.address) }
@@ -141,7 +141,7 @@ struct RecoverCommand: Subcommand {
         return connection != nil
     }
 
-    private func confirm(_ survivor: Survivor) throws(CommandFailure) {
+    private func confirm(_ survivor: StoreRecovery) throws(CommandFailure) {
         guard !isConfirmed else { return }
         guard isatty(STDIN_FILENO) == 1 else {
             throw CommandFailure(

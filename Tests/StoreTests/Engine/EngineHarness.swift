@@ -45,7 +45,7 @@ struct Model {
             .map {
                 RangePage.Item(
                     key: $0.key, value: $0.value.bytes, version: $0.value.version,
-                    metadata: $0.value.told(at: cluster.time).metadata)
+                    metadata: $0.value.relative(to: cluster.time).metadata)
             }
             .sorted { $0.key.lexicographicallyPrecedes($1.key) }
     }

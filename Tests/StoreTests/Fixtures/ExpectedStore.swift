@@ -120,7 +120,7 @@ extension [ExpectedStore.Value] {
             var value = ExpectedStore.Value(
                 key: FixtureText.text(key), value: FixtureText.text(stored.bytes), version: stored.version,
                 created: isPlain ? nil : stored.created, writes: isPlain ? nil : stored.writes)
-            switch stored.ending {
+            switch stored.expiration {
             case .at(let time): value.deadline = time
             case .withLease(let lease): value.lease = lease
             case .after, nil: break
@@ -134,7 +134,8 @@ extension [ExpectedStore.Value] {
         for item in self {
             result[FixtureText.bytes(item.key)] = StoredValue(
                 bytes: FixtureText.bytes(item.value), version: item.version, created: item.created,
-                writes: item.writes ?? 1, ending: item.deadline.map { .at($0) } ?? item.lease.map { .withLease($0) })
+                writes: item.writes ?? 1, expiration: item.deadline.map { .at($0) } ?? item.lease.map { .withLease($0) }
+            )
         }
         return result
     }

@@ -130,7 +130,7 @@ import VikWire
         #expect(try #require(Self.succession(after: 1_000, above: 7)) > 1 << 40, "a low one changes nothing")
         let source = try LastMember()
         var random = SplitMix64(seed: 1)
-        #expect(try survivor(source.fileSystem).standAlone(at: Self.time, above: seen, using: &random) > seen)
+        #expect(try survivor(source.fileSystem).forceNewCluster(at: Self.time, above: seen, using: &random) > seen)
     }
 
     @Test func directoriesWithAnythingInThemAreRefused() throws {
@@ -224,15 +224,15 @@ import VikWire
 
     // MARK: The last member
 
-    private func survivor(_ fileSystem: MemoryFileSystem) throws(StorageError) -> Survivor {
-        try Survivor.open(
+    private func survivor(_ fileSystem: MemoryFileSystem) throws(StorageError) -> StoreRecovery {
+        try StoreRecovery.open(
             logDirectory: LastMember.log, tableDirectory: LastMember.tables, fileSystem: fileSystem,
             logOptions: LastMember.logOptions, engineOptions: LastMember.engineOptions)
     }
 
     private func recover(_ fileSystem: MemoryFileSystem, seed: UInt64 = 5) throws(StorageError) -> LogIndex {
         var random = SplitMix64(seed: seed)
-        return try survivor(fileSystem).standAlone(at: Self.time, using: &random)
+        return try survivor(fileSystem).forceNewCluster(at: Self.time, using: &random)
     }
 
     @Test func theLastMemberKeepsItsWholeLog() throws {

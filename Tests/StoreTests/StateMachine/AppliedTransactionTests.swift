@@ -87,7 +87,7 @@ import VikWire
         let transaction = Transaction(
             conditions: [.init(key: Self.key, .number(.version, .equal, [1]))], then: [], otherwise: [])
         let along = TransactionReads(
-            then: [.init(key: Self.key, place: 0)], maxBytes: WireLimits.maxReadAlongBytes)
+            then: [.init(key: Self.key, place: 0)], maxBytes: WireLimits.maxTransactionReadBytes)
         let result = try view.execute(.decide(transaction, along))
         #expect(result == .decided(Decision(.then), [.value(StoredValue(bytes: [7], version: 1))]))
     }
@@ -98,7 +98,7 @@ import VikWire
         let transaction = Transaction(
             then: [.delete(key: Self.key), .put(key: Self.key, value: [8]), .put(key: Self.key, value: [9])])
         let along = TransactionReads(
-            then: (0...3).map { .init(key: Self.key, place: $0) }, maxBytes: WireLimits.maxReadAlongBytes)
+            then: (0...3).map { .init(key: Self.key, place: $0) }, maxBytes: WireLimits.maxTransactionReadBytes)
         let entry = Entry(index: 2, term: 1, kind: .transaction, payload: transaction.encoded())
         let results = try engine.apply([entry], reading: [2: along])
         let expected: [StoredValue?] = [

@@ -240,19 +240,20 @@ import VikWire
     @Test func readResultsOfForwardedTransactionsAreBoundedInBytes() throws {
         let node = try Self.follower()
         var proposal = Self.forwarded(Proposal(Transaction(then: [.delete(key: [1])])))
-        proposal.reads = TransactionReads(then: [.init(key: [1], place: 0)], maxBytes: WireLimits.maxReadAlongBytes)
+        proposal.reads = TransactionReads(
+            then: [.init(key: [1], place: 0)], maxBytes: WireLimits.maxTransactionReadBytes)
         for _ in 0..<500 { _ = node.propose(proposal) }
         node.run()
         let sent = Self.sent(by: node)
         let shares = sent.compactMap { $0.reads?.maxBytes }
-        #expect(shares.count == 500 && shares[0] == WireLimits.maxReadAlongBytes)
+        #expect(shares.count == 500 && shares[0] == WireLimits.maxTransactionReadBytes)
         #expect(shares.reduce(0, +) < 32 << 20)
         for write in sent {
             node.step(.forwardedReply(ForwardedReply(id: write.id, outcome: .notApplied(.overloaded))), from: 2)
         }
         _ = node.propose(proposal)
         node.run()
-        #expect(Self.sent(by: node).first?.reads?.maxBytes == WireLimits.maxReadAlongBytes)
+        #expect(Self.sent(by: node).first?.reads?.maxBytes == WireLimits.maxTransactionReadBytes)
     }
 
     /// The client's reads run on the node that decides the transaction.

@@ -7,14 +7,15 @@ import VikTestSupport
     private static let day = 86_400
     private static let start = 1_000 * day
 
-    private static func end(after days: Int, isAuthority: Bool = false) -> CertificateEnd {
-        CertificateEnd(
+    private static func end(after days: Int, isAuthority: Bool = false) -> CertificateValidity {
+        CertificateValidity(
             source: isAuthority ? .authorities : .own, isAuthority: isAuthority, subject: "CN=a",
             validity: start...start + days * day)
     }
 
     /// The days of a year on which a warning is logged, with a check twice an hour.
-    private static func days(_ ends: (_ day: Int) -> [CertificateEnd]) -> [(day: Int, cause: ExpiryWarnings.Cause)] {
+    private static func days(_ ends: (_ day: Int) -> [CertificateValidity]) -> [(day: Int, cause: ExpiryWarnings.Cause)]
+    {
         var warnings = ExpiryWarnings()
         return (0..<365 * 48).flatMap { half in
             warnings.due(ends(half / 48), at: start + half * 1_800 + 1).map { (half / 48, $0.cause) }
@@ -32,7 +33,7 @@ import VikTestSupport
         // A new two-day certificate is issued every day.
         let words = Self.days { day in
             [
-                CertificateEnd(
+                CertificateValidity(
                     source: .own, isAuthority: false, subject: "CN=\(day)",
                     validity: Self.start...Self.start + (day + 2) * Self.day)
             ]

@@ -253,12 +253,12 @@ import VikWire
         _ cluster: [String], withoutMatch: DispatchTimeInterval = .seconds(60),
         withMatch: DispatchTimeInterval = .milliseconds(50), _ check: @escaping OwnAddress.HostCheck
     ) throws(StartError) -> String {
-        var patience = OwnAddress.Patience()
-        patience.withoutMatch = withoutMatch
-        patience.withMatch = withMatch
+        var timeouts = OwnAddress.ResolverTimeouts()
+        timeouts.withoutMatch = withoutMatch
+        timeouts.withMatch = withMatch
         return try OwnAddress.find(
             in: cluster.map { try! HostPort.parse($0) }, port: 8081, advertised: nil, isLocal: check,
-            patience: patience
+            timeouts: timeouts
         ).description
     }
 

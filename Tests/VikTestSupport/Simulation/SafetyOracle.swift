@@ -237,7 +237,7 @@ struct TrueLifetimes {
     func earliestEnd(of lease: LogIndex) -> UInt64? { leases[lease] }
 
     func earliestEnd(of key: [UInt8], in model: ClusterModel) -> UInt64? {
-        switch model.values[key]?.ending {
+        switch model.values[key]?.expiration {
         case .at: keys[key]
         case .withLease(let lease): earliestEnd(of: lease)
         case .after, nil: nil

@@ -196,7 +196,7 @@ extension Simulation {
                 case .transaction(let transaction, let reads):
                     oracle.committedEntry(at: version).map(\.payload) == transaction.encoded()
                         && oracle.model.decisions[version].map { matches(result, $0) } ?? false
-                        && readAlongMatchesModel(result, transaction, reads, at: version)
+                        && transactionReadsMatchModel(result, transaction, reads, at: version)
                 case .lease(let command):
                     oracle.committedEntry(at: version).map(\.payload) == command.encoded()
                         && oracle.model.leaseOutcomes[version].map { .leased($0) } == result

@@ -143,7 +143,7 @@ extension Simulation {
                     coverage[.acquaintances] += 1
                     return
                 }
-                findOutWhoThisIs(target)
+                verifyOwnIdentity(target)
             }
             guard refusal.isOfFormerMember || refusal.isOfNewcomer else { return }
             if refusal.isOfNewcomer { answer = target.refusal(to: hello) }
@@ -159,7 +159,7 @@ extension Simulation {
         if let refusal = process.refusal(of: answer, dialled: member) {
             if refusal.isByStrangers {
                 arrive(.unknownToPeer(answer), at: process)
-                findOutWhoThisIs(process)
+                verifyOwnIdentity(process)
             }
             return
         }
@@ -185,7 +185,7 @@ extension Simulation {
 
     /// A founder with an empty store has heard from an unknown cluster. It asks that cluster for its identity, and
     /// restarts if it is a member.
-    private func findOutWhoThisIs(_ process: SimulatedProcess) {
+    private func verifyOwnIdentity(_ process: SimulatedProcess) {
         let node = process.node
         guard node.isFounder, !node.isFormer else { return }
         at(process, after: draw(1_000...50_000)) { [unowned self] in

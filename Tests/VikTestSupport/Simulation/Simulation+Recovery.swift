@@ -79,8 +79,8 @@ extension Simulation {
         }
     }
 
-    private func survivor(on disk: MemoryFileSystem) throws(StorageError) -> Survivor {
-        try Survivor.open(
+    private func survivor(on disk: MemoryFileSystem) throws(StorageError) -> StoreRecovery {
+        try StoreRecovery.open(
             logDirectory: SimulatedNode.logDirectory, tableDirectory: SimulatedNode.tableDirectory, fileSystem: disk,
             logOptions: profile.logOptions, engineOptions: profile.engineOptions)
     }
@@ -97,10 +97,10 @@ extension Simulation {
             last = try survivor(on: disk).last
             if chance(30) {
                 disk.crashAfter(calls: .random(in: 0..<100, using: &random))
-                _ = try? survivor(on: disk).standAlone(at: Self.recoveryTime, using: &random)
+                _ = try? survivor(on: disk).forceNewCluster(at: Self.recoveryTime, using: &random)
                 disk.crash(keep: drawKeep(), using: &random)
             }
-            index = try survivor(on: disk).standAlone(at: Self.recoveryTime, using: &random)
+            index = try survivor(on: disk).forceNewCluster(at: Self.recoveryTime, using: &random)
         } catch {
             // An empty log, or a store that is not on record.
             if case .incompatible = error { return nil }

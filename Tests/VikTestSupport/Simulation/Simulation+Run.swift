@@ -163,7 +163,9 @@ extension Simulation {
             run(within: Self.livenessBound) { clients.pending.isEmpty }
         } while !keys.isEmpty
         // The last fault may have had a transfer of leadership as its aftermath.
-        if case .notApplied(.notLeader)? = clients.outcomes[write], run(within: Self.livenessBound, until: { isSettled }) {
+        if case .notApplied(.notLeader)? = clients.outcomes[write],
+            run(within: Self.livenessBound, until: { isSettled })
+        {
             write = issueWrite(["final"], client: .max, at: nodes[leaderPosition!])
             run(within: Self.livenessBound) { clients.pending.isEmpty }
         }
@@ -191,7 +193,7 @@ extension Simulation {
         guard violation == nil, oracle.committedIndex > 0 else { return }
         let hasEnded = run(within: Self.livenessBound) {
             let model = oracle.model.newest
-            return model.leases.isEmpty && !model.values.values.contains { $0.ending != nil }
+            return model.leases.isEmpty && !model.values.values.contains { $0.expiration != nil }
         }
         guard hasEnded, run(within: Self.livenessBound, until: { isSettled }) else {
             return fail("keys or leases do not end: \(nodes.map(describe).joined(separator: "; "))")

@@ -110,10 +110,10 @@ extension Simulation {
         return TransactionReads(
             then: [.init(key: key, place: 0), .init(key: key, place: transaction.then.count)],
             otherwise: [.init(key: key, place: 0), .init(key: key, place: transaction.otherwise.count)],
-            maxBytes: WireLimits.maxReadAlongBytes)
+            maxBytes: WireLimits.maxTransactionReadBytes)
     }
 
-    func readAlongMatchesModel(
+    func transactionReadsMatchModel(
         _ result: CommandResult, _ transaction: Transaction, _ wanted: TransactionReads?, at index: LogIndex
     ) -> Bool {
         guard case .decided(let decision, let reads) = result else { return false }

@@ -129,7 +129,7 @@ struct StateModel {
 
     func get(_ key: String, at index: LogIndex) -> StoredValue? {
         let time = times.last { $0.index <= index }?.time ?? 0
-        return versions[key]?.last { $0.index <= index }?.value?.told(at: time)
+        return versions[key]?.last { $0.index <= index }?.value?.relative(to: time)
     }
 
     /// The existing keys in `[start, end)`; an empty `end` means no upper bound.

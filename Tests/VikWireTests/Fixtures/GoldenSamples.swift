@@ -250,13 +250,13 @@ enum GoldenSamples {
             ("forwarded-reply-no-lease", reply(.leased(1_003, .ended(keys: nil)))),
             ("forwarded-reply-locked", reply(.decided(1_003, Decision(.otherwise, found: 999, lease: 812), []))),
             (
-                "forwarded-reply-read-ending",
+                "forwarded-reply-read-expiration",
                 reply(
                     .decided(
                         1_003, Decision(.then),
                         [
-                            .value(StoredValue(bytes: key, version: 1_002, ending: .after(1_500))),
-                            .value(StoredValue(bytes: key, version: 1_002, ending: .withLease(812))),
+                            .value(StoredValue(bytes: key, version: 1_002, expiration: .after(1_500))),
+                            .value(StoredValue(bytes: key, version: 1_002, expiration: .withLease(812))),
                         ]))
             ),
         ]
@@ -409,7 +409,7 @@ enum GoldenSamples {
         let reads = TransactionReads(
             then: [.init(KeyRange(prefix: key), isKeysOnly: true, place: 1)],
             otherwise: [.init(KeyRange(start: key, end: []), isKeysOnly: false, place: 0)], maxBytes: 1 << 20)
-        let item = RangePage.Item(key: key, StoredValue(bytes: [1], version: 1_002, ending: .withLease(.max)))
+        let item = RangePage.Item(key: key, StoredValue(bytes: [1], version: 1_002, expiration: .withLease(.max)))
         return [
             ("entry-counter-and-ranges", entry(Proposal(transaction))),
             ("entry-lease-chosen", entry(Proposal(.grantChosen(etcdID: .max, milliseconds: 30_000)))),

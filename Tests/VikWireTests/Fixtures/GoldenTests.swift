@@ -47,16 +47,19 @@ struct GoldenTests {
     /// Removes fields that earlier descriptions lack, if they carry no information.
     private static func withoutLaterFields(_ description: String) -> String {
         let fields = [
-            "lease: 0", "ending: nil", "firstRun: 0", "idempotencyKey: nil", "isBlind: false", "isExactReplay: false",
+            "lease: 0", "expiration: nil", "firstRun: 0", "idempotencyKey: nil", "isBlind: false",
+            "isExactReplay: false",
             "numbers: []", "isExpedited: false", "end: nil", "isKeysOnly: false",
         ]
         return fields.reduce(description) { $0.replacing(", " + $1, with: "") }
             .replacing("granted(id: nil)", with: "granted")
     }
 
-    /// Fixtures are never regenerated, so they describe two message types by earlier names.
+    /// Fixtures are never regenerated, so they describe some types and fields by earlier names.
     private static func withCurrentNames(_ description: String) -> String {
         description.replacing("memberQuestion", with: "peerRequest").replacing("memberAnswer", with: "peerReply")
+            .replacing("Ending", with: "Expiration").replacing(/\bending:/, with: "expiration:")
+            .replacing("ReadAlong", with: "TransactionReadResult")
     }
 
     @Test(arguments: GoldenSamples.all.map(\.name))

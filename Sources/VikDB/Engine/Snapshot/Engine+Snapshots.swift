@@ -33,7 +33,9 @@ extension Engine {
     ///   snapshot is lost. After any other error the node must stop. In both cases a restart may find the new state.
     package func install(_ snapshot: SnapshotWriter, at position: FlushedPosition) throws(StorageError) {
         precondition(snapshot.index == position.index, "a snapshot is installed at its own index")
-        try leap(to: position) { maintenance throws(StorageError) in try maintenance.install(snapshot, at: position) }
+        try replaceState(at: position) { maintenance throws(StorageError) in
+            try maintenance.install(snapshot, at: position)
+        }
     }
 
     /// Turns the data into the state of a new cluster that continues after `position`. This is a single manifest edit,
@@ -45,14 +47,14 @@ extension Engine {
     /// - Throws: ``StorageError`` if a file cannot be written. The store must then be reopened.
     package func beginAnew(after position: FlushedPosition, configuration: ByteBuffer) throws(StorageError) {
         precondition(flushed.index == appliedIndex, "unflushed entries would be lost")
-        try leap(to: position) { maintenance throws(StorageError) in
+        try replaceState(at: position) { maintenance throws(StorageError) in
             try maintenance.beginAnew(after: position, configuration: configuration)
         }
     }
 
     /// Replaces the state with the one that `edit` installs, which is at a later position.
-    private func leap(
-        to position: FlushedPosition, _ edit: (inout TableMaintenance) throws(StorageError) -> Void
+    private func replaceState(
+        at position: FlushedPosition, _ edit: (inout TableMaintenance) throws(StorageError) -> Void
     ) throws(StorageError) {
         try writer.withLock { writer throws(StorageError) in
             if let failure = writer.failure { throw failure }

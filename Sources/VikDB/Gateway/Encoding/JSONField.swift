@@ -28,7 +28,10 @@ struct FieldSet<Field: JSONField> {
     mutating func insert(named name: Span<UInt8>) throws(HTTPFailure) -> Field {
         for position in allowed.indices {
             var known = allowed[position].rawValue
-            guard known.withUTF8({ known in known.count == name.count && known.indices.allSatisfy { known[$0] == name[$0] } })
+            guard
+                known.withUTF8({ known in
+                    known.count == name.count && known.indices.allSatisfy { known[$0] == name[$0] }
+                })
             else { continue }
             guard seen & 1 << position == 0 else { throw .malformed("field \"\(known)\" is given twice") }
             seen |= 1 << position

@@ -29,7 +29,8 @@ struct JSONReader {
     /// Reads up to the value of the next field.
     ///
     /// - Returns: nil after the closing brace.
-    mutating func nextField<Field>(_ fields: inout FieldSet<Field>, in bytes: Span<UInt8>) throws(HTTPFailure) -> Field? {
+    mutating func nextField<Field>(_ fields: inout FieldSet<Field>, in bytes: Span<UInt8>) throws(HTTPFailure) -> Field?
+    {
         if fields.isEmpty, peek(bytes) == UInt8(ascii: "}") {
             offset += 1
             return nil

@@ -77,11 +77,11 @@ extension ByteBuffer {
         writeString(String(metadata.created))
         writeStaticString(#","writes":"#)
         writeString(String(metadata.writes))
-        writeEnding(metadata.ending)
+        writeExpiration(metadata.expiration)
     }
 
-    mutating func writeEnding(_ ending: Ending?) {
-        switch ending {
+    mutating func writeExpiration(_ expiration: Expiration?) {
+        switch expiration {
         case .after(let milliseconds):
             writeStaticString(#","expires_in":"#)
             writeString(String(Seconds.roundedUp(milliseconds: milliseconds)))

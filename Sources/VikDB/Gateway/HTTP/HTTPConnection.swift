@@ -71,13 +71,13 @@ final class HTTPConnection: ChannelDuplexHandler {
     init(loop: GatewayLoop, decoder: RequestDecoder) {
         self.loop = loop
         self.decoder = decoder
-        exchange = HTTPExchange(loop.times, isReserved: false, at: loop.now)
+        exchange = HTTPExchange(loop.timeouts, isReserved: false, at: loop.now)
     }
 
     // MARK: Called by the loop
 
     /// Marks the request as waiting for other clients' writes, so that it does not count as slow.
-    func waitsForOthers() {
+    func markAsLongPoll() {
         timer = nil
         perform(report(.longWait))
     }
@@ -142,7 +142,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         guard let admission = loop.admit(self, from: SourceAddress(context.channel.remoteAddress)) else { return }
         slot = admission.slot
         isReserved = admission.isReserved
-        exchange = HTTPExchange(loop.times, isReserved: isReserved, at: loop.now)
+        exchange = HTTPExchange(loop.timeouts, isReserved: isReserved, at: loop.now)
     }
 
     func channelActive(context: ChannelHandlerContext) {
@@ -356,11 +356,11 @@ final class HTTPConnection: ChannelDuplexHandler {
                 RequestMethod(head.method), head.uri, isEtcd: isEtcd, fields, from: context?.channel.remoteAddress, loop
             )
             self.request = request
-            let terms = try request.terms(fields, isReserved: isReserved, isLocal: isLocal)
+            let requestLimits = try request.requestLimits(fields, isReserved: isReserved, isLocal: isLocal)
             tokenID = request.tokenID
-            perform(report(.accepted(terms)))
+            perform(report(.accepted(requestLimits)))
             // Otherwise anybody could hold memory for a body by making up a token.
-            if let slot, request.needsCatchUp, terms.keepsBody,
+            if let slot, request.needsCatchUp, requestLimits.keepsBody,
                 fields.contentLength ?? .max >= GatewayOptions.countedBodyBytes, fields.hasBody
             {
                 isCheckingToken = true

@@ -37,16 +37,16 @@ package struct HTTPExchange: Sendable {
 
     package struct Receiving: Equatable, Sendable {
         package var framing: ResponseFraming
-        package var terms: Terms
+        package var requestLimits: RequestLimits
         /// Bytes of the body so far.
         package var bytes = 0
         /// Whether the client will send the rest of the body after an early response. False if it is waiting for a 100
         /// that never comes, or has stalled: the start of the next request is then unknown.
         package var isRestCertain: Bool
 
-        package init(_ framing: ResponseFraming, _ terms: Terms, isRestCertain: Bool) {
+        package init(_ framing: ResponseFraming, _ requestLimits: RequestLimits, isRestCertain: Bool) {
             self.framing = framing
-            self.terms = terms
+            self.requestLimits = requestLimits
             self.isRestCertain = isRestCertain
         }
     }
@@ -66,7 +66,7 @@ package struct HTTPExchange: Sendable {
     }
 
     /// A request's requirements, derived from its head.
-    package struct Terms: Equatable, Sendable {
+    package struct RequestLimits: Equatable, Sendable {
         /// Bytes.
         package var maxBody: Int
         /// Whether the request needs its body. If not, the body is discarded.
@@ -80,14 +80,14 @@ package struct HTTPExchange: Sendable {
             self.takesLong = takesLong
         }
 
-        static let unread = Terms(maxBody: GatewayOptions.maxDiscardedBytes, keepsBody: false)
+        static let unread = RequestLimits(maxBody: GatewayOptions.maxDiscardedBytes, keepsBody: false)
     }
 
     package enum Event: Equatable, Sendable {
         /// A request begins. `awaitsContinue`: its client sends the body only after a 100.
         case head(ResponseFraming, awaitsContinue: Bool)
-        /// The request will be served if its body stays within `Terms`.
-        case accepted(Terms)
+        /// The request will be served if its body stays within `RequestLimits`.
+        case accepted(RequestLimits)
         /// This many body bytes arrived.
         case body(Int)
         /// The request is complete.
@@ -153,7 +153,7 @@ package struct HTTPExchange: Sendable {
 
     package private(set) var state = State.idle
     package private(set) var deadline: TransferDeadline
-    private let times: Times
+    private let timeouts: Timeouts
     /// The connection is in the node's reserve and has not sent a request yet.
     private var isReserved: Bool
     private var isWritable = true
@@ -163,10 +163,10 @@ package struct HTTPExchange: Sendable {
     /// Bytes of all bodies.
     private var receivedBytes = 0
 
-    package init(_ times: Times, isReserved: Bool, at now: UInt64) {
-        self.times = times
+    package init(_ timeouts: Timeouts, isReserved: Bool, at now: UInt64) {
+        self.timeouts = timeouts
         self.isReserved = isReserved
-        deadline = TransferDeadline(fixed: now + (isReserved ? times.reservedHead : times.head))
+        deadline = TransferDeadline(fixed: now + (isReserved ? timeouts.reservedHead : timeouts.head))
     }
 
     /// Whether the next part of a request may be reported.
@@ -195,18 +195,18 @@ package struct HTTPExchange: Sendable {
         switch event {
         case .head(let framing, let awaitsContinue):
             return begin(framing, awaitsContinue: awaitsContinue, now)
-        case .accepted(let terms): return accept(terms)
+        case .accepted(let requestLimits): return accept(requestLimits)
         case .body(let bytes): return receive(bytes)
         case .end: return end(now, taken())
         case .longWait:
-            if case .waiting = state, !isStopping { deadline = TransferDeadline(fixed: now + times.longAnswer) }
+            if case .waiting = state, !isStopping { deadline = TransferDeadline(fixed: now + timeouts.longAnswer) }
             return .none
         case .answer(let closes): return answer(closes: closes, now, taken())
         case .part: return sendPart(now, taken())
         case .partTaken:
             guard case .sending(let framing) = state else { return .none }
             state = .waiting(framing)
-            deadline = TransferDeadline(fixed: now + times.longAnswer)
+            deadline = TransferDeadline(fixed: now + timeouts.longAnswer)
             return .askForPart
         case .flushed: return finishFlush(now)
         case .writable(let isWritable):
@@ -224,7 +224,7 @@ package struct HTTPExchange: Sendable {
             isStopping = true
             switch state {
             case .idle: beginIdleTime(now, taken())
-            case .lingering: deadline = TransferDeadline(fixed: min(deadline.tick, now + times.linger))
+            case .lingering: deadline = TransferDeadline(fixed: min(deadline.tick, now + timeouts.linger))
             case .receiving, .waiting, .sending, .discarding: break
             }
             return .none
@@ -233,7 +233,7 @@ package struct HTTPExchange: Sendable {
             // period.
             guard case .waiting = state else { return .close }
             isStopping = true
-            deadline = TransferDeadline(fixed: min(deadline.tick, now + times.linger))
+            deadline = TransferDeadline(fixed: min(deadline.tick, now + timeouts.linger))
             return .none
         case .tick:
             guard now >= deadline.tick else { return .none }
@@ -249,17 +249,17 @@ package struct HTTPExchange: Sendable {
             isReserved = false
             omitsBody = framing.omitsBody
             state = .receiving(Receiving(framing, .unread, isRestCertain: !awaitsContinue))
-            beginTransfer(times.body, now, moved: receivedBytes)
+            beginTransfer(timeouts.body, now, moved: receivedBytes)
             return .route
         case .lingering: return .none
         case .receiving, .waiting, .sending, .discarding: return .close
         }
     }
 
-    private mutating func accept(_ terms: Terms) -> Action {
+    private mutating func accept(_ requestLimits: RequestLimits) -> Action {
         guard case .receiving(var receiving) = state else { return .close }
         defer { state = .receiving(receiving) }
-        receiving.terms = terms
+        receiving.requestLimits = requestLimits
         guard !receiving.isRestCertain else { return .none }
         receiving.isRestCertain = true
         return .sendContinue
@@ -269,10 +269,10 @@ package struct HTTPExchange: Sendable {
         receivedBytes += bytes
         switch state {
         case .receiving(var receiving):
-            guard receiving.bytes + bytes <= receiving.terms.maxBody else { return .refuse(.bodyTooLarge) }
+            guard receiving.bytes + bytes <= receiving.requestLimits.maxBody else { return .refuse(.bodyTooLarge) }
             receiving.bytes += bytes
             state = .receiving(receiving)
-            return receiving.terms.keepsBody ? .keepBody : .none
+            return receiving.requestLimits.keepsBody ? .keepBody : .none
         case .discarding(let before):
             state = .discarding(bytes: before + bytes)
             return before + bytes > GatewayOptions.maxDiscardedBytes ? .close : .none
@@ -288,14 +288,15 @@ package struct HTTPExchange: Sendable {
         switch state {
         case .receiving(let receiving):
             state = .waiting(receiving.framing)
-            deadline = TransferDeadline(fixed: now + (receiving.terms.takesLong ? times.longAnswer : times.answer))
+            deadline = TransferDeadline(
+                fixed: now + (receiving.requestLimits.takesLong ? timeouts.longAnswer : timeouts.answer))
             return .serve
         case .discarding:
             state = .idle
             beginIdleTime(now, taken())
             return .none
         case .lingering(var lingering):
-            if lingering.isRestDue, lingering.isFlushed { deadline = TransferDeadline(fixed: now + times.linger) }
+            if lingering.isRestDue, lingering.isFlushed { deadline = TransferDeadline(fixed: now + timeouts.linger) }
             lingering.isRestDue = false
             state = .lingering(lingering)
             return .none
@@ -347,16 +348,16 @@ package struct HTTPExchange: Sendable {
     private mutating func sendPart(_ now: UInt64, _ taken: @autoclosure () -> Int) -> Action {
         guard case .waiting(let framing) = state, !isStopping else { return .close }
         state = .sending(framing)
-        beginTransfer(times.write, now, moved: taken())
+        beginTransfer(timeouts.write, now, moved: taken())
         return .none
     }
 
     private mutating func linger(isRestDue: Bool, _ now: UInt64, _ taken: @autoclosure () -> Int) -> Action {
         state = .lingering(Lingering(isRestDue: isRestDue))
         if isStopping {
-            deadline = TransferDeadline(fixed: now + times.write)
+            deadline = TransferDeadline(fixed: now + timeouts.write)
         } else {
-            beginTransfer(times.write, now, moved: taken())
+            beginTransfer(timeouts.write, now, moved: taken())
         }
         return .linger
     }
@@ -367,9 +368,9 @@ package struct HTTPExchange: Sendable {
         state = .lingering(lingering)
         if isInputClosed { return .close }
         if lingering.isRestDue, !isMalformed, !isStopping {
-            beginTransfer(times.rate.maxPause, now, moved: receivedBytes)
+            beginTransfer(timeouts.rate.maxPause, now, moved: receivedBytes)
         } else {
-            deadline = TransferDeadline(fixed: now + times.linger)
+            deadline = TransferDeadline(fixed: now + timeouts.linger)
         }
         return .closeOutput
     }
@@ -382,16 +383,16 @@ package struct HTTPExchange: Sendable {
     /// of the shutdown from their next response, and lose nothing.
     private mutating func beginIdleTime(_ now: UInt64, _ taken: @autoclosure () -> Int) {
         if isStopping {
-            deadline = TransferDeadline(fixed: min(deadline.tick, now + times.farewell))
+            deadline = TransferDeadline(fixed: min(deadline.tick, now + timeouts.farewell))
         } else if isWritable {
-            deadline = TransferDeadline(fixed: now + times.idle)
+            deadline = TransferDeadline(fixed: now + timeouts.idle)
         } else {
-            beginTransfer(times.write, now, moved: taken())
+            beginTransfer(timeouts.write, now, moved: taken())
         }
     }
 
     private mutating func beginTransfer(_ grace: UInt64, _ now: UInt64, moved: Int) {
-        deadline = TransferDeadline(grace: now + grace, end: now + times.transfer, moved: moved)
+        deadline = TransferDeadline(grace: now + grace, end: now + timeouts.transfer, moved: moved)
     }
 
     private mutating func expire(_ now: UInt64, _ taken: @autoclosure () -> Int) -> Action {
@@ -402,7 +403,7 @@ package struct HTTPExchange: Sendable {
             case .lingering(let lingering) where !lingering.isFlushed: taken()
             case .receiving, .waiting, .discarding, .lingering: receivedBytes
             }
-        if deadline.extend(at: now, moved: moved, times.rate) { return .none }
+        if deadline.extend(at: now, moved: moved, timeouts.rate) { return .none }
         switch state {
         case .receiving(var receiving):
             receiving.isRestCertain = false

@@ -2,7 +2,7 @@ import NIOCore
 
 extension HTTPExchange {
     /// Timeouts, in ticks of ``GatewayLoop``; see ``GatewayOptions``.
-    package struct Times: Equatable, Sendable {
+    package struct Timeouts: Equatable, Sendable {
         package var head: UInt64
         package var reservedHead: UInt64
         package var idle: UInt64
@@ -34,7 +34,7 @@ extension HTTPExchange {
     }
 }
 
-extension HTTPExchange.Times {
+extension HTTPExchange.Timeouts {
     /// - Parameter tick: the length of a tick.
     init(_ options: GatewayOptions, tick: TimeAmount) {
         /// The number of ticks after which `time` is certain to have elapsed.

@@ -38,7 +38,7 @@ struct Response {
     /// The cluster's level, for clients that check it before they write.
     var level: Level?
     /// The expiry of the key that was read.
-    var ending: Ending?
+    var expiration: Expiration?
     var content = Content.json
     var extent = Extent.whole
     /// The body, as the readable bytes.
@@ -108,7 +108,7 @@ struct Response {
 
     /// A 304 has these fields too, so that a cache updates the ones that it has stored.
     private mutating func prependKeyFields(readAt index: LogIndex?) {
-        switch ending {
+        switch expiration {
         case .after(let milliseconds): prepend("Vik-Expires-In: \(Seconds.roundedUp(milliseconds: milliseconds))\r\n")
         case .withLease(let etcdID): prepend("Vik-Lease: \(LeaseID.from(etcdID: etcdID))\r\n")
         case .at, nil: break
@@ -171,9 +171,9 @@ struct Response {
         case .bytes(let index):
             prepend(common.rawBytes)
             prependKeyFields(readAt: index)
-        case .json where ending != nil:
+        case .json where expiration != nil:
             // A 304 cannot update `expires_in` in a stored body.
-            if case .after = ending { prepend(common.unstoredBytes) } else { prepend(common.bytes) }
+            if case .after = expiration { prepend(common.unstoredBytes) } else { prepend(common.bytes) }
             prependKeyFields(readAt: nil)
         case .secret: prepend(common.unstoredBytes)
         case .changes: prepend(common.rawBytes)

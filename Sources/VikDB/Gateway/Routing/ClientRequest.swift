@@ -86,9 +86,9 @@ struct ClientRequest {
     ///   - isReserved: whether the connection is in the reserve, which is for operators and probes.
     ///   - isLocal: whether the client is on this machine. Evaluated only for operator requests.
     /// - Throws: a redirect or an error response if this node does not serve the request.
-    func terms(
+    func requestLimits(
         _ fields: RequestFields, isReserved: Bool, isLocal: @autoclosure () -> Bool
-    ) throws(HTTPFailure) -> HTTPExchange.Terms {
+    ) throws(HTTPFailure) -> HTTPExchange.RequestLimits {
         let options = context.host.options
         guard !isReserved || options.adminAccess == .everyone || endpoint.isProbe else {
             throw .tooManyConnections(options.maxConnections)
@@ -123,12 +123,12 @@ struct ClientRequest {
         }
         guard let limit else {
             guard fields.contentLength ?? 0 <= GatewayOptions.maxDiscardedBytes else { throw .bodyWithoutUse }
-            return HTTPExchange.Terms(
+            return HTTPExchange.RequestLimits(
                 maxBody: GatewayOptions.maxDiscardedBytes, keepsBody: false,
                 takesLong: endpoint.traits.contains(.readsEverything))
         }
         guard fields.contentLength ?? 0 <= limit.bytes else { throw limit.failure }
-        return HTTPExchange.Terms(
+        return HTTPExchange.RequestLimits(
             maxBody: limit.bytes, keepsBody: true, takesLong: endpoint.traits.contains(.readsEverything))
     }
 

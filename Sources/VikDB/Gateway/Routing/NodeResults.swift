@@ -12,7 +12,7 @@ struct Written {
     /// The result of a write that was proposed as a transaction.
     ///
     /// - Throws: the response if it was rejected as a whole.
-    func transaction() throws(HTTPFailure) -> (decision: Decision, reads: [ReadAlong]) {
+    func transaction() throws(HTTPFailure) -> (decision: Decision, reads: [TransactionReadResult]) {
         guard case .decided(let decision, let reads) = result else { throw .unexpectedResult }
         if let refusal = HTTPFailure.refusal(decision) { throw refusal }
         return (decision, reads)
@@ -48,7 +48,7 @@ extension TypedQuery<RangePage> {
     }
 }
 
-extension TypedQuery<(decision: Decision, reads: [ReadAlong])> {
+extension TypedQuery<(decision: Decision, reads: [TransactionReadResult])> {
     static func transaction(_ transaction: Transaction, _ reads: TransactionReads) -> Self {
         Self(query: .decide(transaction, reads)) {
             if case .decided(let decision, let reads) = $0 { (decision, reads) } else { nil }

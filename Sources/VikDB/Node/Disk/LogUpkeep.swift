@@ -82,33 +82,33 @@ package struct LogRetention {
     private let tailEntries: UInt64
     private let tailStart: LogIndex
     private let needed: LogIndex?
-    private let neededAgain: LogIndex?
+    private let snapshotRetryLimit: LogIndex?
     private let resumable: LogIndex?
 
     /// - Parameters:
     ///   - flushed: the last entry that the tables hold.
     ///   - tailStart: the first entry of the tail, as limited by its size in bytes.
     ///   - neededByPeers: the last entry that no responsive follower needs; nil if none needs any.
-    ///   - neededAgain: the same for followers whose last snapshot the log outran. It applies whatever the size of the
+    ///   - snapshotRetryLimit: the same for followers whose last snapshot the log outran. It applies whatever the size of the
     ///     log.
     ///   - resumable: the last entry that no resuming watcher can need.
     ///   - logBytes: the size of the log. From `maxLogBytes` on, `neededByPeers` is ignored.
     package init(
         flushed: LogIndex, last: LogIndex, tailEntries: UInt64, tailStart: LogIndex, neededByPeers: LogIndex?,
-        neededAgain: LogIndex? = nil, resumable: LogIndex? = nil, logBytes: UInt64, maxLogBytes: UInt64
+        snapshotRetryLimit: LogIndex? = nil, resumable: LogIndex? = nil, logBytes: UInt64, maxLogBytes: UInt64
     ) {
         self.flushed = flushed
         self.last = last
         self.tailEntries = tailEntries
         self.tailStart = tailStart
         self.needed = logBytes < maxLogBytes ? neededByPeers : nil
-        self.neededAgain = neededAgain
+        self.snapshotRetryLimit = snapshotRetryLimit
         self.resumable = resumable
     }
 
     /// The last entry that may be discarded.
     package var discardable: LogIndex {
         let tail = max(last - min(last, tailEntries), tailStart - min(tailStart, 1))
-        return min(flushed, tail, needed ?? .max, neededAgain ?? .max, resumable ?? .max)
+        return min(flushed, tail, needed ?? .max, snapshotRetryLimit ?? .max, resumable ?? .max)
     }
 }

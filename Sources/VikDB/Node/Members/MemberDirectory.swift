@@ -74,11 +74,11 @@ final class MemberDirectory {
 ///
 /// One of them may be the leader. This node must accept its connection and answer it, or it would never receive the
 /// entry that names it. The address of each comes from its own Hello.
-struct Acquaintances {
+struct ProvisionalPeers {
     private(set) var members: [Member] = []
 
     /// - Parameter room: the maximum number of such nodes, in addition to the known members.
-    mutating func meet(_ hello: Hello, room: Int) {
+    mutating func add(_ hello: Hello, room: Int) {
         guard room > 0, !members.contains(where: { $0.id == hello.member }) else { return }
         if members.count >= room { members.removeFirst() }
         members.append(

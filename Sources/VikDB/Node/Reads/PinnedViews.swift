@@ -38,7 +38,9 @@ final class PinnedViews: Sendable {
 
         /// The views of scans or of listings, the most recently used last.
         func views(ofScans: Bool) -> [(key: UInt64, value: Pinned)] {
-            pinned.filter { $0.value.isScan == ofScans }.sorted { ($0.value.usedAt, $0.key) < ($1.value.usedAt, $1.key) }
+            pinned.filter { $0.value.isScan == ofScans }.sorted {
+                ($0.value.usedAt, $0.key) < ($1.value.usedAt, $1.key)
+            }
         }
     }
 
@@ -108,10 +110,13 @@ final class PinnedViews: Sendable {
         let isShortForScans = isDiskFull || engine.pressure == .stall || !isRunning
         let isShortForListings = isDiskFull || engine.isShortOfMemory(because: before.values.map(\.view))
         state.withLock { state in
-            state.limits = (isShortForScans ? 0 : Self.fullLimits.scans, isShortForListings ? 1 : Self.fullLimits.listings)
+            state.limits = (
+                isShortForScans ? 0 : Self.fullLimits.scans, isShortForListings ? 1 : Self.fullLimits.listings
+            )
             state.pinned = state.pinned.filter { _, pinned in
                 guard isRunning, pinned.usedAt > oldest || oldest == 0 else { return false }
-                return pinned.isScan ? !isShortForScans : isShortForListings ? !pinned.isIdle(at: now) : pinned.readers > 0
+                return pinned.isScan
+                    ? !isShortForScans : isShortForListings ? !pinned.isIdle(at: now) : pinned.readers > 0
             }
             for (id, _) in state.views(ofScans: false).dropLast(state.limits.listings) { state.pinned[id] = nil }
         }

@@ -140,7 +140,9 @@ final class QueryRunner: Sendable {
         }
         var page = try view.with(current.state.access).page(range)
         // Without the pinned view, the next page would show a different state.
-        guard pins.didRead(id, isLastPage: page.next == nil, now: now) || page.next == nil else { return .notServed(.gone) }
+        guard pins.didRead(id, isLastPage: page.next == nil, now: now) || page.next == nil else {
+            return .notServed(.gone)
+        }
         page.pin = page.next == nil ? nil : id
         return .served(.page(page), index: view.index)
     }

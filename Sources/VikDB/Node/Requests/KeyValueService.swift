@@ -19,7 +19,7 @@ package protocol KeyValueService: AnyObject, Sendable {
     /// Releases the state of a backup that nobody reads any more. There is no reply.
     func abandonBackup(_ id: UInt64)
     /// Submits this thread's requests immediately. Otherwise an event loop's requests wait until the end of its turn.
-    func handOver()
+    func flush()
     /// Records that `count` write responses reached their connections `nanoseconds` after the node replied.
     func observeAnswers(_ count: Int, nanoseconds: UInt64)
     /// Adjusts the number of watchers by `change`.
@@ -40,7 +40,7 @@ package protocol KeyValueService: AnyObject, Sendable {
 }
 
 extension KeyValueService {
-    package func handOver() {}
+    package func flush() {}
     package func observeWatchers(_ change: Int) {}
     package func observeLostWatcher() {}
     package func observeEtcdRequest() {}

@@ -156,7 +156,7 @@ struct OutgoingSnapshots {
 
     /// For members whose snapshot the log outran: the last entry that none of them needs any more; nil if there are
     /// none.
-    func neededAgain(by peers: [RaftCore.PeerProgress], baseIndex: LogIndex) -> LogIndex? {
+    func compactionLimit(for peers: [RaftCore.PeerProgress], baseIndex: LogIndex) -> LogIndex? {
         guard !repetitions.isEmpty else { return nil }
         let logBytes = lanes.log.bytesOnDisk
         return peers.compactMap { peer in

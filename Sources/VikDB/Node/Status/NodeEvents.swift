@@ -69,7 +69,7 @@ final class NodeEvents {
     }
 
     func isUnknown(to hello: Hello) {
-        logger.warning("\(MemberObjections.unknown)", metadata: ["member": "\(hello.nodeName)"])
+        logger.warning("\(PeerRejections.unknown)", metadata: ["member": "\(hello.nodeName)"])
     }
 
     func isRefused(_ text: String) {

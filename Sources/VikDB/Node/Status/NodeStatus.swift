@@ -66,7 +66,7 @@ extension NodeStatus {
     package var complaint: String? { trouble ?? diskStall ?? applyStall }
 
     /// The status as it may be reported: a stale one says nothing about who leads.
-    package var told: NodeStatus {
+    package var reportable: NodeStatus {
         guard let silence = silence() else { return self }
         var status = self
         status.role = .unknown

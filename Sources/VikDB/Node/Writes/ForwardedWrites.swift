@@ -37,7 +37,7 @@ struct ForwardedWrites {
     /// The maximum bytes of values that the leader may include in its next reply. Each of n outstanding replies got at
     /// most an equal share when it was requested. So their total is at most 1 + 1/2 + … + 1/n times the limit, and they
     /// never fill the leader's queue.
-    var readAlongBytes: Int { WireLimits.maxReadAlongBytes / (readers + 1) }
+    var transactionReadBytes: Int { WireLimits.maxTransactionReadBytes / (readers + 1) }
 
     /// - Returns: the id under which the leader replies.
     mutating func add(_ write: ClientWrite, to leader: MemberID, now: UInt64, deadline: UInt64) -> UInt64 {

@@ -34,7 +34,7 @@ package struct StaleRecordScan: Sendable {
             }
             examined += 1
             bytes += key.count
-            if let (name, ending) = record.attachment, try !view.ending(of: name).matches(ending) {
+            if let (name, expiration) = record.attachment, try !view.expiration(of: name).matches(expiration) {
                 stale += 1
                 if extendsRange {
                     ranges[ranges.count - 1].last = key
@@ -52,7 +52,7 @@ package struct StaleRecordScan: Sendable {
 }
 
 extension EngineView {
-    fileprivate func ending(of key: [UInt8]) throws(StorageError) -> Ending? {
-        try state.find(SearchKey(.user, key, bound: index, valueBytes: 0))?.ending
+    fileprivate func expiration(of key: [UInt8]) throws(StorageError) -> Expiration? {
+        try state.find(SearchKey(.user, key, bound: index, valueBytes: 0))?.expiration
     }
 }

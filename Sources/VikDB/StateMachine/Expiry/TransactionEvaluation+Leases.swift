@@ -38,29 +38,29 @@ extension TransactionEvaluation {
     /// Records the expiry of a key that is being put.
     ///
     /// - Parameter before: its previous expiry.
-    mutating func ending(
-        of key: [UInt8], before: Ending?, _ lifetime: Lifetime
-    ) throws(StorageError) -> Result<Ending?, LeaseRefusal> {
-        let ending: Ending?
+    mutating func expiration(
+        of key: [UInt8], before: Expiration?, _ lifetime: Lifetime
+    ) throws(StorageError) -> Result<Expiration?, LeaseRefusal> {
+        let expiration: Expiration?
         switch lifetime {
         case .kept: return .success(before)
-        case .unlimited: ending = nil
-        case .limited(let milliseconds): ending = .at(time + milliseconds)
+        case .unlimited: expiration = nil
+        case .limited(let milliseconds): expiration = .at(time + milliseconds)
         case .leased(let id):
             if let principal, let lease = try lease(id), !principal.mayUseLease(of: lease.owner) {
                 return .failure(LeaseRefusal(outcome: .leaseForbidden, lease: id))
             }
             if before?.lease == id { return .success(before) }
             if let refusal = try add(key, to: id) { return .failure(refusal) }
-            ending = .withLease(try lease(id)?.etcdID ?? id)
+            expiration = .withLease(try lease(id)?.etcdID ?? id)
         }
         try unlist(key, before)
-        if case .at(let time) = ending { list(Deadline(time, .key(key))) }
-        return .success(ending)
+        if case .at(let time) = expiration { list(Deadline(time, .key(key))) }
+        return .success(expiration)
     }
 
-    private mutating func unlist(_ key: [UInt8], _ ending: Ending?) throws(StorageError) {
-        switch ending {
+    private mutating func unlist(_ key: [UInt8], _ expiration: Expiration?) throws(StorageError) {
+        switch expiration {
         case .at(let time): set(.deadline(Deadline(time, .key(key))), nil)
         case .withLease(let etcdID):
             let id = LeaseID.from(etcdID: etcdID)
@@ -104,7 +104,7 @@ extension TransactionEvaluation {
         let listed = Set(living).union(added.map { Array($0.key.dropFirst(start.count)) })
         let count = listed.count { key in
             guard let write = newestWrite(of: key) else { return true }
-            return write.value?.ending?.lease == id
+            return write.value?.expiration?.lease == id
         }
         lease.countedKeys(count, at: index)
     }
@@ -203,7 +203,7 @@ extension TransactionEvaluation {
         var (living, others): ([[UInt8]], [[UInt8]]) = ([], [])
         for record in listed {
             let key = Array(record.dropFirst(start.count))
-            if try find(key, bytes: 0)?.ending?.lease == id { living.append(key) } else { others.append(key) }
+            if try find(key, bytes: 0)?.expiration?.lease == id { living.append(key) } else { others.append(key) }
         }
         return (living, others)
     }
@@ -222,8 +222,8 @@ extension TransactionEvaluation {
             left -= stored.count
             // Ranges may overlap.
             for record in stored where records[record.key] == nil {
-                guard let known = ClusterRecord(record.key), let (key, ending) = known.attachment,
-                    try !(find(key, bytes: 0)?.ending).matches(ending)
+                guard let known = ClusterRecord(record.key), let (key, expiration) = known.attachment,
+                    try !(find(key, bytes: 0)?.expiration).matches(expiration)
                 else { continue }
                 // The lease's count stays an upper bound: a recount may have subtracted this key already.
                 set(known, nil)
@@ -249,7 +249,7 @@ extension TransactionEvaluation {
             switch deadline.subject {
             case .key(let key):
                 set(.deadline(deadline), nil)
-                guard try find(key, bytes: 0)?.ending == .at(deadline.time) else { continue }
+                guard try find(key, bytes: 0)?.expiration == .at(deadline.time) else { continue }
                 write(key, nil, 0)
                 expired.append(key)
             case .lease(let id):

@@ -18,7 +18,7 @@ extension TransactionEvaluation {
         }
         guard decision.firstRun != 0 else { return decision }
         // Read results are not stored, so a replay omits them.
-        results = [ReadAlong](repeating: .omitted, count: along?.reads(for: decision.outcome).count ?? 0)
+        results = [TransactionReadResult](repeating: .omitted, count: along?.reads(for: decision.outcome).count ?? 0)
         return decision
     }
 

@@ -157,12 +157,12 @@ extension Engine {
                 return memtable.insert(.user, key, nil, index: index, ordinal: write.ordinal)
             }
             // A key that this write creates and that never expires needs no head.
-            let isFirst = value.created == index && value.writes == 1 && value.ending == nil
+            let isFirst = value.created == index && value.writes == 1 && value.expiration == nil
             let stored =
                 isFirst
                 ? value.bytes
                 : ValueHead(
-                    created: value.created, writes: value.writes, ending: value.ending,
+                    created: value.created, writes: value.writes, expiration: value.expiration,
                     version: value.version == index ? nil : value.version
                 ).with(value.bytes)
             stored.withUnsafeBytes {

@@ -87,8 +87,8 @@ struct TransactionEffects: Equatable {
                 let kind = ExpiryKind(rawValue: rawKind), let number: UInt64 = kind == .never ? 0 : bytes.readInteger(),
                 kind == .lease || number <= WireLimits.maxIndex
             else { return false }
-            let ending: Ending? = kind == .never ? nil : kind == .ttl ? .after(number) : .withLease(number)
-            puts.append(KeyMetadata(created: created, writes: writes, ending: ending))
+            let expiration: Expiration? = kind == .never ? nil : kind == .ttl ? .after(number) : .withLease(number)
+            puts.append(KeyMetadata(created: created, writes: writes, expiration: expiration))
         }
         guard let numberCount: UInt16 = bytes.readInteger() else { return false }
         numbers = (0..<numberCount).compactMap { _ in bytes.readInteger() }
@@ -142,7 +142,7 @@ struct TransactionEffects: Equatable {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(8 + 25 * puts.count + 8 * numbers.count)
         let hasLargeID = puts.contains {
-            if case .withLease(let id) = $0.ending { id > WireLimits.maxIndex } else { false }
+            if case .withLease(let id) = $0.expiration { id > WireLimits.maxIndex } else { false }
         }
         bytes.append(puts.isEmpty ? Self.layout : hasLargeID ? Self.layoutWithEtcdIDs : Self.layoutWithMetadata)
         bytes.append(outcome.rawValue)
@@ -165,7 +165,7 @@ struct TransactionEffects: Equatable {
             append(number: put.created)
             append(number: put.writes)
             let (kind, number): (ExpiryKind, UInt64?) =
-                switch put.ending {
+                switch put.expiration {
                 case nil: (.never, nil)
                 case .after(let milliseconds): (.ttl, milliseconds)
                 case .withLease(let lease): (.lease, lease)

@@ -36,7 +36,7 @@ extension TransactionEvaluation {
             return Decision(.notANumber, found: found.version)
         }
         guard !test.holds(for: found) else { return nil }
-        return Decision(.otherwise, found: found?.version ?? 0, lease: found?.ending?.lease ?? 0)
+        return Decision(.otherwise, found: found?.version ?? 0, lease: found?.expiration?.lease ?? 0)
     }
 }
 

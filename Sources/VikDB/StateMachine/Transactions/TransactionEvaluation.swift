@@ -48,7 +48,7 @@ struct TransactionEvaluation {
     static let bytesPerRead = 8_192
     private static let recordSteps = 1_000
     /// The results of the transaction's reads.
-    var results: [ReadAlong] = []
+    var results: [TransactionReadResult] = []
     private(set) var resultBytes = 0
     /// The keys of the ranges among them.
     private var resultKeys = 0
@@ -75,7 +75,7 @@ struct TransactionEvaluation {
         var readsAlong = (decision.outcome == .then ? along?.then : along?.otherwise)?[...] ?? []
         for (ordinal, operation) in zip(UInt32(0)..., operations) {
             while let read = readsAlong.first, read.place <= ordinal {
-                try readAlong(readsAlong.removeFirst(), along)
+                try transactionReads(readsAlong.removeFirst(), along)
             }
             switch operation {
             case .put(let key, let value, _) where transaction.isBlind:
@@ -109,7 +109,7 @@ struct TransactionEvaluation {
                 decision.deletions.append(Decision.Deletion(keys: keys, next: next))
             }
         }
-        for read in readsAlong { try readAlong(read, along) }
+        for read in readsAlong { try transactionReads(read, along) }
         return decision
     }
 
@@ -120,14 +120,14 @@ struct TransactionEvaluation {
         let before = try find(key, bytes: 0)
         var stored = StoredValue(
             bytes: value, version: index, created: before?.created ?? index, writes: (before?.writes ?? 0) + 1)
-        if lifetime != .unlimited || before?.ending != nil {
-            switch try ending(of: key, before: before?.ending, lifetime) {
-            case .success(let ending): stored.ending = ending
+        if lifetime != .unlimited || before?.expiration != nil {
+            switch try expiration(of: key, before: before?.expiration, lifetime) {
+            case .success(let expiration): stored.expiration = expiration
             case .failure(let refusal): return refusal
             }
         }
         write(key, stored, ordinal)
-        if level >= .counters { puts.append(stored.told(at: time).metadata) }
+        if level >= .counters { puts.append(stored.relative(to: time).metadata) }
         return nil
     }
 
@@ -140,12 +140,12 @@ struct TransactionEvaluation {
         guard version ?? stored.version == stored.version else {
             return Decision(.versionDiffers, found: stored.version)
         }
-        if let lease = stored.ending?.lease {
+        if let lease = stored.expiration?.lease {
             return Decision(.keyLeased, found: stored.version, lease: lease)
         }
         // Only a lease can refuse a key.
-        if case .success(let new) = try ending(of: key, before: stored.ending, .limited(milliseconds)) {
-            stored.ending = new
+        if case .success(let new) = try expiration(of: key, before: stored.expiration, .limited(milliseconds)) {
+            stored.expiration = new
         }
         write(key, stored, ordinal)
         return nil
@@ -157,25 +157,28 @@ struct TransactionEvaluation {
         return decision
     }
 
-    private mutating func readAlong(_ read: TransactionReads.Read, _ along: TransactionReads?) throws(StorageError) {
+    private mutating func transactionReads(_ read: TransactionReads.Read, _ along: TransactionReads?)
+        throws(StorageError)
+    {
         let maxBytes = along?.maxBytes ?? 0
         guard resultBytes < maxBytes else { return results.append(.omitted) }
         if let range = read.range { return results.append(try items(range, read.isKeysOnly, maxBytes: maxBytes)) }
-        let value = try find(read.key, bytes: .max)?.told(at: time)
+        let value = try find(read.key, bytes: .max)?.relative(to: time)
         resultBytes += value?.bytes.count ?? 0
         results.append(resultBytes <= maxBytes ? .value(value) : .omitted)
     }
 
-    private mutating func items(_ range: KeyRange, _ isKeysOnly: Bool, maxBytes: Int) throws(StorageError) -> ReadAlong
+    private mutating func items(_ range: KeyRange, _ isKeysOnly: Bool, maxBytes: Int) throws(StorageError)
+        -> TransactionReadResult
     {
         let keys = try keys(from: range.start, to: range.end, atMost: max(0, level.maxRangeKeys + 1 - resultKeys))
         resultKeys += keys.count
         guard resultKeys <= level.maxRangeKeys else { return .omitted }
         var items: [RangePage.Item] = []
         for key in keys {
-            guard var value = try find(key, bytes: isKeysOnly ? 0 : .max)?.told(at: time) else { continue }
+            guard var value = try find(key, bytes: isKeysOnly ? 0 : .max)?.relative(to: time) else { continue }
             if isKeysOnly { value.bytes = [] }
-            resultBytes += ReadAlong.itemOverhead + key.count + value.bytes.count
+            resultBytes += TransactionReadResult.itemOverhead + key.count + value.bytes.count
             guard resultBytes <= maxBytes else { return .omitted }
             items.append(RangePage.Item(key: key, value))
         }

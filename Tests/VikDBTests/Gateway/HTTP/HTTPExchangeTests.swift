@@ -7,13 +7,13 @@ import VikDB
     private typealias Event = HTTPExchange.Event
     private typealias Action = HTTPExchange.Action
 
-    private static let times = HTTPExchange.Times(
+    private static let timeouts = HTTPExchange.Timeouts(
         head: 10, reservedHead: 2, idle: 60, body: 20, answer: 50, longAnswer: 500, write: 30, transfer: 1_000,
         linger: 3, farewell: 5, rate: TransferRate(bytesPerTick: 10, maxPause: 12))
     private static let keep = ResponseFraming()
     private static let last = ResponseFraming(.close)
-    private static let put = HTTPExchange.Terms(maxBody: 1_000, keepsBody: true)
-    private static let get = HTTPExchange.Terms(maxBody: 1_000, keepsBody: false)
+    private static let put = HTTPExchange.RequestLimits(maxBody: 1_000, keepsBody: true)
+    private static let get = HTTPExchange.RequestLimits(maxBody: 1_000, keepsBody: false)
 
     /// A state without its associated data.
     private enum Name: CaseIterable {
@@ -54,7 +54,7 @@ import VikDB
         var taken = 0
 
         init(_ events: [Event] = [], isReserved: Bool = false) {
-            exchange = HTTPExchange(times, isReserved: isReserved, at: 0)
+            exchange = HTTPExchange(timeouts, isReserved: isReserved, at: 0)
             for event in events { _ = report(event) }
         }
 
@@ -202,7 +202,7 @@ import VikDB
         #expect(admitted.now == 60)
         var long = Script([
             .head(Self.keep, awaitsContinue: false),
-            .accepted(HTTPExchange.Terms(maxBody: 0, keepsBody: false, takesLong: true)), .end,
+            .accepted(HTTPExchange.RequestLimits(maxBody: 0, keepsBody: false, takesLong: true)), .end,
         ])
         #expect(long.expire() == .refuse(.noReply))
         #expect(long.now == 500)

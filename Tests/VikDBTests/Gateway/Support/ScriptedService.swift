@@ -24,15 +24,15 @@ final class ScriptedService: KeyValueService {
         /// Each delivers one reply of another kind.
         var heldOthers: [@Sendable () -> Void] = []
         var writes = 0
-        var readAlong: [ReadAlong]?
+        var transactionReads: [TransactionReadResult]?
         /// Also tracks idempotency keys.
         var model = ClusterModel()
 
         /// A transaction's reads see the state after it, regardless of their position.
-        func read(_ along: TransactionReads?, _ decision: Decision) -> [ReadAlong] {
+        func read(_ along: TransactionReads?, _ decision: Decision) -> [TransactionReadResult] {
             let reads = decision.outcome == .then ? along?.then : along?.otherwise
             if decision.firstRun != 0 { return (reads ?? []).map { _ in .omitted } }
-            return readAlong ?? (reads ?? []).map { .value(values[$0.key]) }
+            return transactionReads ?? (reads ?? []).map { .value(values[$0.key]) }
         }
         var consistencies: [ReadConsistency] = []
         var backupSteps: [BackupCall] = []
@@ -83,9 +83,9 @@ final class ScriptedService: KeyValueService {
     }
 
     /// What transactions read instead, if not nil.
-    var readAlong: [ReadAlong]? {
-        get { state.withLock { $0.readAlong } }
-        set { state.withLock { $0.readAlong = newValue } }
+    var transactionReads: [TransactionReadResult]? {
+        get { state.withLock { $0.transactionReads } }
+        set { state.withLock { $0.transactionReads = newValue } }
     }
 
     /// The steps that the gateway has requested since the backup was offered.

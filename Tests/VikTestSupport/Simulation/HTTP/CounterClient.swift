@@ -52,7 +52,7 @@ final class CounterClient {
             defer { next() }
             guard let response, response.status == 200 else { return }
             let stored = workload.model.get(key, at: response.number("version") ?? 0)
-            if stored?.version != version || stored?.ending != .after(2_000) {
+            if stored?.version != version || stored?.expiration != .after(2_000) {
                 workload.fail(call, response, "but the key is \(String(describing: stored?.metadata))")
             }
             workload.simulation.coverage[.touches] += 1

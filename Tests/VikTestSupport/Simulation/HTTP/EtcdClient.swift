@@ -56,7 +56,7 @@ final class EtcdClient {
     static func keyValue(_ key: String, _ value: [UInt8], _ version: LogIndex, _ metadata: KeyMetadata) -> String {
         var text = #"{"key":"\#(key)","create_revision":"\#(metadata.created)","mod_revision":"\#(version)""#
         text += #","version":"\#(metadata.writes)""#
-        if case .withLease(let lease) = metadata.ending { text += #","lease":"\#(Int64(bitPattern: lease))""# }
+        if case .withLease(let lease) = metadata.expiration { text += #","lease":"\#(Int64(bitPattern: lease))""# }
         return text + (value.isEmpty ? "}" : #","value":"\#(value.base64)"}"#)
     }
 

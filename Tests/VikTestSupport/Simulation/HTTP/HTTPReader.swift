@@ -70,7 +70,7 @@ final class HTTPReader {
     ) -> Bool {
         guard let value else { return response.status == 404 }
         guard response.header("ETag") == #""\#(value.version)""# else { return false }
-        if case .after(let left) = value.ending {
+        if case .after(let left) = value.expiration {
             // A cache must either learn the new remaining time, or never have kept the old one.
             let seconds = response.header("Vik-Expires-In").flatMap { UInt64($0) } ?? .max
             guard (left / 1_000...left / 1_000 + 1).contains(seconds),

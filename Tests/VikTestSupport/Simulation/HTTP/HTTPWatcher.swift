@@ -256,7 +256,7 @@ extension KeyMetadata {
     /// Its fields in a watch line or a range item.
     var json: String {
         let fields = #","created":\#(created),"writes":\#(writes)"#
-        return switch ending {
+        return switch expiration {
         case .after(let milliseconds): fields + #","expires_in":\#((milliseconds + 999) / 1_000)"#
         case .withLease(let lease): fields + #","lease":\#(LeaseID.from(etcdID: lease))"#
         case .at, nil: fields

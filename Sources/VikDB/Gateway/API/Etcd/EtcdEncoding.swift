@@ -80,7 +80,9 @@ extension ByteBuffer {
         writeProtoField("create_revision", metadata?.created ?? 0)
         writeProtoField("mod_revision", version)
         writeProtoField("version", metadata?.writes ?? 0)
-        if case .withLease(let lease) = metadata?.ending { writeString(#","lease":"\#(Int64(bitPattern: lease))""#) }
+        if case .withLease(let lease) = metadata?.expiration {
+            writeString(#","lease":"\#(Int64(bitPattern: lease))""#)
+        }
         if hasValue { writeStaticString(#","value":""#) }
     }
 

@@ -38,7 +38,7 @@ final class EtcdLockWaiter {
         let wanted = [keys.holder, keys.name, ticket].compactMap(\.self).map {
             TransactionReads.Read(key: $0, place: 0)
         }
-        let reads = TransactionReads(then: wanted, maxBytes: WireLimits.maxReadAlongBytes)
+        let reads = TransactionReads(then: wanted, maxBytes: WireLimits.maxTransactionReadBytes)
         return .read(.transaction(Transaction(then: []), reads), .linearizable) {
             [self] read, context throws(HTTPFailure) in
             guard read.value.reads.count == wanted.count, case .value(let holder) = read.value.reads[0],
@@ -46,7 +46,7 @@ final class EtcdLockWaiter {
             else { throw .unexpectedResult }
             if let holder, holder.bytes == ownershipKey { return try respond(at: holder.version, context) }
             nameVersion = named?.version ?? 0
-            let isFree = holder == nil && named?.ending == nil
+            let isFree = holder == nil && named?.expiration == nil
             // The ticket was evicted, or its lease has ended, which storing it again reveals.
             if let ticket, read.value.reads.last == .value(nil) { return join(ticket, context) }
             return nearestAhead { [self] nearest, count, context throws(HTTPFailure) in

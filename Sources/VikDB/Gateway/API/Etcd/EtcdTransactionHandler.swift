@@ -71,7 +71,7 @@ private struct EtcdTransactionRun {
     private static let maxAttempts = 32
     private static let tooMuchToRead = HTTPFailure.etcd(
         .resourceExhausted,
-        "a txn may read \(WireLimits.maxReadAlongBytes) bytes, and \(Level.newest.maxRangeKeys) keys by range")
+        "a txn may read \(WireLimits.maxTransactionReadBytes) bytes, and \(Level.newest.maxRangeKeys) keys by range")
 
     private let request: EtcdTransactionRequest
     private let isBare: Bool
@@ -90,7 +90,7 @@ private struct EtcdTransactionRun {
         guard attempts < Self.maxAttempts else {
             throw .etcd(.unavailable, "other clients kept changing the compared keys, so nothing was done; try again")
         }
-        let reads = TransactionReads(then: dependencies, maxBytes: WireLimits.maxReadAlongBytes)
+        let reads = TransactionReads(then: dependencies, maxBytes: WireLimits.maxTransactionReadBytes)
         return .read(.transaction(Transaction(then: []), reads), .linearizable) { read, context throws(HTTPFailure) in
             var values = EtcdTransactionPlan.Values()
             for (dependency, result) in zip(dependencies, read.value.reads) {
@@ -126,7 +126,7 @@ private struct EtcdTransactionRun {
     /// Tries a branch's reads of ranges beforehand, because afterwards its writes would have taken effect.
     private static func ifResultsFit(of branch: [TransactionReads.Read], then step: RequestStep) -> RequestStep {
         guard branch.contains(where: { $0.range != nil }) else { return step }
-        var reads = TransactionReads(then: branch, maxBytes: WireLimits.maxReadAlongBytes)
+        var reads = TransactionReads(then: branch, maxBytes: WireLimits.maxTransactionReadBytes)
         for position in branch.indices { reads.then[position].place = 0 }
         return .read(.transaction(Transaction(then: []), reads), .stale) { read, _ throws(HTTPFailure) in
             guard !read.value.reads.contains(.omitted) else { throw tooMuchToRead }
@@ -135,7 +135,7 @@ private struct EtcdTransactionRun {
     }
 
     private func finish(
-        _ plan: EtcdTransactionPlan, _ decision: Decision, _ reads: [ReadAlong], at revision: LogIndex,
+        _ plan: EtcdTransactionPlan, _ decision: Decision, _ reads: [TransactionReadResult], at revision: LogIndex,
         _ context: RequestContext
     ) throws(HTTPFailure) -> RequestStep {
         if decision.outcome == .refused, plan.transaction.conditions.contains(where: { $0.end != nil }) {

@@ -83,7 +83,7 @@ struct EtcdTransactionPlan {
     }
 
     var reads: TransactionReads {
-        TransactionReads(then: then.reads, otherwise: otherwise.reads, maxBytes: WireLimits.maxReadAlongBytes)
+        TransactionReads(then: then.reads, otherwise: otherwise.reads, maxBytes: WireLimits.maxTransactionReadBytes)
     }
 
     var writes: Bool { !then.operations.isEmpty || !otherwise.operations.isEmpty }
@@ -185,7 +185,7 @@ struct EtcdTransactionPlan {
 
     /// The results that the response has not used yet.
     private struct Results {
-        var reads: ArraySlice<ReadAlong>
+        var reads: ArraySlice<TransactionReadResult>
         var deletions: ArraySlice<Decision.Deletion>
         let revision: LogIndex
 
@@ -199,7 +199,8 @@ struct EtcdTransactionPlan {
     ///
     /// - Parameter isBare: whether the request was one put or delete, rather than a transaction.
     func write(
-        _ decision: Decision, _ reads: [ReadAlong], at revision: LogIndex, isBare: Bool, into bytes: inout ByteBuffer
+        _ decision: Decision, _ reads: [TransactionReadResult], at revision: LogIndex, isBare: Bool,
+        into bytes: inout ByteBuffer
     ) throws(HTTPFailure) {
         var results = Results(reads: reads[...], deletions: decision.deletions[...], revision: revision)
         let branch = decision.outcome == .then ? then : otherwise
@@ -238,7 +239,7 @@ struct EtcdTransactionPlan {
     }
 }
 
-extension ReadAlong {
+extension TransactionReadResult {
     /// Nil if the result was omitted.
     ///
     /// - Parameter key: the key that was read, unless it was a range.

@@ -41,7 +41,7 @@ struct EtcdTransactionRequest {
             switch test {
             case .native(let test): return test.holds(for: value)
             case .lease(let comparison, let operand):
-                let lease: Int64 = if case .withLease(let id) = value?.ending { Int64(bitPattern: id) } else { 0 }
+                let lease: Int64 = if case .withLease(let id) = value?.expiration { Int64(bitPattern: id) } else { 0 }
                 return comparison.holds(lease, operand)
             }
         }

@@ -33,12 +33,12 @@ extension Response {
     static func value(_ value: StoredValue, index: LogIndex) -> Response {
         var response = Response(.ok, bodyCapacity: 96 + Base64.encodedCount(value.bytes.count))
         response.version = value.version
-        response.ending = value.ending
+        response.expiration = value.expiration
         response.write(#"{"success":true,"value":""#)
         Base64.encode(value.bytes.span, into: &response.body)
         response.write(#"","version":"#)
         response.write(value.version)
-        response.body.writeEnding(value.ending)
+        response.body.writeExpiration(value.expiration)
         response.write(#","index":"#)
         response.write(index)
         response.write("}")
@@ -49,7 +49,7 @@ extension Response {
         var response = Response(.ok, bodyCapacity: value.bytes.count)
         response.version = value.version
         response.content = .bytes(index)
-        response.ending = value.ending
+        response.expiration = value.expiration
         response.body.writeBytes(value.bytes)
         return response
     }
@@ -60,7 +60,7 @@ extension Response {
     static func notModified(_ value: StoredValue, _ content: Content) -> Response {
         var response = Response(.notModified)
         response.version = value.version
-        response.ending = value.ending
+        response.expiration = value.expiration
         response.content = content
         return response
     }

@@ -299,7 +299,8 @@ extension RequestBody {
             }
         }
         try reader.end(bytes)
-        try range.setBounds(start: bounds[.start], end: bounds[.end], prefix: bounds[.prefix], separator: bounds[.separator])
+        try range.setBounds(
+            start: bounds[.start], end: bounds[.end], prefix: bounds[.prefix], separator: bounds[.separator])
         return range
     }
 }

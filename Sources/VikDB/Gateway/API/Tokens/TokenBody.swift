@@ -34,7 +34,8 @@ enum TokenBody {
         try reader.beginObject(bytes)
         while let field = try reader.nextField(&fields, in: bytes) {
             switch field {
-            case .secret: secret = try reader.withText(of: try reader.readString(bytes), in: bytes) { String(copying: $0) }
+            case .secret:
+                secret = try reader.withText(of: try reader.readString(bytes), in: bytes) { String(copying: $0) }
             case .name:
                 let text = try reader.readString(bytes)
                 name = try reader.withText(of: text, in: bytes) { text throws(HTTPFailure) in try Self.name(text) }

@@ -36,7 +36,7 @@ struct TransactionHandler: RequestHandler {
         let proposal = try context.prepare(Proposal(request.transaction, reads: reads.isEmpty ? nil : reads))
         return .write(proposal) { written, _ throws(HTTPFailure) in
             let (decision, reads) = try written.transaction()
-            func response(_ reads: [ReadAlong]) -> Response {
+            func response(_ reads: [TransactionReadResult]) -> Response {
                 .transactionDone(decision, reads, of: request, version: written.version, index: written.version)
             }
             return .respond(response(reads)) { response(reads.map { _ in .omitted }) }

@@ -36,7 +36,7 @@ package struct TransactionRequest: Equatable {
     package func reads(_ limits: GatewayLimits) -> TransactionReads {
         TransactionReads(
             then: then.reads, otherwise: otherwise.reads,
-            maxBytes: min(limits.maxRangeBytes, WireLimits.maxReadAlongBytes))
+            maxBytes: min(limits.maxRangeBytes, WireLimits.maxTransactionReadBytes))
     }
 
     /// - Throws: a 400 for a body that is malformed, a 413 for one that exceeds a limit.
@@ -217,7 +217,8 @@ private struct TransactionParser {
         /// The fields that each kind of operation takes.
         static let ofKind: [String: [Self]] = [
             "put": [.op, .key, .value, .previous, .ttl, .lease, .keepTTL], "delete": [.op, .key, .previous],
-            "get": [.op, .key], "delete_range": [.op, .start, .end, .prefix, .all], "increment": [.op, .key, .ttl, .by],
+            "get": [.op, .key], "delete_range": [.op, .start, .end, .prefix, .all],
+            "increment": [.op, .key, .ttl, .by],
             "touch": [.op, .key, .ttl, .version, .anyVersion],
         ]
     }
@@ -232,7 +233,8 @@ private struct TransactionParser {
             switch field {
             case .op: fields.kind = try reader.readText(bytes)
             case .key: fields.key = try key("\(name).key", GatewayLimits.readKey, &reader, bytes)
-            case .value: fields.value = try data(try reader.readString(bytes), "\(name).value", limits.value, reader, bytes)
+            case .value:
+                fields.value = try data(try reader.readString(bytes), "\(name).value", limits.value, reader, bytes)
             case .start: fields.start = try bound("\(name).start_key", &reader, bytes)
             case .end: fields.end = try bound("\(name).end_key", &reader, bytes)
             case .prefix: fields.prefix = try bound("\(name).prefix", &reader, bytes)

@@ -4,7 +4,8 @@ import VikWire
 extension Response {
     /// - Parameter version: the index of the transaction's entry; nil if it wrote nothing.
     static func transactionDone(
-        _ decision: Decision, _ reads: [ReadAlong], of request: TransactionRequest, version: LogIndex?, index: LogIndex
+        _ decision: Decision, _ reads: [TransactionReadResult], of request: TransactionRequest, version: LogIndex?,
+        index: LogIndex
     ) -> Response {
         let bytes = reads.reduce(0) { sum, read in
             if case .value(let value?) = read { sum + Base64.encodedCount(value.bytes.count) } else { sum }
@@ -43,7 +44,7 @@ extension Response {
         return response
     }
 
-    private mutating func writeFields(of read: ReadAlong) {
+    private mutating func writeFields(of read: TransactionReadResult) {
         switch read {
         case .omitted, .range: write(#""omitted":true"#)
         case .value(nil): write(#""value":null,"version":0,"created":0,"writes":0"#)

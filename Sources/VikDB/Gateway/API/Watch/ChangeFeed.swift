@@ -34,7 +34,7 @@ final class ChangeFeed {
     /// In ticks of 100 ms: how often the node must confirm that it is not behind, how long confirmation may keep
     /// failing, how long a stream may be silent, and how often to check that a silent client is still connected.
     private static let confirmationTicks: UInt64 = 40
-    private static let maxDoubtTicks: UInt64 = 300
+    private static let maxUnconfirmedTicks: UInt64 = 300
     private static let quietTicks: UInt64 = 50
     private static let presenceTicks: UInt64 = 50
     /// Likewise: how often and how long to retry a page that the node rejects, and how long to cache a window.
@@ -55,7 +55,7 @@ final class ChangeFeed {
 
     /// By connection slot.
     private var subscriptions: [Subscription?] = []
-    private var places: Quota<Int>
+    private var watcherQuota: Quota<Int>
     private var index = FilterIndex<Subscription>()
     private var memory: WatchMemory
     private var cache: WindowCache
@@ -65,7 +65,7 @@ final class ChangeFeed {
     private var history = HistoryReader<Subscription>()
     private var listings = ListingReader<Subscription>()
     /// As of the node's last reply.
-    private var node = EtcdHeader()
+    private var etcdHeader = EtcdHeader()
     /// When and at which index the node last confirmed that it was not behind, and whether idle watchers are due a
     /// progress line for that.
     private var confirmation = (tick: UInt64(0), index: LogIndex(0), isPending: false, isUnreported: false)
@@ -74,8 +74,8 @@ final class ChangeFeed {
         self.eventLoop = eventLoop
         self.service = service
         // Leave connections for other requests.
-        places = Quota(limit: max(1, options.maxConnections / 4 * 3 / options.sharingLoops))
-        memory = WatchMemory(limit: options.maxUnsentBytes, maxWatchers: places.limit)
+        watcherQuota = Quota(limit: max(1, options.maxConnections / 4 * 3 / options.sharingLoops))
+        memory = WatchMemory(limit: options.maxUnsentBytes, maxWatchers: watcherQuota.limit)
         cache = WindowCache(maxBytes: memory.cacheBytes)
     }
 
@@ -84,7 +84,7 @@ final class ChangeFeed {
 
     var usage: FeedUsage {
         FeedUsage(
-            watchers: places.total, bytes: cache.bytes + memory.unsentBytes,
+            watchers: watcherQuota.total, bytes: cache.bytes + memory.unsentBytes,
             items: index.count + scheduler.jobs.count + history.count + listings.count,
             longestTurn: scheduler.longestTurn)
     }
@@ -99,8 +99,8 @@ final class ChangeFeed {
         _ request: WatchRequest, for connection: any WatcherConnection, slot: Int, of source: SourceAddress
     ) throws(HTTPFailure) {
         guard !isClosed else { throw .tryAgain(.notReady, "the node is stopping") }
-        if places.total == 0 { confirmation.tick = now }
-        guard let displaced = places.take(1, for: slot, of: source) else {
+        if watcherQuota.total == 0 { confirmation.tick = now }
+        guard let displaced = watcherQuota.take(1, for: slot, of: source) else {
             throw .tryAgain(.overloaded, "too many watchers")
         }
         for slot in displaced { subscriptions[slot].map { end($0, .unavailable) } }
@@ -116,10 +116,10 @@ final class ChangeFeed {
         guard has(slot), let subscription = subscriptions[slot].take() else { return }
         if case .socket(let bytes) = subscription.wait { memory.unsentBytes -= bytes }
         subscription.wait = .over
-        places.remove(slot)
+        watcherQuota.remove(slot)
         service.observeWatchers(-1)
         // Pending reads keep their own reference to the sink.
-        if places.total == 0 {
+        if watcherQuota.total == 0 {
             tail.stop()
             sink = nil
         }
@@ -202,7 +202,7 @@ final class ChangeFeed {
     private func end(_ subscription: Subscription, _ reason: WatchEnd, _ failure: HTTPFailure? = nil) {
         guard !subscription.isOver else { return }
         wake(subscription)
-        subscription.watcher.node = node
+        subscription.watcher.etcdHeader = etcdHeader
         // Scattered, so that the clients do not all arrive at another node at once.
         let pause = 100 + Int((UInt64(subscription.slot) + now) &* 1_237 % 1_901)
         perform(subscription.watcher.end(reason, pause: pause, failure: failure), for: subscription)
@@ -218,7 +218,7 @@ final class ChangeFeed {
         while let job = scheduler.nextJob() { run(job) }
         if scheduler.release() { scheduleTurn() }
         beginReads()
-        service.handOver()
+        service.flush()
     }
 
     private func scheduleTurn() {
@@ -234,7 +234,7 @@ final class ChangeFeed {
         case .start(let subscription, let position):
             guard mayServe(subscription) else { return }
             subscription.hasStarted = true
-            subscription.watcher.node = node
+            subscription.watcher.etcdHeader = etcdHeader
             perform(subscription.watcher.start(at: position, inCluster: service.status.clusterToken), for: subscription)
         case .page(let subscription, let page, let index):
             listings.endRead()
@@ -242,7 +242,7 @@ final class ChangeFeed {
         case .changes(let subscription, let window):
             guard mayServe(subscription) else { return }
             var comparisons = 0
-            subscription.watcher.node = node
+            subscription.watcher.etcdHeader = etcdHeader
             var action = subscription.watcher.render(window, partBytes: memory.partBytes, comparisons: &comparisons)
             scheduler.work += comparisons * FeedCost.comparison
             // The watcher may have to pass a long stretch of the log without a match.
@@ -253,11 +253,12 @@ final class ChangeFeed {
         case .progress(let subscription):
             guard subscription.isIdle || subscription.watcher.isPoll, mayServe(subscription) else { return }
             wake(subscription)
-            subscription.watcher.node = node
+            subscription.watcher.etcdHeader = etcdHeader
             perform(subscription.watcher.reportProgress(), for: subscription)
         case .end(let subscription, let reason, let failure): end(subscription, reason, failure)
         case .checkAccess(let subscription):
-            scheduler.work += FeedCost.accessCheck + subscription.watcher.request.filter.ranges.count * FeedCost.indexTerm
+            scheduler.work +=
+                FeedCost.accessCheck + subscription.watcher.request.filter.ranges.count * FeedCost.indexTerm
             if subscription.hasStarted { _ = mayServe(subscription) }
         case .unindex(let id, let filter):
             index.remove(id: id, filter)
@@ -289,7 +290,9 @@ final class ChangeFeed {
     private func match(_ window: ChangeWindow, from first: Int, woken: Int) {
         var woken = woken
         for position in first..<window.changes.count {
-            guard scheduler.hasBudget else { return scheduler.jobs.prepend(.match(window, from: position, woken: woken)) }
+            guard scheduler.hasBudget else {
+                return scheduler.jobs.prepend(.match(window, from: position, woken: woken))
+            }
             let key = window.changes[position].key
             let steps = key.withUnsafeReadableBytes { key in
                 index.visit(matching: key) { subscription in
@@ -341,7 +344,7 @@ final class ChangeFeed {
         var refusal = Refusal.overloaded
         if case .notServed(let reason) = reply.outcome { refusal = reason }
         if case .served(_, let index) = reply.outcome { tail.observe(applied: index) }
-        node = EtcdHeader(service.status, revision: tail.applied)
+        etcdHeader = EtcdHeader(service.status, revision: tail.applied)
         switch (read, reply.outcome) {
         case (.start(let subscription), .served(.changes(let batch), _)):
             enqueue(.start(subscription, at: batch?.through))
@@ -404,29 +407,31 @@ final class ChangeFeed {
         now += 1
         cache.evict(unusedSince: now - min(now, Self.cacheTicks))
         if now % Self.retryTicks == 0 { listings.retryDeferred() }
-        if places.total > 0 { checkWatchers() }
+        if watcherQuota.total > 0 { checkWatchers() }
         run()
     }
 
     private func checkWatchers() {
-        if case let version = service.tokens.version, version != tokenVersion, scheduler.jobs.count < subscriptions.count {
+        if case let version = service.tokens.version, version != tokenVersion,
+            scheduler.jobs.count < subscriptions.count
+        {
             tokenVersion = version
             for case let subscription? in subscriptions { enqueue(.checkAccess(subscription)) }
         }
-        let isInDoubt = now >= confirmation.tick + Self.maxDoubtTicks
+        let isUnconfirmed = now >= confirmation.tick + Self.maxUnconfirmedTicks
         for case let subscription? in subscriptions
-        where isInDoubt || subscription.deadline < .max || subscription.watcher.isSilent {
+        where isUnconfirmed || subscription.deadline < .max || subscription.watcher.isSilent {
             let isChecked = (now + UInt64(subscription.slot)) % Self.presenceTicks == 0
-            if isInDoubt || isChecked && subscription.connection.hasGivenUp {
+            if isUnconfirmed || isChecked && subscription.connection.hasGivenUp {
                 enqueue(.end(subscription, .unavailable, nil))
             } else if now >= subscription.deadline {
                 subscription.deadline = .max
                 enqueue(.progress(subscription))
             } else if isChecked, subscription.watcher.isSilent {
-                subscription.connection.waitsForOthers()
+                subscription.connection.markAsLongPoll()
             }
         }
-        if isInDoubt { confirmation.tick = now }
+        if isUnconfirmed { confirmation.tick = now }
         guard !confirmation.isPending, now >= confirmation.tick + Self.confirmationTicks else { return }
         confirmation.isPending = true
         read(.changes(after: nil, maxBytes: 0), .linearizable, .confirmation)
@@ -434,7 +439,9 @@ final class ChangeFeed {
 
     /// Sends a progress line to quiet watchers once the tail reader has reached the confirmed index.
     private func reportConfirmation() {
-        guard confirmation.isUnreported, let matched = tail.cursor?.matched, matched >= confirmation.index else { return }
+        guard confirmation.isUnreported, let matched = tail.cursor?.matched, matched >= confirmation.index else {
+            return
+        }
         confirmation.isUnreported = false
         for case let subscription? in subscriptions where subscription.isIdle && isQuiet(subscription) {
             enqueue(.progress(subscription))

@@ -52,7 +52,7 @@ protocol WatcherConnection: AnyObject {
     func end(_ outcome: Result<WatchResult, HTTPFailure>)
     func close()
     /// Postpones the timeout for the node's next reply.
-    func waitsForOthers()
+    func markAsLongPoll()
     /// Why the client may no longer see what it watches; nil if it may.
     func accessFailure() -> HTTPFailure?
     /// Whether the client has stopped waiting.

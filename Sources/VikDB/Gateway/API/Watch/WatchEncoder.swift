@@ -34,7 +34,7 @@ struct WatchEncoder: ChangeEncoder {
         switch format {
         case .objects, .etcd: break
         case .events:
-            if let id { bytes.writeString("id: \(id)@\(WatchPlace.text(ofCluster: cluster))\n") }
+            if let id { bytes.writeString("id: \(id)@\(WatchPosition.text(ofCluster: cluster))\n") }
             bytes.writeStaticString("data: ")
         case .elements: if count > 0 { bytes.writeStaticString(",") }
         }
@@ -52,14 +52,14 @@ struct WatchEncoder: ChangeEncoder {
     /// - Parameter isResumable: false while the state is still to come.
     mutating func created(at id: LogIndex, isResumable: Bool) {
         begin(#"{"type":"created","id":"#, resumingAt: isResumable ? id : nil)
-        bytes.writeString(#"\#(id),"cluster":"\#(WatchPlace.text(ofCluster: cluster))""#)
+        bytes.writeString(#"\#(id),"cluster":"\#(WatchPosition.text(ofCluster: cluster))""#)
         finish()
     }
 
     /// Tells the client to discard its state. A browser's last id goes with it. An empty id would not do, because the
     /// `since` in the browser's URL would then apply again.
     mutating func reset() {
-        if format == .events { bytes.writeString("id: \(WatchPlace.nowhere)\n") }
+        if format == .events { bytes.writeString("id: \(WatchPosition.nowhere)\n") }
         begin(#"{"type":"reset""#, resumingAt: nil)
         finish()
     }

@@ -12,7 +12,7 @@ struct WatchHandler: RequestHandler {
     mutating func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
         request.format = request.wait != nil ? .elements : context.acceptsEvents ? .events : .objects
         // A reconnecting browser resends its original request.
-        if let place = context.lastEventID.flatMap({ WatchPlace($0) }) { request.goOn(after: place) }
+        if let place = context.lastEventID.flatMap({ WatchPosition($0) }) { request.resume(after: place) }
         var head = Response(.ok, bodyCapacity: 0)
         head.content = .changes(request.format)
         return .watch(request, head: head) { changes, context in
@@ -28,7 +28,7 @@ extension Response {
         response.write(#"{"success":true,"id":"#)
         response.write(changes.id)
         response.write(#","cluster":""#)
-        response.body.writeString(WatchPlace.text(ofCluster: cluster))
+        response.body.writeString(WatchPosition.text(ofCluster: cluster))
         response.write(#"","events":["#)
         response.body.writeImmutableBuffer(changes.lines)
         response.write("]}")

@@ -13,7 +13,7 @@ package enum WatchFormat: Equatable, Sendable {
 }
 
 /// A resume position: the last entry seen, optionally with its cluster, as in `57@8c1d0b7b2f4e9a60`.
-struct WatchPlace {
+struct WatchPosition {
     let id: LogIndex
     var cluster: UInt64?
 
@@ -76,10 +76,10 @@ package struct WatchRequest {
                 hasBarePlus = hasBarePlus || parameter.hasBarePlus
                 if parameter.name == "key" { keys.append(parameter.value) } else { prefixes.append(parameter.value) }
             case "since":
-                guard let place = WatchPlace(String(decoding: parameter.value, as: UTF8.self)) else {
+                guard let place = WatchPosition(String(decoding: parameter.value, as: UTF8.self)) else {
                     throw .malformed("parameter \"since\" is not an \"id\" from a watch stream")
                 }
-                goOn(after: place)
+                resume(after: place)
             case "initial": wantsState = try parameter.flag()
             case "keys_only": isKeysOnly = try parameter.flag()
             case "wait": wait = try Self.seconds(parameter)
@@ -106,7 +106,7 @@ package struct WatchRequest {
         }
     }
 
-    mutating func goOn(after place: WatchPlace) {
+    mutating func resume(after place: WatchPosition) {
         since = place.id
         cluster = place.cluster ?? cluster
     }

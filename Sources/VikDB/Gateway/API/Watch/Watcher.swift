@@ -57,7 +57,7 @@ package struct Watcher {
     /// Whether any part of the stream has been sent.
     private var hasBegun = false
     /// The node's identity, term and applied index, which etcd's messages carry. Set before each input.
-    var node = EtcdHeader()
+    var etcdHeader = EtcdHeader()
 
     package init(_ request: WatchRequest) {
         self.request = request
@@ -113,7 +113,7 @@ package struct Watcher {
         var options = options
         phase = .following(position: options.start(at: current), nil)
         request.format = .etcd(options)
-        var encoder = EtcdWatchEncoder(options, node)
+        var encoder = EtcdWatchEncoder(options, etcdHeader)
         encoder.begin(at: current)
         return send(encoder)
     }
@@ -161,7 +161,7 @@ package struct Watcher {
         _ matches: ArraySlice<Int>, of window: ChangeWindow, for options: EtcdWatchOptions, continuing line: OpenLine?,
         _ partBytes: Int, _ comparisons: inout Int
     ) -> Action {
-        var (encoder, rest, line) = (EtcdWatchEncoder(options, node), matches, line)
+        var (encoder, rest, line) = (EtcdWatchEncoder(options, etcdHeader), matches, line)
         while let index = rest.first.map({ window.indexes[$0] }) {
             let entry = rest.prefix { window.indexes[$0] == index }
             let (firstChange, firstWatch) = (window.firstChange(after: index - 1), line?.watch ?? 0)
@@ -246,7 +246,7 @@ package struct Watcher {
         guard case .following(let position, nil) = phase else { return isPoll ? end(.unavailable, pause: 0) : .none }
         guard !isPoll else { return .respond(WatchResult(id: position, lines: ByteBuffer())) }
         if let options = request.etcd {
-            var encoder = EtcdWatchEncoder(options, node)
+            var encoder = EtcdWatchEncoder(options, etcdHeader)
             encoder.progress(at: position)
             return send(encoder)
         }
@@ -271,7 +271,7 @@ package struct Watcher {
         // A client must not resume in the middle of the initial state.
         let position: LogIndex? = if case .following(let position, _) = phase { position } else { nil }
         if let options = request.etcd {
-            var encoder = EtcdWatchEncoder(options, node)
+            var encoder = EtcdWatchEncoder(options, etcdHeader)
             encoder.end(reason, at: position ?? 0)
             return .finish(encoder.bytes)
         }

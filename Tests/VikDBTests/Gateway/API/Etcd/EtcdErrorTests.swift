@@ -103,7 +103,7 @@ import VikWire
 
     @Test func previousValueIsNeverSilentlyOmitted() throws {
         try withGateway { service, client throws in
-            service.readAlong = [.omitted]
+            service.transactionReads = [.omitted]
             let response = client.request("POST", "/v3/kv/put", #"{"key":"YQ==","prev_kv":true}"#)
             #expect(try code(of: response) == 14)
             #expect(response?.error.hasPrefix("the request has run") == true)

@@ -136,7 +136,7 @@ import VikWire
         options.maxUnsentBytes = 9 << 20
         try await GatewayHarness.run(options) { gateway in
             let value = StoredValue(bytes: [UInt8](repeating: 7, count: 9 << 20), version: 1)
-            gateway.service.readAlong = [.value(value)]
+            gateway.service.transactionReads = [.value(value)]
             let body = #"{"then":[{"op":"put","key":"YQ==","value":"eA=="},{"op":"get","key":"Yg=="}]}"#
             let answer = try #require(gateway.client().request("POST", "/kv/txn", body))
             #expect(

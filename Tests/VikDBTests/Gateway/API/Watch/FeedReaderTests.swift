@@ -128,7 +128,10 @@ import VikWire
 
     @Test mutating func jobsDoNotRunWhileATurnIsRunningOrScheduled() {
         scheduler.jobs.append(1)
-        #expect([scheduler.claim(), scheduler.claim(), scheduler.release(), scheduler.claim()] == [true, false, true, false])
+        #expect(
+            [scheduler.claim(), scheduler.claim(), scheduler.release(), scheduler.claim()] == [
+                true, false, true, false,
+            ])
         scheduler.beginTurn()
         let isClaimed = scheduler.claim()
         #expect(isClaimed)

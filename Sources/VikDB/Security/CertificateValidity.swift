@@ -1,7 +1,7 @@
 import Glibc
 
 /// The validity period of a certificate that connections rely on.
-package struct CertificateEnd: Sendable, Equatable {
+package struct CertificateValidity: Sendable, Equatable {
     /// The file that holds it.
     package enum Source: Sendable {
         /// The node's own certificate file.
@@ -39,7 +39,7 @@ package struct CertificateEnd: Sendable, Equatable {
     }
 }
 
-extension [CertificateEnd] {
+extension [CertificateValidity] {
     /// The validity period of the node's own certificate, if it has one.
     package var own: ClosedRange<Int>? { first { !$0.isAuthority }?.validity }
 
@@ -58,25 +58,25 @@ package struct ExpiryWarnings: Sendable {
     private static let secondsOfADay = 86_400
     private static let days = [1, 2, 3, 7, 14, 30]
     /// The urgency of the last warning for each certificate: days remaining, negative after expiry.
-    private var told: [String: Int] = [:]
+    private var loggedUrgencies: [String: Int] = [:]
 
     package init() {}
 
     /// Returns the warnings that are due now.
     package mutating func due(
-        _ ends: [CertificateEnd], at now: Int
-    ) -> [(end: CertificateEnd, cause: Cause, daysLeft: Int)] {
-        var due: [(CertificateEnd, Cause, Int)] = []
+        _ ends: [CertificateValidity], at now: Int
+    ) -> [(end: CertificateValidity, cause: Cause, daysLeft: Int)] {
+        var due: [(CertificateValidity, Cause, Int)] = []
         var urgencies: [String: Int] = [:]
         for end in ends {
             guard let (cause, urgency) = Self.judge(end.validity, at: now) else { continue }
             let name = "\(end.source) \(end.isAuthority ? end.subject : "")"
             // CAs may share a name.
             urgencies[name] = Swift.min(urgency, urgencies[name] ?? .max)
-            guard urgency < told[name] ?? .max else { continue }
+            guard urgency < loggedUrgencies[name] ?? .max else { continue }
             due.append((end, cause, Swift.max(0, (end.validity.upperBound - now) / Self.secondsOfADay)))
         }
-        told = urgencies
+        loggedUrgencies = urgencies
         return due
     }
 

@@ -2,7 +2,7 @@ import VikWire
 
 /// Why other members reject this node: they do not know it, or another store is on record for it. Forgotten when this
 /// node follows a new leader.
-struct MemberObjections {
+struct PeerRejections {
     static let unknown = "a member of the cluster does not know this node: it was removed, or is to be added"
 
     private(set) var isUnknown = false

@@ -5,7 +5,7 @@ import VikWire
 /// a new cluster with the same data.
 ///
 /// Used by one thread. Holds the store's locks until it is released.
-package final class Survivor {
+package final class StoreRecovery {
     private let store: UnfinishedStore
     private let recovered: RecoveredNode
     private let fileSystem: any FileSystem
@@ -22,7 +22,7 @@ package final class Survivor {
     package static func open(
         logDirectory: String, tableDirectory: String, fileSystem: any FileSystem,
         logOptions: LogOptions = LogOptions(), engineOptions: EngineOptions = EngineOptions()
-    ) throws(StorageError) -> Survivor {
+    ) throws(StorageError) -> StoreRecovery {
         let store = try UnfinishedStore.existing(
             logDirectory: logDirectory, tableDirectory: tableDirectory, fileSystem: fileSystem)
         let recovered = try RecoveredNode.open(
@@ -36,7 +36,7 @@ package final class Survivor {
                 path: logDirectory,
                 reason: "this store does not belong to a current member, so any of the cluster's writes may be missing")
         }
-        return Survivor(store, recovered, configuration, member, fileSystem, logOptions)
+        return StoreRecovery(store, recovered, configuration, member, fileSystem, logOptions)
     }
 
     private init(
@@ -73,7 +73,7 @@ package final class Survivor {
     ///   - floor: the new cluster's log starts above this index.
     /// - Returns: the index that the new cluster's log follows.
     /// - Throws: ``StorageError`` if an entry cannot be read or applied, or a file cannot be written.
-    package func standAlone(
+    package func forceNewCluster(
         at seconds: UInt64, above floor: LogIndex = 0, using generator: inout some RandomNumberGenerator
     ) throws(StorageError) -> LogIndex {
         guard let index = Succession.index(after: last.index, above: floor, at: seconds, using: &generator) else {

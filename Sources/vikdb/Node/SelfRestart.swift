@@ -4,7 +4,7 @@ import VikWire
 /// Re-executes the program when the node's member id turns out to be wrong. The new program first asks members of the
 /// cluster for the right id. Their addresses are passed in the environment, so that the flags stay as the operator
 /// wrote them.
-enum Successor {
+enum SelfRestart {
     private static let variable = "VIKDB_MEMBERS_TO_ASK"
 
     /// The addresses passed by the previous program; empty if there was none.

@@ -49,7 +49,7 @@ struct RequestRouter: Sendable {
     private var hasConnected = false
     private var connection: NodeConnection?
     private var lastResponse = Instant.now
-    /// Nil until a probe has told.
+    /// Nil until a node has responded to a probe.
     private var clusterHasIdempotencyKeys: Bool?
     private var keylessUntil = Instant.now
 
@@ -63,9 +63,9 @@ struct RequestRouter: Sendable {
         var silence: Duration
         /// Whether an earlier attempt may have been applied.
         var isLost = false
-        /// How long a node may be silent otherwise.
+        /// How long a node may be silent if the request cannot be retried elsewhere.
         var remaining = Duration.zero
-        /// Whether this attempt may use all of that time, even if the request could be retried elsewhere.
+        /// Whether this attempt may use all of `remaining`, even if the request could be retried elsewhere.
         var isLast = false
         /// Whether more time has passed than an election takes.
         var isLate = false

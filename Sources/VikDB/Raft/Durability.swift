@@ -94,8 +94,8 @@ struct Durability {
         group?.lastIndex = min(last, index - 1)
     }
 
-    /// A snapshot has replaced the log. The group that is being written vouches for nothing in the new one, and vote
-    /// requests that claim the old one are dropped.
+    /// A snapshot has replaced the log. The write in progress belongs to the old log, so its completion must not mark
+    /// any entry as durable. Queued vote requests describe the old log too, and are dropped.
     mutating func replaceLog() {
         group?.lastIndex = 0
         held.removeAll { $0.message.message.isVoteRequest }

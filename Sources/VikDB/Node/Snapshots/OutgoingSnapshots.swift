@@ -154,8 +154,8 @@ struct OutgoingSnapshots {
         for sender in sendersInOrder { events.sendingSnapshot(to: sender.member, percent: sender.percent) }
     }
 
-    /// For members whose snapshot the log outran: the last entry that none of them needs any more; nil if there are
-    /// none.
+    /// The last log entry that may be discarded, as far as repeated snapshots are concerned; nil for no limit. A member
+    /// needs another snapshot if the entries after its last one were discarded in the meantime, so they are now kept.
     func compactionLimit(for peers: [RaftCore.PeerProgress], baseIndex: LogIndex) -> LogIndex? {
         guard !repetitions.isEmpty else { return nil }
         let logBytes = lanes.log.bytesOnDisk

@@ -42,7 +42,8 @@ struct ForwardedWrites {
     /// - Returns: the id under which the leader replies.
     mutating func add(_ write: ClientWrite, to leader: MemberID, now: UInt64, deadline: UInt64) -> UInt64 {
         lastID &+= 1
-        // The earlier leader may be back by the next tick, and this write must then be noticed.
+        // Forget the known leader. Otherwise, if leadership returned to it before the next tick, `follow` would see no
+        // change, and this write would wait for a deposed leader until its deadline.
         if self.leader != leader { self.leader = nil }
         load.add(write.cost)
         if write.proposal.reads != nil { readers += 1 }
@@ -84,8 +85,9 @@ struct ForwardedWrites {
         shortenWaits(because: .connectionLost, at: now, options) { $0 == member }
     }
 
-    /// A reply that is not lost comes within moments. So a write that the gateway can resend waits for two heartbeats,
-    /// and any other for an election timeout, as does one whose read results a replay would omit.
+    /// Moves up the deadlines of writes whose reply is probably lost. A write that the gateway can safely resend gets
+    /// two more heartbeats. Others get an election timeout, because giving up leaves their outcome unknown, or loses
+    /// the results of their reads.
     private mutating func shortenWaits(
         because reason: UnknownReason, at now: UInt64, _ options: RaftOptions, forLeader isAffected: (MemberID) -> Bool
     ) {

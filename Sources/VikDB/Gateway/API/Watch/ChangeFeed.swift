@@ -46,7 +46,7 @@ final class ChangeFeed {
     private let service: any KeyValueService
     private var sink: ReplySink<ReadOutcome>?
     private var reads: [UInt64: Read] = [:]
-    /// The last token of a read, or id in the index.
+    /// The most recent id given to a read or to an entry of `index`. Both draw from this counter.
     private var lastID: UInt64 = 0
     private var now: UInt64 = 0
     private var isClosed = false
@@ -64,7 +64,7 @@ final class ChangeFeed {
     private var tail = TailReader()
     private var history = HistoryReader<Subscription>()
     private var listings = ListingReader<Subscription>()
-    /// As of the node's last reply.
+    /// The node's identity, term and applied index as of its last reply.
     private var etcdHeader = EtcdHeader()
     /// When and at which index the node last confirmed that it was not behind, and whether idle watchers are due a
     /// progress line for that.
@@ -274,7 +274,8 @@ final class ChangeFeed {
         }
     }
 
-    /// Ends the watch if its token no longer allows it. The tokens are never older than what is about to be sent.
+    /// Ends the watch if its token no longer allows it. The node publishes a token change before any later
+    /// entry can be read, so no change that follows a revocation is sent.
     private func mayServe(_ subscription: Subscription) -> Bool {
         guard !subscription.isOver else { return false }
         guard let failure = subscription.connection.accessFailure() else { return true }

@@ -8,6 +8,9 @@ package enum Fixtures {
     /// The folder for files of one format, whether or not it exists.
     package static func folder(_ name: String) -> URL { root.appending(path: name) }
 
+    /// Where `scripts/new-fixture.sh` wants a new fixture written.
+    package static let newFolder = ProcessInfo.processInfo.environment["VIK_NEW_FIXTURE"].map { URL(filePath: $0) }
+
     /// Names of the folders that begin with `prefix`.
     package static func folders(prefix: String) -> [String] {
         contents(of: root).filter { $0.hasPrefix(prefix) }

@@ -81,7 +81,7 @@ struct StoreFixtureTests {
         }
     }
 
-    private static func check(_ directory: String) throws -> StoreReport {
+    static func check(_ directory: String) throws -> StoreReport {
         var directories = StoreDirectories()
         try directories.add(directory, PosixFileSystem())
         return try StoreCheck.run(directories, fileSystem: PosixFileSystem()) { _ in }

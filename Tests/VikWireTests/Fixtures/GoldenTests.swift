@@ -19,7 +19,7 @@ struct GoldenTests {
     private static let golden = [
         "protocol-1", "protocol-2", "protocol-2-questions", "protocol-3", "protocol-4", "protocol-5", "protocol-6",
         "protocol-7", "protocol-7-health", "protocol-8",
-    ].flatMap(GoldenFile.read)
+    ].map(Fixtures.folder).flatMap(GoldenFile.read)
 
     @Test func theFileHasAllOfThem() {
         #expect(Self.golden.map(\.name) == GoldenSamples.all.map(\.name))
@@ -86,13 +86,16 @@ struct GoldenTests {
         #expect(Checksum.crc32(inflated) == 2_817_582_974)
     }
 
-    private static let newName = ProcessInfo.processInfo.environment["VIK_NEW_FRAMES"]
-
-    /// Writes the samples that no file has yet, for a new version. Existing files are never overwritten.
-    @Test(.enabled(if: newName != nil, "VIK_NEW_FRAMES names a folder to be made"))
-    func write() throws {
-        let known = Set(Self.golden.map(\.name))
-        try GoldenFile.write(try #require(Self.newName), GoldenSamples.all.filter { !known.contains($0.name) })
+    /// `scripts/new-fixture.sh` keeps the file, with those samples that no fixture has yet.
+    @Test func aWrittenFileReadsBack() throws {
+        let known = Fixtures.newFolder == nil ? [] : Set(Self.golden.map(\.name))
+        let samples = GoldenSamples.all.filter { !known.contains($0.name) }
+        try #require(!samples.isEmpty, "add the new values to GoldenSamples first")
+        try withTemporaryDirectory { temporary in
+            let folder = Fixtures.newFolder ?? URL(filePath: temporary)
+            try GoldenFile.write(samples, to: folder)
+            #expect(GoldenFile.read(folder).map(\.bytes) == samples.map { $0.value.encoded() })
+        }
     }
 }
 
@@ -104,8 +107,8 @@ struct GoldenFile {
 
     private static let fileName = "frames.txt"
 
-    static func read(_ folder: String) -> [GoldenFile] {
-        let file = Fixtures.folder(folder).appending(path: fileName)
+    static func read(_ folder: URL) -> [GoldenFile] {
+        let file = folder.appending(path: fileName)
         guard let text = try? String(contentsOf: file, encoding: .utf8) else { return [] }
         let lines = text.split(separator: "\n", omittingEmptySubsequences: false).filter { !$0.hasPrefix("#") }
         return lines.split(separator: "").map { block in
@@ -119,9 +122,7 @@ struct GoldenFile {
         }
     }
 
-    static func write(_ name: String, _ samples: [(name: String, value: GoldenValue)]) throws {
-        let folder = Fixtures.folder(name)
-        try #require(!FileManager.default.fileExists(atPath: folder.path), "fixtures are only ever added")
+    static func write(_ samples: [(name: String, value: GoldenValue)], to folder: URL) throws {
         try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
         var text = "# What a build encoded: a name, the meaning, and the bytes in hex. See ../README.md.\n"
         for (name, value) in samples {

@@ -5,24 +5,20 @@ import VikDB
 import VikTestSupport
 import VikWire
 
-/// Writes fixtures in the current formats after a format has changed. It is not part of a normal test run.
-///
-///     VIK_NEW_FIXTURES=store-log1-tables9-manifest1 swift test --filter FixtureWriting
-///
-/// Existing fixtures are never overwritten.
-struct FixtureWriting {
-    private static let name = ProcessInfo.processInfo.environment["VIK_NEW_FIXTURES"]
-
-    @Test(.enabled(if: name != nil, "VIK_NEW_FIXTURES names a folder to be made"))
-    func writeAll() throws {
-        let folder = Fixtures.folder(try #require(Self.name))
-        try #require(folder.lastPathComponent.hasPrefix("store-"), "the tests would not find it")
-        try #require(!FileManager.default.fileExists(atPath: folder.path), "fixtures are only ever added")
-        for (name, maker) in [
-            ("alone", try StoreMaker.alone()), ("member", try .member()), ("crashed", try .crashed()),
-            ("snapshot", try .snapshot()), ("installing", try .installing()), ("voted", try .voted()),
-        ] {
-            try maker.write(to: folder.appending(path: name))
+/// Writes stores in the current formats, and reads them back. `scripts/new-fixture.sh` keeps them as fixtures.
+struct FixtureWritingTests {
+    @Test func newStoresPassTheCheck() throws {
+        try withTemporaryDirectory { temporary in
+            let folder = Fixtures.newFolder ?? URL(filePath: temporary)
+            for (name, maker) in [
+                ("alone", try StoreMaker.alone()), ("member", try .member()), ("crashed", try .crashed()),
+                ("snapshot", try .snapshot()), ("installing", try .installing()), ("voted", try .voted()),
+            ] {
+                let store = folder.appending(path: name)
+                try maker.write(to: store)
+                let report = try StoreFixtureTests.check(store.path)
+                #expect(report.isOK, "\(name): \(report)")
+            }
         }
     }
 }

@@ -1,0 +1,28 @@
+#!/usr/bin/env bash
+# Adds a folder to Tests/Fixtures, written by this build, after a format or the protocol has changed.
+#
+#     scripts/new-fixture.sh store-log1-tables9-manifest1      stores
+#     scripts/new-fixture.sh protocol-9                        the samples in GoldenSamples that no folder has yet
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+readonly name=${1:-}
+case $name in
+    store-*) writer=FixtureWritingTests ;;
+    protocol-*) writer=GoldenTests/aWrittenFileReadsBack ;;
+    *)
+        echo "Name a folder that begins with store- or protocol-, as in $0 protocol-9" >&2
+        exit 2
+        ;;
+esac
+if [ -e "Tests/Fixtures/$name" ]; then
+    echo "Tests/Fixtures/$name exists, and a fixture never changes: choose another name" >&2
+    exit 1
+fi
+
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+VIK_NEW_FIXTURE=$work/fixture "${SWIFT:-swift}" test --disable-xctest --filter "$writer"
+find "$work/fixture" -name lock -delete
+mv "$work/fixture" "Tests/Fixtures/$name"
+echo "Wrote Tests/Fixtures/$name. Describe it in Tests/Fixtures/README.md."

@@ -153,8 +153,8 @@ import VikWire
     func nothingThatAMemberSaysIsTheEnd(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         var options = RaftOptions()
-        options.electionTicks = 10...20
-        options.heartbeatTicks = 2
+        options.electionTimeouts = 10...20
+        options.heartbeatInterval = 2
         var subject = RaftSubject(
             members: 3, terms: [1, 1, 1, 2], commit: .random(in: 0...4, using: &random), options: options, seed: seed)
         var late: [Message] = []

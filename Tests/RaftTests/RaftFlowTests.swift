@@ -33,7 +33,7 @@ extension RaftPaperTests {
         }
 
         mutating func heartbeat() {
-            for _ in 0..<leader.core.options.heartbeatTicks {
+            for _ in 0..<leader.core.options.heartbeatInterval.ticks {
                 take(leader.tick(1))
                 leader.answerHeartbeat(from: 2)
             }

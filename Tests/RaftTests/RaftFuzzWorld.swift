@@ -36,8 +36,8 @@ struct RaftFuzzWorld {
 
     private static let options: RaftOptions = {
         var options = RaftOptions()
-        options.electionTicks = 10...20
-        options.heartbeatTicks = 2
+        options.electionTimeouts = 10...20
+        options.heartbeatInterval = 2
         options.maxInflightAppends = 4
         options.maxInflightBytes = 600
         options.appendBytes = 150
@@ -88,7 +88,7 @@ struct RaftFuzzWorld {
             members[index].downUntil = min(members[index].downUntil, now)
             members[index].pausedUntil = now
         }
-        let deadline = now + 60 * Self.options.electionTicks.upperBound
+        let deadline = now + 60 * Self.options.electionTimeouts.upperBound.ticks
         var target: LogIndex?
         while now < deadline {
             try tick()

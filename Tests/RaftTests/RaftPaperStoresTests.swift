@@ -8,7 +8,7 @@ import VikWire
 extension RaftPaperTests {
     private static var options: RaftOptions {
         var options = RaftOptions()
-        options.usedStorePatienceTicks = 600
+        options.usedStoreTimeout = 600
         return options
     }
 

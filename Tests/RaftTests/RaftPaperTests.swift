@@ -77,7 +77,7 @@ struct RaftPaperTests {
                 subject.tick()
                 ticks += 1
             }
-            #expect(RaftOptions().electionTicks.contains(ticks))
+            #expect(RaftOptions().electionTimeouts.contains(.ticks(ticks)))
             seen.insert(ticks)
         }
         #expect(seen.count > 20)

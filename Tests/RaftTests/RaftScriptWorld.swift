@@ -38,8 +38,8 @@ struct RaftScriptWorld {
 
     private static let options: RaftOptions = {
         var options = RaftOptions()
-        options.electionTicks = 10...20
-        options.heartbeatTicks = 2
+        options.electionTimeouts = 10...20
+        options.heartbeatInterval = 2
         // One entry per append.
         options.appendBytes = 1
         return options

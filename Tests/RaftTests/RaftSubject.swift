@@ -141,7 +141,7 @@ struct RaftSubject {
     /// Ticks until it asks for pre-votes.
     @discardableResult
     mutating func campaign() -> [Outgoing] {
-        for _ in 0...core.options.electionTicks.upperBound {
+        for _ in 0...core.options.electionTimeouts.upperBound.ticks {
             let sent = tick()
             if core.role != .follower { return sent }
         }

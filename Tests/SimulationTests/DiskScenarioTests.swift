@@ -12,7 +12,7 @@ extension ScenarioTests {
             $0.syncTime = 1_000...1_000
             $0.nodeOptions.minFreeBytes = UInt64(2 * $0.logOptions.segmentBytes)
             // Nodes check their free space rarely enough that a full disk takes them by surprise.
-            $0.nodeOptions.housekeepingTicks = 200
+            $0.nodeOptions.housekeepingInterval = 200
         }
     }
 

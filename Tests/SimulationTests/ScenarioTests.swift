@@ -53,7 +53,7 @@ import VikWire
 
     /// leader-partition-minority: a leader that is cut off acknowledges nothing, and its clients learn "unknown".
     @Test(arguments: 1...4 as ClosedRange<UInt64>) func leaderInAMinority(seed: UInt64) throws {
-        let simulation = cluster(5, seed: seed) { $0.nodeOptions.requestWaitTicks = 500 }
+        let simulation = cluster(5, seed: seed) { $0.nodeOptions.requestWait = 500 }
         let old = try #require(simulation.startCluster())
         // A leader serves reads once its own disk has the cluster's first entry.
         simulation.run(for: Self.electionTime / 4)
@@ -156,7 +156,7 @@ import VikWire
 
     /// Another leader's entry at a proposal's index must not be taken as that proposal's result.
     @Test(arguments: 1...4 as ClosedRange<UInt64>) func entryOfAnotherTerm(seed: UInt64) throws {
-        let simulation = cluster(3, seed: seed) { $0.nodeOptions.requestWaitTicks = 1_000 }
+        let simulation = cluster(3, seed: seed) { $0.nodeOptions.requestWait = 1_000 }
         let old = try #require(simulation.startCluster())
         simulation.split([[old], others(simulation, than: old)])
         let lost = (0..<3).map { simulation.put("k\($0)", at: old) }

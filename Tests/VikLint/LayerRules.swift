@@ -35,12 +35,13 @@ package struct LayerRules {
         Layer(
             "Platform",
             imports: ["CVikLinux", "Dispatch", "Glibc", "NIOCore", "VikWire", "DequeModule", "Synchronization"]),
+        Layer("Time", imports: []),
         Layer("Sockets", imports: ["Glibc", "Logging", "NIOCore", "Synchronization"], usesEventLoops: true),
         Layer(
             "Security", imports: ["CVikOpenSSL", "Glibc", "NIOCore", "NIOSSL", "NIOTLS", "VikWire", "Synchronization"],
             // Uses Platform only to decode text files.
             uses: ["Platform"], avoids: ["FileSystem", "PosixFileSystem", "StoreIdentity"], usesEventLoops: true),
-        Layer("Raft", imports: ["NIOCore", "VikWire", "DequeModule"]),
+        Layer("Raft", imports: ["NIOCore", "VikWire", "DequeModule"], uses: ["Time"]),
         Layer("Log", imports: ["Glibc", "NIOCore", "VikWire", "Synchronization"], uses: ["Platform"]),
         Layer(
             "Engine", imports: ["CVikLinux", "Glibc", "NIOCore", "VikWire", "Atomics", "Synchronization"],
@@ -53,7 +54,7 @@ package struct LayerRules {
             usesEventLoops: true),
         Layer(
             "Node", imports: ["Logging", "NIOCore", "VikWire", "DequeModule", "HeapModule", "Synchronization"],
-            uses: ["Raft", "Log", "Engine", "Platform"]),
+            uses: ["Raft", "Log", "Engine", "Platform", "Time"]),
         Layer(
             "Restoration", imports: ["NIOCore", "VikWire"], uses: ["Platform", "Log", "Engine", "Node"]),
         Layer(
@@ -64,7 +65,7 @@ package struct LayerRules {
                 "CVikDocuments", "Glibc", "Logging", "NIOCore", "NIOPosix", "NIOHTTP1", "VikWire", "Synchronization",
             ],
             // Uses Platform only to write log lines.
-            uses: ["Node", "Sockets", "Security", "Platform"],
+            uses: ["Node", "Sockets", "Security", "Platform", "Time"],
             avoids: [
                 "NodeShell", "NodeInput", "NodeInbox", "RecoveredNode", "FileSystem", "PosixFileSystem",
                 "StoreIdentity",
@@ -74,7 +75,7 @@ package struct LayerRules {
         Layer("Export", imports: ["NIOCore", "VikWire"], uses: ["Gateway"]),
         Layer(
             "Server", imports: ["Dispatch", "Glibc", "Logging", "NIOCore", "NIOPosix", "VikWire", "Synchronization"],
-            uses: ["Platform", "Log", "Engine", "Security", "Transport", "Node", "Gateway"],
+            uses: ["Platform", "Log", "Engine", "Security", "Transport", "Node", "Gateway", "Time"],
             usesEventLoops: true),
     ])
 

@@ -26,7 +26,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     private enum Request {
         case none
         /// The node has had it since this tick.
-        case submitted(at: UInt64)
+        case submitted(at: GatewayInstant)
         /// It is among the ``AbandonedRequests``, although its reply is still sent.
         case abandoned
     }
@@ -48,24 +48,23 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     let authenticator: Authenticator
     let accessLog: AccessLog
 
-    /// In ticks, the unit of all deadlines: one sweep over the connections replaces a timer for each request.
-    private(set) var now: UInt64 = 1
+    /// Deadlines are in ticks, so that one sweep over the connections replaces a timer for each request.
+    private(set) var now = GatewayInstant.start + .tick
     let timeouts: HTTPExchange.Timeouts
-    private static let tick = TimeAmount.milliseconds(Int64(1_000 / RequestContext.ticksPerSecond))
+    private static let tick = TimeAmount.milliseconds(Int64(GatewayClock.tickMilliseconds))
     private static let slotBits = 24
-    private static let ticksBetweenRenewals: UInt64 = 10
-    /// A minute.
-    private static let ticksBetweenReminders: UInt64 = 600
+    private static let renewalInterval: GatewayDuration = .seconds(1)
+    private static let reminderInterval: GatewayDuration = .minutes(1)
 
     private(set) var commonFields = CommonFields()
 
     let budget: ConnectionBudget
-    private let ticksBetweenChecks: UInt64
+    private let checkInterval: GatewayDuration
     private let logger: Logger
     /// The leader's address that the last warning was about.
     private var warnedAddress: String?
     private var slowRequests: SlowRequests?
-    private var slowReaders = Reminder(first: ticksBetweenReminders, longest: 60 * ticksBetweenReminders)
+    private var slowReaders = Reminder(first: reminderInterval, longest: 60 * reminderInterval)
     private var slots: [Slot] = []
     private var freeSlots: [Int] = []
     private var connectionCount = 0
@@ -77,8 +76,8 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     private var catchUps = CatchUpQueue()
     private let abandoned = AbandonedRequests()
     /// Some clients close their side right after a request and still wait for the response. One that does so at least
-    /// this many ticks later has given up.
-    private static let halfCloseTicks: UInt64 = 3
+    /// this much later has given up.
+    private static let halfCloseGrace: GatewayDuration = .milliseconds(300)
     let feed: ChangeFeed
     /// Connections with pipelined requests, in the order of their turns.
     private var turns = CircularBuffer<HTTPConnection>()
@@ -116,8 +115,8 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
         self.budget = budget
         self.logger = logger
         slowRequests = options.slowNanoseconds.map { SlowRequests(limit: $0, logger: logger) }
-        timeouts = HTTPExchange.Timeouts(options, tick: Self.tick)
-        ticksBetweenChecks = UInt64(max(1, options.acknowledgementInterval.nanoseconds / Self.tick.nanoseconds))
+        timeouts = HTTPExchange.Timeouts(options)
+        checkInterval = max(.tick, .milliseconds(Int(options.acknowledgementInterval.nanoseconds / 1_000_000)))
         bodies = Quota(limit: options.maxCollectedBytes)
         answers = Quota(limit: options.maxUnsentBytes)
         pages = PageQueue(limit: options.maxPages)
@@ -352,7 +351,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     ///
     /// - Returns: false if there is no time left, or no room to hold the write.
     func schedule(_ retry: WriteRetries.Retry, slot: Int) -> Bool {
-        let (proposal, left) = (retry.proposal, options.commitTimeout - Self.tick * (now - retry.firstSentAt))
+        let (proposal, left) = (retry.proposal, options.commitTimeout - Self.tick * (now - retry.firstSentAt).ticks)
         guard left > retry.pause else { return false }
         guard proposal.bytes < GatewayOptions.countedBodyBytes || collect(proposal.bytes, slot: slot) else {
             return false
@@ -402,7 +401,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
 
     /// The client at `slot` has closed its side of the connection.
     func noteInputClosed(slot: Int) {
-        guard case .submitted(let tick) = slots[slot].request, now >= tick + Self.halfCloseTicks else { return }
+        guard case .submitted(let tick) = slots[slot].request, now >= tick + Self.halfCloseGrace else { return }
         abandoned.insert(currentToken(slot: slot))
         slots[slot].request = .abandoned
     }
@@ -497,14 +496,14 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     private func startSweeping() {
         commonFields.update()
         sweeper = eventLoop.scheduleRepeatedTask(initialDelay: Self.tick, delay: Self.tick) { [self] _ in
-            now += 1
+            now += .tick
             commonFields.update()
-            if now % Self.ticksBetweenRenewals == 0 { renewSeats() }
+            if now.isMultiple(of: Self.renewalInterval) { renewSeats() }
             feed.tick()
             for (position, slot) in slots.enumerated() {
                 slot.connection?.checkDeadline()
                 // Staggered, so that no single tick queries the kernel about every connection.
-                if (now + UInt64(position)) % ticksBetweenChecks == 0 { slot.connection?.checkAcknowledgements() }
+                if (now + .ticks(position)).isMultiple(of: checkInterval) { slot.connection?.checkAcknowledgements() }
             }
         }
     }

@@ -10,10 +10,10 @@ extension NodeShell {
         guard core.isLeader, level >= .lifetimes else { return cleanup.interrupt() }
         // A renewal may be waiting for a revocation to be applied, or for admission. In the second case it goes first
         // only if it arrived before the deadlines were found due, so a stream of renewals cannot prevent expiry.
-        let isHolding = writes.mayHoldRenewal || time.hasDueDeadlines && admission.oldestRenewalTick <= scannedAt
+        let isHolding = writes.mayHoldRenewal || time.hasDueDeadlines && admission.oldestRenewalArrival <= scannedAt
         let acceptsRenewals =
             !core.isTransferringLeadership && !isHolding && refusalOfWrite(Self.renewal, .reserved) == nil
-            && applier.stage.ticksBehind < options.successorLagTicks
+            && applier.stage.lag < options.successorLag
         countTime(isServing: core.leadsMajority && acceptsRenewals)
         // Earlier leaders' clock entries must be applied first.
         guard phase == .running, core.termOfEntry(at: applied) == core.term, !isHolding else { return }

@@ -31,7 +31,7 @@ extension NodeShell {
         let proposal = write.proposal
         var reads = proposal.reads
         if let wanted = reads?.maxBytes { reads?.maxBytes = min(wanted, forwarded.transactionReadBytes) }
-        let id = forwarded.add(write, to: leader, now: now, deadline: now + UInt64(options.requestWaitTicks))
+        let id = forwarded.add(write, to: leader, now: now, deadline: now + options.requestWait)
         let message = ForwardedWrite(
             id: id, kind: proposal.kind, payload: proposal.payload, reads: reads, stamp: proposal.stamp)
         peers.send(.forwardedWrite(message), to: leader)

@@ -7,16 +7,16 @@ extension NodeShell {
         let committed = max(core.commit, catchingUp.confirmed ?? 0)
         // A full disk also stalls the engine, and is reported on its own.
         let turns = health.tick(
-            lanes.monitor, groupTicks: core.ticksOfWriteOut ?? 0,
+            lanes.monitor, groupAge: core.ageOfPendingWrite ?? .zero,
             isWriteStalled: !disk.isFull && lanes.engine.isStalled, committed: committed, applied: applied, now: now)
         // Followers flush at about the same time, so a slow flush must not make them all decline a transfer.
-        let lag = max(applier.stage.ticksBehind, health.log.ticksOut)
-        core.isBehind = lag >= options.successorLagTicks || health.lanes.isStalled
+        let lag = max(applier.stage.lag, health.log.delay)
+        core.isBehind = lag >= options.successorLag || health.lanes.isStalled
         core.health.isUnhealthy =
-            max(lag, health.lanes.ticksOut) >= options.successorLagTicks || health.wasRecentlyStalled
-        events.logStall(turns.log, ticksOut: health.log.ticksOut)
-        events.laneStall(turns.lanes, health.slowestLane, ticksOut: health.lanes.ticksOut)
-        events.applyStall(turns.apply, ticksOut: health.apply.ticksOut, applied: applied, committed: committed)
+            max(lag, health.lanes.delay) >= options.successorLag || health.wasRecentlyStalled
+        events.logStall(turns.log, delay: health.log.delay)
+        events.laneStall(turns.lanes, health.slowestLane, delay: health.lanes.delay)
+        events.applyStall(turns.apply, delay: health.apply.delay, applied: applied, committed: committed)
     }
 
     /// Called once per tick. Every write and every expiry depends on the leader's disks, so one job that hangs or
@@ -26,7 +26,7 @@ extension NodeShell {
         // The engine of a full disk stalls although nothing hangs, and has its own rule.
         let isStalled = disk.isFull ? health.log.isStalled || health.lanes.isStalled : health.isStalled
         // A declined transfer holds up proposals for the shortest election timeout.
-        let pause = UInt64(4 * options.raft.electionTicks.lowerBound)
+        let pause = 4 * options.raft.electionTimeouts.lowerBound
         guard isStalled || health.isSlowLeader, core.isLeader, !core.isTransferringLeadership,
             now - successors.lastAttempt >= pause,
             transferLeadership(toOneWhere: { isStalled ? $0.isDiskFull != true || disk.isFull : reportsPace($0) })
@@ -39,7 +39,7 @@ extension NodeShell {
     /// one follower may finish a long merge well before the rest, so a single fast one proves nothing.
     private var isBottleneck: Bool {
         guard core.isLeader, !disk.isFull,
-            applier.stage.ticksBehind >= options.successorLagTicks || pace.isVeryLow(options)
+            applier.stage.lag >= options.successorLag || pace.isVeryLow(options)
         else { return false }
         let peers = core.progressOfPeers.filter { canLead($0) && reportsPace($0) }
         return !peers.isEmpty && peers.allSatisfy { WritePace.isAmple(reported: $0.health.pace, options) }
@@ -51,7 +51,7 @@ extension NodeShell {
 
     /// Transfers leadership to a member that reports free space, if this node leads with a full disk.
     func transferLeadershipIfDiskIsFull() {
-        let patience = UInt64(options.raft.electionTicks.upperBound)
+        let patience = options.raft.electionTimeouts.upperBound
         guard disk.wantsTransfer(isLeader: core.isLeader, patience: patience, at: now), !core.isTransferringLeadership
         else {
             return
@@ -76,7 +76,7 @@ extension NodeShell {
     }
 
     private func canLead(_ peer: RaftCore.PeerProgress) -> Bool {
-        !peer.health.isUnhealthy && !peer.isInstalling && peer.silence < UInt64(options.raft.electionTicks.upperBound)
+        !peer.health.isUnhealthy && !peer.isInstalling && peer.silence < options.raft.electionTimeouts.upperBound
             && core.configuration?.member(peer.member)?.role == .voter
     }
 }

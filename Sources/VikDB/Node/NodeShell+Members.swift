@@ -14,7 +14,7 @@ extension NodeShell {
         func wait(for goal: MembershipRequests.Goal) {
             requests.append(
                 MembershipRequests.Pending(
-                    goal: goal, deadline: now + UInt64(options.requestWaitTicks), caller: caller))
+                    goal: goal, deadline: now + options.requestWait, caller: caller))
         }
         guard phase == .running else { return refuse(.notReady(Refusal.stoppingReason)) }
         if request == .mergeTables {
@@ -258,7 +258,7 @@ extension NodeShell {
     }
 
     var usedStorePatienceSeconds: UInt64 {
-        options.raft.usedStorePatienceTicks * UInt64(options.tickMilliseconds) / 1_000
+        UInt64(options.raft.usedStoreTimeout.seconds)
     }
 
     /// A member of this cluster says that another store is on record for this node.
@@ -277,7 +277,7 @@ extension NodeShell {
     package func handle(_ request: JoinRequest, _ answer: @escaping (JoinReply?) -> Void) {
         guard phase == .running, reads.queue.joins.count < PendingJoins.limit else { return answer(nil) }
         // Half the client request timeout, because the waiting connection has its own timeout.
-        let deadline = now + UInt64(options.requestWaitTicks / 2)
+        let deadline = now + options.requestWait / 2
         reads.queue.append(PendingJoins.Pending(request: request, deadline: deadline, answer: answer))
     }
 

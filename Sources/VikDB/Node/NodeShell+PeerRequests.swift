@@ -10,7 +10,7 @@ extension NodeShell {
             return replies.append(.noReport(.noSuchMember(nodeName)), to: caller)
         }
         if let obstacle = obstacle(toAsking: member) { return replies.append(.noReport(obstacle), to: caller) }
-        let deadline = now + UInt64(min(options.requestWaitTicks, options.peerReplyTicks))
+        let deadline = now + min(options.requestWait, options.peerReplyTimeout)
         if let request = peerRequests.add(subject, to: member, deadline: deadline, caller) {
             peers.send(.peerRequest(request), to: member)
         }
@@ -26,7 +26,7 @@ extension NodeShell {
         if let obstacle = obstacle(toAsking: leader) {
             replies.append(.notChanged(obstacle), to: caller)
         } else {
-            let deadline = now + UInt64(options.requestWaitTicks)
+            let deadline = now + options.requestWait
             var request = peerRequests.add(change, to: leader, deadline: deadline, caller)
             request.stamp = stamp
             peers.send(.peerRequest(request), to: leader)

@@ -54,9 +54,9 @@ extension NodeShell {
         status.metrics.pinnedStates = reads.pinnedViews
         status.metrics.waitingWrites = admission.count + writes.count
         status.metrics.queuedWrites = admission.count
-        status.metrics.logWriteOutMilliseconds = milliseconds(health.log.ticksOut)
-        status.metrics.applyBehindMilliseconds = milliseconds(health.apply.ticksOut)
-        status.metrics.laneIdleMilliseconds = health.idleTicks.map(milliseconds)
+        status.metrics.logWriteOutMilliseconds = milliseconds(health.log.delay)
+        status.metrics.applyBehindMilliseconds = milliseconds(health.apply.delay)
+        status.metrics.laneIdleMilliseconds = health.idleTime.map(milliseconds)
         status.metrics.waitingReads = reads.queue.count
         status.metrics.unappliedEntries = core.commit - min(core.commit, applied)
         status.metrics.logWrittenBytes = lanes.log.writtenBytes
@@ -75,7 +75,7 @@ extension NodeShell {
         return "a job of the \(health.slowestLane) lane has made no progress for \(seconds(health.lanes)) s"
     }
 
-    private func seconds(_ watch: StallWatch) -> UInt64 { milliseconds(watch.ticksOut) / 1_000 }
+    private func seconds(_ watch: StallWatch) -> UInt64 { milliseconds(watch.delay) / 1_000 }
 
     /// Why this node cannot serve as a full member; nil if it can.
     private var trouble: String? {

@@ -14,7 +14,7 @@ extension NodeShell {
         installation.retry()
         bootstrapIfPossible()
         events.waits(toBootstrap: bootstrap.plan, hasSeenTerm: core.storeState == .voted, now: now)
-        if now % UInt64(options.housekeepingTicks * 5) == 0 {
+        if now.isMultiple(of: 5 * options.housekeepingInterval) {
             outgoing.logProgress()
             installation.logProgress()
             // A full disk stops merges, and is logged on its own.
@@ -58,8 +58,8 @@ extension NodeShell {
     /// The last entry that no resuming watcher needs. A few minutes of history are kept, up to a fraction of the log's
     /// size limit.
     private var resumable: LogIndex? {
-        guard options.historyTicks > 0 else { return nil }
-        let byTime = upkeep.noteHistory(core.lastIndex, at: now, length: options.historyTicks)
+        guard options.watchHistory > .zero else { return nil }
+        let byTime = upkeep.noteHistory(core.lastIndex, at: now, length: options.watchHistory)
         let bytes = options.logRetentionMaxBytes / Self.historyPart
         let bySize = lanes.log.firstIndex(keepingBytes: Int(clamping: bytes))
         return max(byTime, bySize - min(bySize, 1))
@@ -74,7 +74,7 @@ extension NodeShell {
     /// The last entry that no member needs any more, among those that respond or are being sent a snapshot.
     private func needed(by progress: [RaftCore.PeerProgress]) -> LogIndex? {
         let answering = progress.filter {
-            !$0.isInstalling && $0.silence < UInt64(options.raft.electionTicks.upperBound)
+            !$0.isInstalling && $0.silence < options.raft.electionTimeouts.upperBound
         }
         return [answering.map(\.match).min(), outgoing.lowestIndex].compactMap(\.self).min()
     }
@@ -157,5 +157,5 @@ extension NodeShell {
         }
     }
 
-    func milliseconds(_ ticks: UInt64) -> UInt64 { ticks * UInt64(options.tickMilliseconds) }
+    func milliseconds(_ time: NodeDuration) -> UInt64 { UInt64(time.milliseconds) }
 }

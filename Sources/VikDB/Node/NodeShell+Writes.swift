@@ -16,7 +16,7 @@ extension NodeShell {
         }
         let released = writes.count + forwarded.count
         if released < options.maxWaitingWrites, admission.releaseAtOnce(write.cost, inFlight: inFlight) {
-            return writes.admit(write, deadline: now + UInt64(options.leaderWaitTicks))
+            return writes.admit(write, deadline: now + options.leaderWait)
         }
         if write.cost.deadlines > 0, time.isOverdue, core.isLeader { status.metrics.throttledWrites += 1 }
         for write in admission.enqueue(write, released: (released, writes.admittedLoad.ordinary)) {
@@ -40,7 +40,7 @@ extension NodeShell {
         // Until its log has a configuration, a node does not know the level.
         if core.configuration != nil, !level.allows(proposal) { return .notEnabled }
         if isOutOfSpace(for: proposal, `class`) { return .diskFull }
-        guard `class` != .reserved, applier.stage.ticksBehind >= options.queueTicks, applied < core.applicable else {
+        guard `class` != .reserved, applier.stage.lag >= options.maxQueueTime, applied < core.applicable else {
             return nil
         }
         return lanes.engine.isStalled ? .engineBehind : .overloaded
@@ -69,7 +69,7 @@ extension NodeShell {
             if core.isLeader, isOutOfSpace(for: write.proposal, write.cost.class) {
                 reject(write, .diskFull)
             } else {
-                writes.admit(write, deadline: now + UInt64(options.leaderWaitTicks))
+                writes.admit(write, deadline: now + options.leaderWait)
             }
         }
         return hasReleased
@@ -78,18 +78,18 @@ extension NodeShell {
     /// Called once per tick. Renews the limits of admission, and rejects the writes that have waited too long.
     func tickAdmission() {
         updatePace()
-        core.health.pace = pace.report(applyLagTicks: applier.stage.ticksBehind, options)
+        core.health.pace = pace.report(applyLag: applier.stage.lag)
         admission.tick(pace: paceLimit)
         admission.setExpiry(isOverdue: time.isOverdue && core.isLeader)
         guard !admission.isEmpty else { return }
         let hasLeader = core.isLeader || leaderHello != nil
-        let limit = hasLeader ? options.queueTicks : phase == .running ? UInt64(options.leaderWaitTicks) : 0
-        guard now >= limit else { return }
+        let limit = hasLeader ? options.maxQueueTime : phase == .running ? options.leaderWait : .zero
+        guard now >= .start + limit else { return }
         // Each rejection may unblock a later write to the same key, which must get its chance first.
         repeat { releaseWrites() } while rejectOldestWrite(arrivedBy: now - limit, hasLeader: hasLeader)
     }
 
-    private func rejectOldestWrite(arrivedBy tick: UInt64, hasLeader: Bool) -> Bool {
+    private func rejectOldestWrite(arrivedBy tick: NodeInstant, hasLeader: Bool) -> Bool {
         guard let write = admission.removeOldest(arrivedBy: tick) else { return false }
         reject(write, hasLeader ? admission.overload(write.cost) : .noQuorum)
         return true
@@ -103,7 +103,7 @@ extension NodeShell {
     }
 
     /// A follower leaves the pacing of its writes to the leader.
-    private var paceLimit: Int? { core.isLeader ? pace.limit(followers: core.paceOfMajority, options) : nil }
+    private var paceLimit: Int? { core.isLeader ? pace.limit(followers: core.paceOfMajority) : nil }
 
     // MARK: Proposing
 
@@ -143,7 +143,7 @@ extension NodeShell {
         guard knowsNewestTokens() else {
             if writes.mayHoldRenewal { time.interrupt() }
             // These writes would have waited for the same entries after being proposed, so they get more time.
-            let expiry = now - min(now, UInt64(options.requestWaitTicks / 2))
+            let expiry = now - options.requestWait / 2
             return writes.refuseAdmitted(.notReady("earlier entries are not applied yet"), expiredAt: expiry, &replies)
         }
         // Since these writes were admitted, the entry that raised the level may have been lost in a leader change.
@@ -152,7 +152,7 @@ extension NodeShell {
         if tokens.version > 0, writes.rejectOutdated(unless: tokens.honors, &replies) { time.interrupt() }
         guard writes.hasAdmitted else { return }
         if writes.neededLevel >= .lifetimes { proposeClockEntry() }
-        let deadline = now + UInt64(options.requestWaitTicks)
+        let deadline = now + options.requestWait
         if let revocation = writes.propose(to: &core, now: now, deadline: deadline, &replies) {
             barrier.close(until: revocation)
         }

@@ -22,10 +22,9 @@ package final class NodeShell {
     let clock: () -> UInt64
 
     package internal(set) var core: RaftCore
-    /// Ticks since the start.
-    var now: UInt64 = 0
+    var now: NodeInstant = .start
     /// The tick of the last input other than a tick or a heartbeat.
-    private var activeAt: UInt64 = 0
+    private var activeAt: NodeInstant = .start
     /// Whether a tick has passed since the last ``pump()``.
     private var hasTicked = false
     var phase = Phase.running
@@ -51,7 +50,7 @@ package final class NodeShell {
     /// Whether ``keepTime()`` may have something to do.
     var isTimeDue = false
     /// The tick at which the last scan for deadlines finished.
-    var scannedAt: UInt64 = 0
+    var scannedAt: NodeInstant = .start
 
     // The cluster.
     var bootstrap: BootstrapAttempt
@@ -137,10 +136,10 @@ package final class NodeShell {
 
     /// How many ticks may be delivered at once if no input comes first. More than one only while the node is idle.
     package var ticksUntilDue: Int {
-        guard now > activeAt + 1, phase == .running, writes.count == 0, admission.isEmpty, forwarded.count == 0,
+        guard now > activeAt + .tick, phase == .running, writes.count == 0, admission.isEmpty, forwarded.count == 0,
             applied == core.lastIndex, outgoing.isEmpty, !(core.isLeader && time.awaitsExpiry)
         else { return 1 }
-        return min(core.ticksUntilTimeout, options.maxIdleTicks)
+        return min(core.ticksUntilTimeout, options.maxIdleTime.ticks)
     }
 
     // MARK: Inputs
@@ -270,13 +269,13 @@ package final class NodeShell {
     }
 
     private func tick() {
-        now += 1
+        now += .tick
         core.tick()
         applier.stage.tick(applicable: core.applicable, at: now)
         checkHealth()
         isTimeDue = true
         let pressure = max(lanes.engine.pressure, admission.isPaced ? .slowdown : .none)
-        status.metrics.pressure.tick(pressure, milliseconds: UInt64(options.tickMilliseconds))
+        status.metrics.pressure.tick(pressure, milliseconds: milliseconds(.tick))
         outgoing.tick(&core, now: now)
         installation.tick(now: now)
         transferLeadershipIfDiskIsFull()
@@ -290,7 +289,9 @@ package final class NodeShell {
         transferLeadershipIfUnhealthy()
         hasTicked = true
         // No job may follow the one that closes the log.
-        if now % UInt64(options.housekeepingTicks) == 0, phase == .running || phase == .draining { runHousekeeping() }
+        if now.isMultiple(of: options.housekeepingInterval), phase == .running || phase == .draining {
+            runHousekeeping()
+        }
     }
 
     /// Work for which once per tick is often enough, and which need not be repeated for each of several ticks.

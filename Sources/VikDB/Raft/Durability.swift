@@ -8,7 +8,7 @@ struct Durability {
     private struct Group {
         let sequence: UInt64
         /// The tick at which the group was handed to the shell.
-        let since: UInt64
+        let since: NodeInstant
         /// The last index of the group that is still valid. A later truncation lowers it, so that the completion of an
         /// old write never vouches for what replaced its entries. Invariant: `lastIndex <= emitted` of the log.
         var lastIndex: LogIndex
@@ -37,7 +37,7 @@ struct Durability {
     var isWriting: Bool { group != nil }
 
     /// The tick at which the write of the current group began; nil if there is none.
-    var writingSince: UInt64? { group?.since }
+    var writingSince: NodeInstant? { group?.since }
 
     /// Makes the next group save term, vote and commit index.
     mutating func saveHardState() {
@@ -51,7 +51,7 @@ struct Durability {
 
     /// Hands out the next group, which ends the log at `lastIndex`.
     mutating func beginGroup(
-        _ entries: [Entry], through lastIndex: LogIndex, hardState: HardState, at now: UInt64
+        _ entries: [Entry], through lastIndex: LogIndex, hardState: HardState, at now: NodeInstant
     ) -> PersistGroup {
         precondition(group == nil, "one group is written at a time")
         let sequence = nextSequence

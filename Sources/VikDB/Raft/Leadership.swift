@@ -3,7 +3,7 @@ import VikWire
 /// The state that only a leader has (Raft figure 2). It exists only while the node leads.
 struct Leadership {
     /// The tick of the election.
-    let since: UInt64
+    let since: NodeInstant
     /// The progress of the other members, and for a while of those that were removed. Invariant: sorted by member.
     var peers: [Progress]
     /// Read indexes that members wait for.
@@ -13,10 +13,10 @@ struct Leadership {
     /// Members whose store has lost data, or holds data that a majority has lost. They are sent only this finding, and
     /// their messages are ignored.
     var findings: [MemberID: StoreVerdict.Finding] = [:]
-    /// Ticks since the last heartbeat.
-    private(set) var heartbeatElapsed = 0
+    /// The time since the last heartbeat.
+    private(set) var heartbeatElapsed = NodeDuration.zero
 
-    init(of members: [MemberID], next: LogIndex, at now: UInt64) {
+    init(of members: [MemberID], next: LogIndex, at now: NodeInstant) {
         since = now
         peers = members.map { Progress(member: $0, next: next, heardAt: now) }
     }
@@ -29,11 +29,11 @@ struct Leadership {
         position(of: member).map { peers[$0] }
     }
 
-    /// Counts one tick. Returns whether heartbeats are due, which are sent every `interval` ticks.
-    mutating func tick(interval: Int) -> Bool {
-        heartbeatElapsed += 1
+    /// Counts one tick. Returns whether heartbeats are due, which are sent every `interval`.
+    mutating func tick(interval: NodeDuration) -> Bool {
+        heartbeatElapsed += .tick
         guard heartbeatElapsed >= interval else { return false }
-        heartbeatElapsed = 0
+        heartbeatElapsed = .zero
         return true
     }
 
@@ -60,7 +60,7 @@ struct Leadership {
     /// longer hold.
     ///
     /// - Returns: whether this leader sends anything to the member.
-    mutating func startOver(with member: MemberID, next: LogIndex, at now: UInt64) -> Bool {
+    mutating func startOver(with member: MemberID, next: LogIndex, at now: NodeInstant) -> Bool {
         guard let position = position(of: member) else { return false }
         let departure = peers[position].departure
         peers[position] = Progress(member: member, next: next, heardAt: now)
@@ -72,7 +72,8 @@ struct Leadership {
 
     /// Adopts the configuration in entry `index`. Its members get the log, and for a while so do those that it removes.
     mutating func follow(
-        _ configuration: Configuration, after previous: Configuration?, at index: LogIndex, own: MemberID, now: UInt64
+        _ configuration: Configuration, after previous: Configuration?, at index: LogIndex, own: MemberID,
+        now: NodeInstant
     ) {
         for member in configuration.members where member.id != own {
             if let position = position(of: member.id) {
@@ -88,9 +89,9 @@ struct Leadership {
         peers.sort { $0.member < $1.member }
     }
 
-    /// Stops sending to removed members `patience` ticks after their removal was committed. By then they have usually
+    /// Stops sending to removed members `patience` after their removal was committed. By then they have usually
     /// learned of it. Others learn of it from the first member that they dial.
-    mutating func endDepartures(commit: LogIndex, patience: UInt64, at now: UInt64) {
+    mutating func endDepartures(commit: LogIndex, patience: NodeDuration, at now: NodeInstant) {
         for position in peers.indices.reversed() {
             guard let departure = peers[position].departure, departure.index <= commit else { continue }
             if let until = departure.until {
@@ -122,13 +123,13 @@ struct LeadershipTransfer {
     /// Whether the caller chose the target, so that no other member may be substituted.
     let isTargetNamed: Bool
     /// The tick at which it began.
-    let since: UInt64
+    let since: NodeInstant
     /// The tick at which the target was told to stand for election; nil until then.
-    var toldAt: UInt64?
+    var toldAt: NodeInstant?
     /// Earlier targets that did not stand for election.
     private(set) var unwilling: [MemberID] = []
 
-    init(target: MemberID, isTargetNamed: Bool, since: UInt64) {
+    init(target: MemberID, isTargetNamed: Bool, since: NodeInstant) {
         self.target = target
         self.isTargetNamed = isTargetNamed
         self.since = since

@@ -33,7 +33,7 @@ struct Progress {
     /// Whether anything arrived since the leader last counted its quorum.
     var isActive = true
     /// The tick at which something last arrived, or at which this leader began to wait for it.
-    private(set) var heardAt: UInt64
+    private(set) var heardAt: NodeInstant
     private(set) var wasHeard = false
     /// Whether its last reply to a heartbeat reported a full disk; nil if there was none.
     private(set) var isDiskFull: Bool?
@@ -46,16 +46,16 @@ struct Progress {
     private var matchAtHeartbeat: LogIndex = 0
 
     /// The tick before which no snapshot is sent, and how many transfers in a row have failed.
-    private var snapshotRetryAt: UInt64 = 0
+    private var snapshotRetryAt: NodeInstant = .start
     private var snapshotFailures = 0
 
     /// Set for a removed member, which receives the log until it learns of its removal; nil for a current member.
     var departure: Departure?
 
     /// For a learner: the last log index and the tick at the start of its current catch-up round.
-    private var round: (last: LogIndex, since: UInt64)?
-    /// The duration of the last round, in ticks.
-    private var lastRoundTicks: UInt64?
+    private var round: (last: LogIndex, since: NodeInstant)?
+    /// The duration of the last round.
+    private var lastRoundTime: NodeDuration?
 
     struct Departure {
         /// The member as recorded in the previous configuration.
@@ -64,7 +64,7 @@ struct Progress {
         let index: LogIndex
         /// The tick at which the leader stops waiting for the member to learn of its removal; nil until the entry is
         /// committed.
-        var until: UInt64?
+        var until: NodeInstant?
     }
 
     private struct InFlight {
@@ -76,7 +76,7 @@ struct Progress {
     /// Invariant: the sum of `bytes` in the window.
     private var windowBytes = 0
 
-    init(member: MemberID, next: LogIndex, heardAt: UInt64) {
+    init(member: MemberID, next: LogIndex, heardAt: NodeInstant) {
         self.member = member
         self.next = next
         self.heardAt = heardAt
@@ -247,7 +247,7 @@ struct Progress {
     }
 
     /// Something arrived from the member.
-    mutating func heard(at tick: UInt64) {
+    mutating func heard(at tick: NodeInstant) {
         isActive = true
         wasHeard = true
         heardAt = tick
@@ -277,7 +277,7 @@ struct Progress {
     /// The member needs a snapshot.
     ///
     /// - Returns: whether to start a transfer now; false during a transfer and during the backoff after a failed one.
-    mutating func beginInstalling(at now: UInt64) -> Bool {
+    mutating func beginInstalling(at now: NodeInstant) -> Bool {
         guard mode != .installing else { return false }
         guard now >= snapshotRetryAt else {
             isPaused = true
@@ -290,8 +290,8 @@ struct Progress {
 
     /// - Parameters:
     ///   - installed: the member has everything up to here; nil if the transfer failed.
-    ///   - pause: ticks before the next transfer after a failure. It doubles with each further failure, up to 64 times.
-    mutating func endInstalling(through installed: LogIndex?, at now: UInt64, pause: UInt64) {
+    ///   - pause: the wait before the next transfer after a failure. It doubles with each failure, up to 64 times.
+    mutating func endInstalling(through installed: LogIndex?, at now: NodeInstant, pause: NodeDuration) {
         if let installed {
             match = max(match, installed)
             probe(from: installed + 1)
@@ -299,7 +299,7 @@ struct Progress {
         } else {
             probe(from: match + 1)
             isPaused = true
-            snapshotRetryAt = now + pause << UInt64(min(snapshotFailures, 6))
+            snapshotRetryAt = now + (1 << min(snapshotFailures, 6)) * pause
             snapshotFailures += 1
         }
     }
@@ -308,18 +308,18 @@ struct Progress {
 
     /// A learner catches up in rounds. A round ends once the learner has every entry that the log held when the round
     /// began (dissertation §4.2.1).
-    mutating func followRound(last: LogIndex, now: UInt64) {
+    mutating func followRound(last: LogIndex, now: NodeInstant) {
         if let round {
             guard match >= round.last else { return }
-            lastRoundTicks = now - round.since
+            lastRoundTime = now - round.since
         }
         round = (last, now)
         awaited = last
     }
 
-    /// Whether it gets the newest entries, and both the last round and the current one took fewer than `limit` ticks.
-    func keepsUp(within limit: UInt64, now: UInt64) -> Bool {
-        guard mode == .replicating, let last = lastRoundTicks, let round else { return false }
+    /// Whether it gets the newest entries, and both the last round and the current one took less than `limit`.
+    func keepsUp(within limit: NodeDuration, now: NodeInstant) -> Bool {
+        guard mode == .replicating, let last = lastRoundTime, let round else { return false }
         return last < limit && now - round.since < limit
     }
 

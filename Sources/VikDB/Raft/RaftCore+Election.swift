@@ -24,8 +24,9 @@ struct Candidacy {
 /// Elections: Raft §5.2 and §5.4.1, pre-vote (dissertation §9.6), check-quorum (§6.2), leader stickiness (§4.2.3).
 extension RaftCore {
     mutating func resetElectionTimer() {
-        electionElapsed = 0
-        electionTimeout = Int.random(in: options.electionTicks, using: &random)
+        electionElapsed = .zero
+        let timeouts = options.electionTimeouts
+        electionTimeout = .ticks(Int.random(in: timeouts.lowerBound.ticks...timeouts.upperBound.ticks, using: &random))
     }
 
     mutating func becomeFollower(term newTerm: Term, leader newLeader: MemberID?) {
@@ -110,7 +111,7 @@ extension RaftCore {
 
     mutating func stepVoteRequest(_ request: VoteRequest, from: MemberID) {
         // A node that is the leader, or has recently heard from one, has no need for an election (§4.2.3).
-        let hearsLeader = isLeader || (leader != nil && electionElapsed < options.electionTicks.lowerBound)
+        let hearsLeader = isLeader || (leader != nil && electionElapsed < options.electionTimeouts.lowerBound)
         // Unless the leader itself has asked for it (§3.10).
         guard !hearsLeader || request.isLeadershipTransfer, mayBeCandidate(from) else { return }
         if !request.isPreVote, request.term > term {
@@ -139,7 +140,7 @@ extension RaftCore {
         precondition(role == .candidate && vote == id, "only an elected candidate leads")
         candidacy = nil
         leader = id
-        electionElapsed = 0
+        electionElapsed = .zero
         let next = log.lastIndex + 1
         leadership = Leadership(of: otherMembers, next: next, at: now)
         // An entry of its own term lets a leader commit entries left from earlier terms (Raft §5.4.2, §8). In a new
@@ -154,13 +155,13 @@ extension RaftCore {
     }
 
     mutating func tickLeader() {
-        if leadership?.tick(interval: options.heartbeatTicks) == true {
+        if leadership?.tick(interval: options.heartbeatInterval) == true {
             broadcastHeartbeat()
             recordNewStores()
             promoteCaughtUp()
         }
         leadership?.endDepartures(
-            commit: commit, patience: UInt64(2 * options.electionTicks.upperBound), at: now)
+            commit: commit, patience: 2 * options.electionTimeouts.upperBound, at: now)
         abandonLateTransfer()
         if isDiskStalled, hasPeer(where: { isResponsive($0) && $0.match > log.stable }) {
             // Nothing that is proposed here can be acknowledged, while another member's disk still works (invariant
@@ -168,8 +169,8 @@ extension RaftCore {
             resign()
             return
         }
-        guard electionElapsed >= options.electionTicks.lowerBound else { return }
-        electionElapsed = 0
+        guard electionElapsed >= options.electionTimeouts.lowerBound else { return }
+        electionElapsed = .zero
         guard isQuorum(where: { $0.isActive && canSend(to: $0.member) }) else {
             // No majority responds, so another node may lead by now (§6.2).
             becomeFollower(term: term, leader: nil)
@@ -181,7 +182,7 @@ extension RaftCore {
     /// Whether this node is the leader, has committed an entry in its term, and has recently heard from a majority.
     package var leadsMajority: Bool {
         guard isLeader, log.term(at: commit) == term else { return false }
-        let pause = UInt64(3 * options.heartbeatTicks)
+        let pause = 3 * options.heartbeatInterval
         return isQuorum { now - $0.heardAt <= pause && canSend(to: $0.member) }
     }
 
@@ -226,7 +227,7 @@ extension RaftCore {
 
     /// Whether something arrived from the member within the longest election timeout.
     func isResponsive(_ peer: Progress) -> Bool {
-        now - peer.heardAt < UInt64(options.electionTicks.upperBound)
+        now - peer.heardAt < options.electionTimeouts.upperBound
     }
 
     /// Tells the target to stand for election once it has the whole log.
@@ -246,7 +247,7 @@ extension RaftCore {
     /// have a large backlog to apply.
     private mutating func passOnTransfer() {
         guard let transfer = leadership?.transfer, !transfer.isTargetNamed, let toldAt = transfer.toldAt,
-            now - toldAt >= UInt64(options.electionTicks.lowerBound / 2),
+            now - toldAt >= options.electionTimeouts.lowerBound / 2,
             let other = successor(besides: transfer.unwilling + [transfer.target])
         else { return }
         leadership?.transfer?.passOn(to: other)
@@ -255,7 +256,7 @@ extension RaftCore {
 
     /// Abandons a transfer after the shortest election timeout. This node remains the leader.
     mutating func abandonLateTransfer() {
-        guard let transfer = leadership?.transfer, now - transfer.since >= UInt64(options.electionTicks.lowerBound)
+        guard let transfer = leadership?.transfer, now - transfer.since >= options.electionTimeouts.lowerBound
         else { return }
         leadership?.transfer = nil
     }

@@ -203,7 +203,7 @@ extension RaftCore {
     /// many entries behind a busy leader, but less than an election timeout (dissertation §4.2.1).
     private func isCaughtUp(_ learner: Progress) -> Bool {
         lag(of: learner) <= options.maxPromotionLag
-            || learner.keepsUp(within: UInt64(options.electionTicks.lowerBound), now: now)
+            || learner.keepsUp(within: options.electionTimeouts.lowerBound, now: now)
     }
 
     /// Promotes a learner that is to become a voter, once it has caught up.
@@ -245,8 +245,8 @@ extension RaftCore {
         package let member: MemberID
         package let match: LogIndex
         package let isInstalling: Bool
-        /// Ticks since something last arrived, or since this node began to lead or to know the member.
-        package let silence: UInt64
+        /// The time since something last arrived, or since this node began to lead or to know the member.
+        package let silence: NodeDuration
         /// Whether anything has arrived since then.
         package let wasHeard: Bool
         /// The member's last report; nil if it has not sent one yet.

@@ -30,7 +30,7 @@ extension RaftCore {
         log.markStable(through: durability.completeGroup(sequence, term: term))
         if let own = candidacy?.ownVoteSequence, own <= sequence {
             candidacy?.ownVoteSequence = nil
-            electionElapsed = 0
+            electionElapsed = .zero
             recordVote(from: id, isGranted: true)
         }
         if isLeader {
@@ -56,13 +56,13 @@ extension RaftCore {
 
     package var isLogFull: Bool { logIsFullSince != nil }
 
-    /// Ticks since the group that is being written was handed out; nil if there is none.
-    package var ticksOfWriteOut: UInt64? { durability.writingSince.map { now - $0 } }
+    /// The time since the group that is being written was handed out; nil if there is none.
+    package var ageOfPendingWrite: NodeDuration? { durability.writingSince.map { now - $0 } }
 
     /// Whether a write to this node's own disk has taken longer than the longest election timeout, or has found no room
     /// for that long (invariant 28).
     package var isDiskStalled: Bool {
-        let limit = UInt64(options.electionTicks.upperBound)
+        let limit = options.electionTimeouts.upperBound
         if let since = durability.writingSince, now - since >= limit { return true }
         if let since = logIsFullSince, now - since >= limit { return true }
         return false

@@ -8,8 +8,8 @@ struct OwnReads {
     var newest: UInt64
     /// The leader that was asked last.
     var askedLeader: MemberID?
-    /// Ticks since then.
-    var elapsed = 0
+    /// The time since then.
+    var elapsed = NodeDuration.zero
 
     func contains(_ context: UInt64) -> Bool { context &- oldest <= newest &- oldest }
 }
@@ -36,23 +36,25 @@ extension RaftCore {
     private mutating func askLeader() {
         guard let leader, let context = ownReads?.newest else { return }
         ownReads?.askedLeader = leader
-        ownReads?.elapsed = 0
+        ownReads?.elapsed = .zero
         send(.readIndexRequest(ReadIndexRequest(term: term, context: context)), to: leader)
     }
 
     /// Retries the request, because the request or its reply may be lost and the leader may change.
     mutating func tickOwnRead() {
         guard ownReads != nil, !isLeader else { return }
-        ownReads?.elapsed += 1
+        ownReads?.elapsed += .tick
         guard let ownReads else { return }
-        if ownReads.askedLeader != leader || ownReads.elapsed >= options.electionTicks.lowerBound / 2 { askLeader() }
+        if ownReads.askedLeader != leader || ownReads.elapsed >= options.electionTimeouts.lowerBound / 2 { askLeader() }
     }
 
     /// Called when a heartbeat arrives, which proves that the leader can reach this node. If a request has been pending
     /// for a whole heartbeat interval, the reply may have been lost while this node was unreachable, for example during
     /// a restart.
     mutating func askAgainIfUnanswered() {
-        guard let ownReads, ownReads.askedLeader == leader, ownReads.elapsed >= options.heartbeatTicks else { return }
+        guard let ownReads, ownReads.askedLeader == leader, ownReads.elapsed >= options.heartbeatInterval else {
+            return
+        }
         askLeader()
     }
 

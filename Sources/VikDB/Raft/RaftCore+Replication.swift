@@ -99,7 +99,7 @@ extension RaftCore {
     /// Whether entries can be sent to `member`. A connection that broke has the shortest election timeout to come back.
     func canSend(to member: MemberID) -> Bool {
         guard case .missing(let since) = appendConnections[member] else { return true }
-        return now - since < UInt64(options.electionTicks.lowerBound)
+        return now - since < options.electionTimeouts.lowerBound
     }
 
     /// Whether a majority of the voters can be sent entries.
@@ -149,7 +149,7 @@ extension RaftCore {
             becomeFollower(term: term, leader: newLeader)
         } else {
             leader = newLeader
-            electionElapsed = 0
+            electionElapsed = .zero
         }
     }
 
@@ -230,5 +230,5 @@ extension RaftCore {
 enum AppendConnection: Equatable {
     case open
     /// It should have been open since this tick.
-    case missing(since: UInt64)
+    case missing(since: NodeInstant)
 }

@@ -26,7 +26,7 @@ extension RaftCore {
         guard isInstalling(member), let position = leadership?.position(of: member) else { return }
         let installed = installed.flatMap { $0 <= log.lastIndex ? $0 : nil }
         leadership?.peers[position].endInstalling(
-            through: installed, at: now, pause: UInt64(options.electionTicks.lowerBound))
+            through: installed, at: now, pause: options.electionTimeouts.lowerBound)
         if installed != nil { advanceCommit() }
     }
 

@@ -11,7 +11,7 @@ extension RaftCore {
     package enum StoreRefusal: Equatable, Sendable {
         /// The store on record was heard from within the longest election timeout.
         case recordedIsHeard
-        /// It has been used, and the one on record has not been silent for ``RaftOptions/usedStorePatienceTicks``.
+        /// It has been used, and the one on record has not been silent for ``RaftOptions/usedStoreTimeout``.
         case isUsed
     }
 
@@ -44,14 +44,14 @@ extension RaftCore {
     }
 
     /// The tick of the last message from the store on record; nil if there was none.
-    private func recordedHeardAt(_ member: MemberID) -> UInt64? {
+    private func recordedHeardAt(_ member: MemberID) -> NodeInstant? {
         storeOnRecord(of: member).flatMap { stores.lastHeard(member, store: $0) }
     }
 
-    /// The number of ticks for which the store on record has been silent. Counts from this leader's election at the
+    /// How long the store on record has been silent. Counts from this leader's election at the
     /// earliest, because the store had no reason to contact this node before then.
-    private func silenceOfRecorded(_ member: MemberID, since election: UInt64) -> UInt64 {
-        now - max(recordedHeardAt(member) ?? 0, election)
+    private func silenceOfRecorded(_ member: MemberID, since election: NodeInstant) -> NodeDuration {
+        now - max(recordedHeardAt(member) ?? .start, election)
     }
 
     // MARK: Stores that are not on record
@@ -65,15 +65,15 @@ extension RaftCore {
     /// - Parameter state: the state that the store reports.
     package func refusal(of store: StoreID, state: StoreState, as member: MemberID) -> StoreRefusal? {
         guard storeOnRecord(of: member) != nil, !mayBeStore(store, of: member) else { return nil }
-        let timeout = UInt64(options.electionTicks.upperBound)
+        let timeout = options.electionTimeouts.upperBound
         if let election = leadership?.since {
             let silence = silenceOfRecorded(member, since: election)
             if silence < timeout { return .recordedIsHeard }
             let isUsed = stores.isUsed(store, state: state)
-            return isUsed && silence < options.usedStorePatienceTicks ? .isUsed : nil
+            return isUsed && silence < options.usedStoreTimeout ? .isUsed : nil
         }
         // A follower never hears from most other members, so their silence means nothing.
-        guard leader != nil, UInt64(electionElapsed) < timeout, let heardAt = recordedHeardAt(member) else {
+        guard leader != nil, electionElapsed < timeout, let heardAt = recordedHeardAt(member) else {
             return nil
         }
         return now - heardAt < timeout ? .recordedIsHeard : nil
@@ -84,14 +84,14 @@ extension RaftCore {
         guard let election = leadership?.since else { return false }
         guard storeOnRecord(of: member) != nil else { return true }
         let silence = silenceOfRecorded(member, since: election)
-        if stores.isUsed(store, state: .empty) { return silence >= options.usedStorePatienceTicks }
+        if stores.isUsed(store, state: .empty) { return silence >= options.usedStoreTimeout }
         // When this leader accepted the store, the one on record had been silent for long enough, and it still is.
         if let shownAt = stores.newcomerShownAt(store, as: member), shownAt >= election,
             recordedHeardAt(member).map({ $0 <= shownAt }) ?? true
         {
             return true
         }
-        return silence >= UInt64(options.electionTicks.upperBound)
+        return silence >= options.electionTimeouts.upperBound
     }
 
     // MARK: Handshakes

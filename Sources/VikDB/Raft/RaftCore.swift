@@ -49,9 +49,9 @@ package struct RaftCore {
 
     // MARK: Time, in ticks
 
-    var now: UInt64 = 0
-    var electionElapsed = 0
-    var electionTimeout = 0
+    var now: NodeInstant = .start
+    var electionElapsed = NodeDuration.zero
+    var electionTimeout = NodeDuration.zero
     var random: SplitMix64
 
     // MARK: Local disk
@@ -60,7 +60,7 @@ package struct RaftCore {
     /// Whether a snapshot is replacing the log and state. No appends are accepted in the meantime.
     package internal(set) var isInstalling = false
     /// The tick since which the log store has had no room: entries stay in memory, votes are still saved.
-    var logIsFullSince: UInt64?
+    var logIsFullSince: NodeInstant?
     /// Reported to the leader. It does not affect votes, because similar nodes fill up together.
     package var isDiskFull = false
     /// Reported to the leader too.
@@ -125,21 +125,24 @@ package struct RaftCore {
     /// The ticks until a heartbeat, quorum check or election is due; 1 while any other timeout may be running.
     package var ticksUntilTimeout: Int {
         guard leader != nil, ownReads == nil, !isTransferringLeadership, !isInstalling else { return 1 }
-        guard let elapsed = leadership?.heartbeatElapsed else { return max(1, electionTimeout - electionElapsed) }
-        return max(1, min(options.heartbeatTicks - elapsed, options.electionTicks.lowerBound - electionElapsed))
+        guard let elapsed = leadership?.heartbeatElapsed else {
+            return max(1, (electionTimeout - electionElapsed).ticks)
+        }
+        return max(
+            1, min(options.heartbeatInterval - elapsed, options.electionTimeouts.lowerBound - electionElapsed).ticks)
     }
 
     // MARK: Inputs
 
     /// Advances time by one tick, the only unit of time here.
     package mutating func tick() {
-        now += 1
-        electionElapsed += 1
+        now += .tick
+        electionElapsed += .tick
         if isLeader {
             tickLeader()
         } else if candidacy?.ownVoteSequence != nil {
             // This node's own vote is still being written to a slow disk. A higher term would only queue behind it.
-        } else if electionElapsed >= electionTimeout + (isBehind ? options.electionTicks.lowerBound : 0)
+        } else if electionElapsed >= electionTimeout + (isBehind ? options.electionTimeouts.lowerBound : .zero)
             || (isOnlyMember && candidacy == nil)
         {
             campaignIfAllowed()

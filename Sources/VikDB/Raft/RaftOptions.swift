@@ -1,18 +1,17 @@
 import NIOCore
 import VikWire
 
-/// Timing, windows and limits of one RaftCore. Its only unit of time is the tick.
+/// Timing, windows and limits of one RaftCore.
 package struct RaftOptions: Sendable {
-    /// Election timeouts. A follower stands for election after a random number of ticks in this range without hearing
+    /// Election timeouts. A follower stands for election after a random time in this range without hearing
     /// from a leader. A leader steps down if it has not heard from a majority within the lower bound.
-    package var electionTicks: ClosedRange<Int> = 30...60
-    /// Ticks from one heartbeat to the next.
-    package var heartbeatTicks = 5
-    /// How many ticks the store on record must be silent before a previously used store may replace it: 100 times the
+    package var electionTimeouts: ClosedRange<NodeDuration> = .milliseconds(300) ... .milliseconds(600)
+    package var heartbeatInterval: NodeDuration = .milliseconds(50)
+    /// How long the store on record must be silent before a previously used store may replace it: 100 times the
     /// longest election timeout. A machine restarts faster than that, so its old store cannot replace it in the
     /// meantime. A longer timeout would delay the return of a disk that was missing at one start, and the cluster is
     /// without that member until the disk is recorded.
-    package var usedStorePatienceTicks: UInt64 = 6_000
+    package var usedStoreTimeout: NodeDuration = .minutes(1)
     /// The window of one follower: how many appends, and bytes of entries, are sent ahead of its acknowledgements.
     package var maxInflightAppends = 256
     package var maxInflightBytes = 16 << 20

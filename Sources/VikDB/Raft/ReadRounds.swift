@@ -29,13 +29,13 @@ struct ReadRounds {
     /// The number of the newest round; 0 if none has begun.
     private(set) var newest: UInt64 = 0
     /// The tick at which it began.
-    private var newestSince: UInt64 = 0
+    private var newestSince: NodeInstant = .start
     /// The reads that the next round will confirm.
     private var waiting: [Read] = []
 
     var oldest: Round? { inFlight.first }
 
-    func canBegin(at now: UInt64) -> Bool {
+    func canBegin(at now: NodeInstant) -> Bool {
         !waiting.isEmpty && (inFlight.isEmpty || now > newestSince && inFlight.count < Self.maxInFlight)
     }
 
@@ -46,7 +46,7 @@ struct ReadRounds {
     }
 
     /// - Returns: the reads of the new round.
-    mutating func begin(index: LogIndex, at now: UInt64) -> [Read] {
+    mutating func begin(index: LogIndex, at now: NodeInstant) -> [Read] {
         let reads = exchange(&waiting, with: [])
         (newest, newestSince) = (newest + 1, now)
         inFlight.append(Round(number: newest, index: index, reads: reads))

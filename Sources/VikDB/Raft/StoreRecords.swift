@@ -12,14 +12,14 @@ struct StoreRecords {
     private struct HeardStore {
         let member: MemberID
         var store: StoreID
-        var at: UInt64
+        var at: NodeInstant
     }
 
     private struct Newcomer {
         let member: MemberID
         let store: StoreID
         let isUsed: Bool
-        let shownAt: UInt64
+        let shownAt: NodeInstant
     }
 
     /// The stores that members presented in their last handshakes.
@@ -51,7 +51,7 @@ struct StoreRecords {
     // MARK: The store on record
 
     /// Records contact with `store`, if it is the store last heard from for this member.
-    mutating func heardAgain(_ member: MemberID, store: StoreID, at now: UInt64) -> Bool {
+    mutating func heardAgain(_ member: MemberID, store: StoreID, at now: NodeInstant) -> Bool {
         guard let position = heard.firstIndex(where: { $0.member == member }), heard[position].store == store else {
             return false
         }
@@ -61,7 +61,7 @@ struct StoreRecords {
 
     /// Records the first contact with `store`, which is on record. Evicts former members' records to make room.
     mutating func heardFirst(
-        _ member: MemberID, store: StoreID, at now: UInt64, isOnRecord: (StoreID, MemberID) -> Bool
+        _ member: MemberID, store: StoreID, at now: NodeInstant, isOnRecord: (StoreID, MemberID) -> Bool
     ) {
         if let position = heard.firstIndex(where: { $0.member == member }) {
             heard[position].store = store
@@ -73,7 +73,7 @@ struct StoreRecords {
     }
 
     /// The tick of the last contact with `store` while it was on record for `member`; nil if there was none.
-    func lastHeard(_ member: MemberID, store: StoreID?) -> UInt64? {
+    func lastHeard(_ member: MemberID, store: StoreID?) -> NodeInstant? {
         heard.first { $0.member == member && $0.store == store }?.at
     }
 
@@ -86,7 +86,7 @@ struct StoreRecords {
     }
 
     /// The tick of a newcomer's last handshake.
-    func newcomerShownAt(_ store: StoreID, as member: MemberID) -> UInt64? {
+    func newcomerShownAt(_ store: StoreID, as member: MemberID) -> NodeInstant? {
         newcomer(store, as: member)?.shownAt
     }
 
@@ -94,7 +94,7 @@ struct StoreRecords {
         newcomers.first { $0.member == member && $0.store == store }
     }
 
-    mutating func noteNewcomer(_ store: StoreID, state: StoreState, as member: MemberID, at now: UInt64) {
+    mutating func noteNewcomer(_ store: StoreID, state: StoreState, as member: MemberID, at now: NodeInstant) {
         let newcomer = Newcomer(
             member: member, store: store, isUsed: isUsed(store, state: state), shownAt: now)
         newcomers.removeAll { $0.member == member }

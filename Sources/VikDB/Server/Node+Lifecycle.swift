@@ -179,7 +179,7 @@ private struct LoopParts: Sendable {
             of: identity, settings, eventLoop: eventLoop, options: options, logger: logger, whenReplaced: whenReplaced)
         let loop = NodeLoop(
             eventLoop: eventLoop, inbox: inbox, shell: shell, sender: sender, board: board, ended: ended,
-            identityCheck: identityCheck, tick: .milliseconds(Int64(settings.node.tickMilliseconds)))
+            identityCheck: identityCheck, tick: settings.tickLength)
         inbox.connect(to: loop.drain)
         let bound = NIOLoopBound(loop, eventLoop: eventLoop)
         guard let address = own.address else {

@@ -3,7 +3,7 @@ import VikWire
 
 /// Everything that a node is started with.
 package struct NodeSettings: Sendable {
-    /// ``RaftOptions/usedStorePatienceTicks`` in longest election timeouts.
+    /// ``RaftOptions/usedStoreTimeout`` in longest election timeouts.
     package static let usedStorePatience = 100
 
     /// Nil for a single node, which has no replication port.
@@ -27,6 +27,8 @@ package struct NodeSettings: Sendable {
     package var log = LogOptions()
     package var engine = EngineOptions()
     package var node = NodeOptions()
+    /// Tests stretch it, to tell what happens at once from what waits for a tick.
+    package var tickLength = TimeAmount.milliseconds(Int64(NodeClock.tickMilliseconds))
     package var gateway = GatewayOptions()
     package var httpThreads = 1
     /// For election timeouts and back-off; nil: random.
@@ -125,7 +127,7 @@ package struct NodeSettings: Sendable {
 
     /// How long a write may wait for a leader and then for its commit.
     var commitTimeout: TimeAmount {
-        .milliseconds(Int64((node.leaderWaitTicks + node.requestWaitTicks) * node.tickMilliseconds))
+        .milliseconds(Int64((node.leaderWait + node.requestWait).milliseconds))
     }
 
     private static let answerMargin = TimeAmount.seconds(2)

@@ -12,7 +12,7 @@ extension FlagValues {
         ("TB", 1_000_000_000_000), ("GB", 1_000_000_000), ("MB", 1_000_000), ("kB", 1_000), ("B", 1),
     ]
     /// The node's tick: its times are multiples of it.
-    private static let tick = UInt64(NodeOptions().tickMilliseconds)
+    private static let tick = UInt64(NodeClock.tickMilliseconds)
 
     /// Splits `1.5 GiB` into its number and the rest.
     private static func split(_ text: some StringProtocol) -> (number: Double?, unit: String) {

@@ -64,7 +64,7 @@ import VikWire
     /// A client that disappears silently does not pin the state forever.
     @Test func abandonedBackupExpiresAndAllowsTheNextOne() throws {
         var options = ShellHarness.impatient
-        options.backupTicks = 300
+        options.backupTimeout = 300
         let node = try ShellHarness(options: options)
         let value = [UInt8](repeating: 9, count: 1 << 20)
         for number in 0..<3 { _ = node.put(value, key: "key\(number)") }

@@ -184,8 +184,8 @@ import VikWire
     /// changes.
     @Test func blockedBootstrapIsLoggedAtGrowingIntervals() throws {
         var options = ShellHarness.impatient
-        options.reminderTicks = 1_000
-        options.maxReminderTicks = 4_000
+        options.reminderInterval = 1_000
+        options.maxReminderInterval = 4_000
         let node = try ShellHarness(members: 3, options: options, meetsOthers: false)
         func saysWithin(_ ticks: Int) -> [String] {
             let before = node.lines.count

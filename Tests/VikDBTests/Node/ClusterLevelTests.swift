@@ -14,7 +14,7 @@ import VikWire
     /// The leader of three nodes; the others use protocol versions 1 and 2.
     private static func leader(others versions: UInt16..., holding level: Level = .newest) throws -> ShellHarness {
         var options = ShellHarness.impatient
-        options.housekeepingTicks = interval
+        options.housekeepingInterval = .ticks(interval)
         options.heldLevel = level
         let node = try ShellHarness(members: 3, options: options, meetsOthers: false)
         for (number, version) in zip(2..., versions) { node.connect(number, version: version) }
@@ -106,7 +106,7 @@ import VikWire
     /// A new leader assumes that all members are up, but has not heard from them.
     @Test func levelDoesNotRiseUntilEveryMemberHasReplied() throws {
         var options = ShellHarness.impatient
-        options.housekeepingTicks = 1
+        options.housekeepingInterval = 1
         let node = try ShellHarness(members: 3, options: options, meetsOthers: false)
         node.connect(2, version: 1)
         node.connect(3, version: 1)

@@ -13,7 +13,7 @@ import VikWire
         _ fileSystem: MemoryFileSystem, logOptions: LogOptions = LogOptions(), _ change: (inout NodeOptions) -> Void
     ) throws -> ShellHarness {
         var options = ShellHarness.impatient
-        options.housekeepingTicks = 20
+        options.housekeepingInterval = 20
         change(&options)
         return try ShellHarness(options: options, logOptions: logOptions, fileSystem: fileSystem)
     }
@@ -84,7 +84,7 @@ import VikWire
     private static func fullNode(_ fileSystem: MemoryFileSystem) throws -> (node: ShellHarness, waiting: UInt64) {
         var options = ShellHarness.impatient
         options.minFreeBytes = UInt64(2 * segmentBytes)
-        options.requestWaitTicks = 1_000
+        options.requestWait = 1_000
         let node = try ShellHarness(
             options: options, logOptions: LogOptions(segmentBytes: segmentBytes), fileSystem: fileSystem)
         fileSystem.capacity = fileSystem.usedBytes
@@ -241,7 +241,7 @@ import VikWire
     @Test func failureToCreateALogSegmentCountsAsAFullDisk() throws {
         let fileSystem = MemoryFileSystem()
         let node = try Self.watchfulNode(fileSystem, logOptions: LogOptions(segmentBytes: Self.segmentBytes)) {
-            $0.requestWaitTicks = 1_000
+            $0.requestWait = 1_000
         }
         fileSystem.fileCapacity = fileSystem.fileCount
         var waiting: UInt64 = 0
@@ -309,12 +309,12 @@ import VikWire
     @Test func deletingEverythingRecoversFromAFullDisk() throws {
         let fileSystem = MemoryFileSystem()
         var options = ShellHarness.impatient
-        options.housekeepingTicks = 10
+        options.housekeepingInterval = 10
         options.logTailEntries = 10
         // The history kept for watchers must be discarded too.
-        options.historyTicks = NodeOptions().historyTicks
+        options.watchHistory = NodeOptions().watchHistory
         options.minFreeBytes = 120_000
-        options.reclaimTicks = 50
+        options.reclaimInterval = 50
         var engineOptions = EngineOptions()
         engineOptions.memtableMaxBytes = EngineOptions.minMemtableBytes
         engineOptions.maxTableBytes = 64 << 10

@@ -32,7 +32,7 @@ import VikWire
         let node = try Self.busyNode()
         Self.wait(40, node)
         let early = [node.propose(Self.transaction), node.put([2])]
-        Self.wait(Int(NodeOptions().queueTicks), node)
+        Self.wait(NodeOptions().maxQueueTime.ticks, node)
         let late = [node.propose(Self.transaction), node.put([4])]
         node.run(.log)
         #expect(late.allSatisfy { node.refusal(of: $0) == .overloaded })

@@ -85,7 +85,7 @@ import VikWire
 
     @Test func aWriteStopsWaitingForADeposedLeader() throws {
         var options = ShellHarness.impatient
-        options.requestWaitTicks = 500
+        options.requestWait = 500
         let node = try Self.follower(options)
         var resendable = Self.put()
         resendable.mayBeResent = true
@@ -97,16 +97,16 @@ import VikWire
                 node.tick()
             }
         }
-        follow(for: 2 * options.raft.heartbeatTicks + 1)
+        follow(for: 2 * options.raft.heartbeatInterval.ticks + 1)
         #expect(node.outcome(of: early)?.isLeadershipLost == true && node.outcome(of: late) == nil)
-        follow(for: options.raft.electionTicks.upperBound)
+        follow(for: options.raft.electionTimeouts.upperBound.ticks)
         #expect(node.outcome(of: late)?.isLeadershipLost == true)
     }
 
     /// Replies travel on the leader's connection to this node, which may open later than the one for the writes.
     @Test func writeStopsWaitingSoonAfterTheLeaderReconnects() throws {
         var options = ShellHarness.impatient
-        options.requestWaitTicks = 500
+        options.requestWait = 500
         let node = try Self.follower(options)
         func follow(for ticks: Int) {
             for _ in 0..<ticks {
@@ -124,14 +124,14 @@ import VikWire
         }
         accept(3, .bulk)
         accept(2, .snapshot)
-        follow(for: options.raft.electionTicks.upperBound + 1)
+        follow(for: options.raft.electionTimeouts.upperBound.ticks + 1)
         #expect(node.outcome(of: lost) == nil, "the replies do not use those connections")
 
         accept(2, .bulk)
         let later = node.propose(Self.put())
         follow(for: 1)
         node.step(.forwardedReply(ForwardedReply(id: first.id, outcome: .applied(9))), from: 2)
-        follow(for: options.raft.electionTicks.upperBound)
+        follow(for: options.raft.electionTimeouts.upperBound.ticks)
         #expect(node.isWritten(answered) && node.outcome(of: later) == nil)
         guard case .unknown(.connectionLost)? = node.outcome(of: lost) else {
             Issue.record("the write ended as \(String(describing: node.outcome(of: lost)))")

@@ -7,14 +7,14 @@ import VikWire
 /// member that reports room.
 @Suite struct FullDiskLeadershipTransferTests {
     private static let enough: UInt64 = 4_000
-    private static let patience = ShellHarness.impatient.raft.electionTicks.upperBound
+    private static let patience = ShellHarness.impatient.raft.electionTimeouts.upperBound.ticks
 
     private static func node(othersUnderstand features: HelloFeatures = .own) throws -> ShellHarness {
         var options = ShellHarness.impatient
         options.minFreeBytes = enough
-        options.spaceTicks = 1_000
+        options.sweepInterval = 1_000
         // Only the test determines the free space.
-        options.housekeepingTicks = 1_000_000
+        options.housekeepingInterval = 1_000_000
         let node = try ShellHarness(members: 3, options: options, meetsOthers: false)
         for number in 2...3 { node.connect(number, features: features) }
         return node

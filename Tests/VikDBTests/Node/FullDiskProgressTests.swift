@@ -12,7 +12,7 @@ import VikWire
     /// A standalone node with 3 MB in tables, a lease, and a quarter of its reserve free.
     private static func fullNode(_ disk: MemoryFileSystem, seed: UInt64) throws -> (ShellHarness, lease: LogIndex) {
         var options = ShellHarness.impatient
-        (options.housekeepingTicks, options.spaceTicks) = (10, 50)
+        (options.housekeepingInterval, options.sweepInterval) = (10, 50)
         (options.minFreeBytes, options.logTailBytes) = (UInt64(reserve), 64 << 10)
         var engineOptions = EngineOptions()
         (engineOptions.memtableMaxBytes, engineOptions.maxUnflushedLogBytes) = (256 << 10, 256 << 10)

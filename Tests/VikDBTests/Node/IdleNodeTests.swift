@@ -17,7 +17,7 @@ import VikWire
     @Test func aLeaderSleepsUntilItsNextHeartbeat() throws {
         let node = try idleLeader()
         var wakeUps = 0
-        for _ in 0..<10 * RaftOptions().heartbeatTicks {
+        for _ in 0..<10 * RaftOptions().heartbeatInterval.ticks {
             let maySleep = node.ticksUntilDue > 1
             _ = node.peers.take(to: 2)
             node.tick(1, answeredBy: [2, 3])
@@ -53,7 +53,7 @@ import VikWire
             #expect(ticks == 1 || node.core.role == .follower)
             longestSleep = max(longestSleep, ticks)
         }
-        #expect(longestSleep == NodeOptions().maxIdleTicks && node.ticksUntilDue == 1)
+        #expect(longestSleep == NodeOptions().maxIdleTime.ticks && node.ticksUntilDue == 1)
     }
 
     @Test func aLeaderStaysAwakeWhileALeaseCanExpire() throws {

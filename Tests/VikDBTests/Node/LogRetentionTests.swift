@@ -67,7 +67,7 @@ import VikWire
         init(_ change: (inout NodeOptions) -> Void = { _ in }) throws {
             var options = ShellHarness.impatient
             options.logTailEntries = 0
-            options.housekeepingTicks = 10
+            options.housekeepingInterval = 10
             change(&options)
             node = try ShellHarness.leaderWithSmallFiles(options)
         }

@@ -5,7 +5,7 @@ import VikWire
 
 /// A job that hangs on any lane is noticed, reported, and costs a leader its leadership (invariant 46).
 @Suite struct NodeHealthTests {
-    private static let limit = Int(NodeOptions().laneStallTicks)
+    private static let limit = NodeOptions().laneStallTime.ticks
 
     /// Gives the lane a job.
     private static func occupy(_ lane: Lane, of node: ShellHarness) {

@@ -36,7 +36,7 @@ import VikWire
     }
 
     @Test func parkedWritesTimeOutWithoutALeader() throws {
-        let node = try Self.node { $0.leaderWaitTicks = 20 }
+        let node = try Self.node { $0.leaderWait = 20 }
         let early = node.put([1])
         node.tick(10)
         let late = node.put([1])
@@ -52,7 +52,7 @@ import VikWire
 
     @Test func parkedWritesAreBoundedInNumber() throws {
         let node = try Self.node {
-            $0.leaderWaitTicks = 20
+            $0.leaderWait = 20
             $0.maxWaitingWrites = 3
         }
         let early = node.put([1])
@@ -69,7 +69,7 @@ import VikWire
 
     @Test func parkedWritesAreBoundedInBytes() throws {
         let node = try Self.node {
-            $0.leaderWaitTicks = 20
+            $0.leaderWait = 20
             $0.raft.maxUncommittedBytes = 100_000
         }
         // While the total is under the limit, a write is accepted whole.

@@ -30,7 +30,7 @@ import VikWire
             self.ticksOfChunk = ticksOfChunk
             var options = ShellHarness.impatient
             options.logTailEntries = 0
-            options.housekeepingTicks = 5
+            options.housekeepingInterval = 5
             options.logRetentionMaxBytes = 64 << 10
             options.snapshotBytesPerSecond = rate
             options.snapshotChunkBytes = 4 << 10

@@ -75,8 +75,8 @@ final class ShellHarness {
 
     static let impatient: NodeOptions = {
         var options = NodeOptions()
-        options.requestWaitTicks = 50
-        options.historyTicks = 0
+        options.requestWait = 50
+        options.watchHistory = 0
         return options
     }()
 
@@ -146,7 +146,7 @@ final class ShellHarness {
 
     /// Advances time by the request timeout, without running the engine.
     func waitInVain() {
-        tick(options.requestWaitTicks + 1, running: [.log, .read, .disk, .fetch])
+        tick(options.requestWait.ticks + 1, running: [.log, .read, .disk, .fetch])
     }
 
     // MARK: Requests

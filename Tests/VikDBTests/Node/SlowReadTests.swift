@@ -115,7 +115,7 @@ import VikWire
     @Test func readsAreRejectedAtTheirDeadlineEvenIfTheDiskHangs() throws {
         let node = try node()
         let reads = get(60, node)
-        node.tick(ShellHarness.impatient.requestWaitTicks + 1, running: [.log, .read])
+        node.tick(ShellHarness.impatient.requestWait.ticks + 1, running: [.log, .read])
         #expect(reads.allSatisfy { if case .notServed? = node.outcome(of: $0) { true } else { false } })
     }
 

@@ -113,9 +113,9 @@ import VikWire
         }
     }
 
-    @Test(arguments: [30, 100]) func leaderWithAStalledEnginePausesBetweenTransfers(electionTicks: Int) throws {
+    @Test(arguments: [30, 100]) func leaderWithAStalledEnginePausesBetweenTransfers(electionTimeouts: Int) throws {
         var options = ShellHarness.impatient
-        options.raft.electionTicks = electionTicks...2 * electionTicks
+        options.raft.electionTimeouts = .ticks(electionTimeouts)...NodeDuration.ticks(2 * electionTimeouts)
         let node = try ShellHarness(members: 3, options: options)
         node.elect()
         node.tick(200, answeredBy: [2, 3])
@@ -129,7 +129,7 @@ import VikWire
             return
         }
         #expect(reason == "a leadership transfer is in progress")
-        #expect(countTransfers(of: node, ticks: 12 * electionTicks) == 3)
+        #expect(countTransfers(of: node, ticks: 12 * electionTimeouts) == 3)
         #expect(node.core.isLeader)
         #expect(node.lines.count { $0.contains("the engine is stalled: transferring leadership") } == 1)
 

@@ -105,7 +105,7 @@ import VikWire
     @Test func writeThatWaitsTooLongIsRejectedAndNeverApplied() throws {
         let node = try Self.busyNode()
         let (last, write) = (node.core.lastIndex, node.put("key", bytes: Self.bulk))
-        node.tick(Int(ShellHarness.impatient.queueTicks) - 1, running: [.log])
+        node.tick(ShellHarness.impatient.maxQueueTime.ticks - 1, running: [.log])
         #expect(node.outcome(of: write) == nil && node.metrics.queuedWrites == 1)
         node.tick(1, running: [.log])
         #expect(node.refusal(of: write) == .overloaded)
@@ -116,7 +116,7 @@ import VikWire
     @Test func writeIsRejectedAtOnceIfThoseAheadOfItAreAboutToTimeOut() throws {
         let node = try Self.busyNode()
         _ = node.put("a", bytes: Self.bulk)
-        node.tick(Int(ShellHarness.impatient.queueTicks) - 3, running: [.log])
+        node.tick(ShellHarness.impatient.maxQueueTime.ticks - 3, running: [.log])
         let (bulk, small) = (node.put("b", bytes: Self.bulk), node.put("c", bytes: 1))
         node.run()
         #expect(node.refusal(of: bulk) == .overloaded && node.outcome(of: small) == nil)
@@ -125,7 +125,7 @@ import VikWire
     @Test func writeIsNotRejectedBecauseAnUnrelatedOneHasWaitedForItsKey() throws {
         let node = try Self.busyNode()
         _ = [node.put("a", bytes: Self.bulk), node.put("a", bytes: 1)]
-        node.tick(Int(ShellHarness.impatient.queueTicks) - 3, running: [.log])
+        node.tick(ShellHarness.impatient.maxQueueTime.ticks - 3, running: [.log])
         // The bulk write is released, which unblocks the small one, but leaves no room in the window for it.
         node.runOnce(.apply)
         let write = node.put("b", bytes: 1)

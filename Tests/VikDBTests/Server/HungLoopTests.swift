@@ -13,8 +13,8 @@ import VikWire
         try withTemporaryDirectory { directory in
             var settings = NodeSettings(logDirectory: directory + "/wal", tableDirectory: directory + "/tables")
             settings.apiListen = try HostPort.parse("127.0.0.1:0", forListening: true)
-            settings.node.requestWaitTicks = 50
-            settings.node.leaderWaitTicks = 50
+            settings.node.requestWait = 50
+            settings.node.leaderWait = 50
             let node = try Node.start(settings, logger: Logger(label: "node") { _ in SwiftLogNoOpLogHandler() })
             // Its threads keep running after the stop, which does not wait for them.
             _ = Unmanaged.passRetained(node)

@@ -78,9 +78,9 @@ import VikWire
                 var settings = NodeSettings(logDirectory: root + "/wal", tableDirectory: root + "/tables")
                 settings.replication = NodeSettings.Replication(
                     nodeName: "node\(place + 1)", cluster: cluster, ownAddress: address)
-                settings.node.tickMilliseconds = 300
-                settings.node.raft.electionTicks = 2...5
-                settings.node.raft.heartbeatTicks = 1
+                settings.tickLength = .milliseconds(300)
+                settings.node.raft.electionTimeouts = 2...5
+                settings.node.raft.heartbeatInterval = 1
                 nodes.append(
                     try Node.start(settings, logger: Logger(label: "node") { _ in SwiftLogNoOpLogHandler() }))
             }

@@ -12,12 +12,12 @@ extension SimulationProfile {
         (clientCount, thinkTime, maxPaddingBytes, usesCodec) = (2, 10_000...100_000, 200, pick(false, true))
         // Any of the three may be the bottleneck.
         nanosecondsPerByte = [.log: pick(20, 400), .apply: pick(20, 400), .background: pick(100, 400, 1_000)]
-        (nodeOptions.requestWaitTicks, nodeOptions.laneStallTicks, nodeOptions.writeStallTicks) = (100, 100, 40)
-        (nodeOptions.successorLagTicks, nodeOptions.stallCalmTicks) = (20, 200)
+        (nodeOptions.requestWait, nodeOptions.laneStallTime, nodeOptions.writeStallTime) = (100, 100, 40)
+        (nodeOptions.successorLag, nodeOptions.stallCalmTime) = (20, 200)
         nodeOptions.windowBytes = 64 << 10...512 << 10
         (nodeOptions.maxApplyEntries, nodeOptions.maxApplyBytes) = (64, 128 << 10)
         (nodeOptions.logTailBytes, nodeOptions.snapshotChunkBytes) = (1 << 20, 64 << 10)
-        nodeOptions.raft.electionTicks = 20...40
+        nodeOptions.raft.electionTimeouts = 20...40
         (nodeOptions.raft.appendBytes, nodeOptions.raft.maxInflightBytes) = (64 << 10, 1 << 20)
         (nodeOptions.raft.entryCacheBytes, nodeOptions.raft.maxInflightAppends) = (512 << 10, 64)
         logOptions = LogOptions(segmentBytes: 256 << 10)

@@ -134,7 +134,7 @@ extension Simulation {
             arrive(input, at: process)
         }
         // The client's timeout is longer than the node's, but finite, because a node may be paused.
-        schedule(after: timeout ?? UInt64(profile.nodeOptions.requestWaitTicks) * 10_000 * 2) { [unowned self] in
+        schedule(after: timeout ?? UInt64(profile.nodeOptions.requestWait.ticks) * 10_000 * 2) { [unowned self] in
             guard clients.pending[token] != nil else { return }
             clients.abandoned.insert(token)
             clients.givenUp.insert(token)

@@ -101,26 +101,26 @@ package struct SimulationProfile: Sendable {
         engineOptions.level1Bytes = 64 << 10
         engineOptions.levelRatio = 2
         engineOptions.mergeSliceBytes = 16 << 10
-        nodeOptions.raft.electionTicks = 10...20
-        nodeOptions.raft.heartbeatTicks = 2
-        nodeOptions.raft.usedStorePatienceTicks = 200
+        nodeOptions.raft.electionTimeouts = 10...20
+        nodeOptions.raft.heartbeatInterval = 2
+        nodeOptions.raft.usedStoreTimeout = 200
         nodeOptions.raft.entryCacheBytes = 8 << 10
         nodeOptions.raft.maxInflightAppends = 8
         nodeOptions.raft.maxInflightBytes = 64 << 10
         nodeOptions.raft.appendBytes = 4 << 10
-        nodeOptions.requestWaitTicks = 80
-        nodeOptions.leaderWaitTicks = 40
-        nodeOptions.housekeepingTicks = 15
-        nodeOptions.optionalFounderTicks = 30
-        nodeOptions.loneFounderTicks = 30
+        nodeOptions.requestWait = 80
+        nodeOptions.leaderWait = 40
+        nodeOptions.housekeepingInterval = 15
+        nodeOptions.optionalFounderWait = 30
+        nodeOptions.loneFounderWait = 30
         nodeOptions.maxApplyEntries = 16
         nodeOptions.minFreeBytes = 0
         nodeOptions.logTailEntries = 1_000
-        nodeOptions.historyTicks = 0
+        nodeOptions.watchHistory = 0
         nodeOptions.snapshotChunkBytes = 2_048
         nodeOptions.snapshotWindow = 4
-        nodeOptions.snapshotOfferTicks = 20
-        nodeOptions.snapshotPatienceTicks = 300
+        nodeOptions.snapshotOfferTimeout = 20
+        nodeOptions.snapshotTimeout = 300
     }
 
     /// Each founder starts at a random time and waits for a random subset of the others.
@@ -178,18 +178,18 @@ package struct SimulationProfile: Sendable {
         nodeOptions.maxApplyEntries = [1, 4, 64].randomElement(using: &random)!
         nodeOptions.maxReadsPerJob = [1, 4, 64].randomElement(using: &random)!
         nodeOptions.windowBytes = [1...2_000, 4_000...40_000, 1 << 20...1 << 22].randomElement(using: &random)!
-        nodeOptions.requestWaitTicks = [30, 80, 200].randomElement(using: &random)!
+        nodeOptions.requestWait = [30, 80, 200].randomElement(using: &random)!
         nodeOptions.logTailEntries = [0, 5, 50, 1_000].randomElement(using: &random)!
-        nodeOptions.historyTicks = [0, 0, 500].randomElement(using: &random)!
+        nodeOptions.watchHistory = [0, 0, 500].randomElement(using: &random)!
         nodeOptions.logTailBytes = [0, 8 << 10, 1 << 20].randomElement(using: &random)!
         nodeOptions.logRetentionMaxBytes = [0, 64 << 10, 1 << 30].randomElement(using: &random)!
         nodeOptions.snapshotWindow = [1, 2, 8].randomElement(using: &random)!
         nodeOptions.snapshotChunkBytes = [256, 2_048, 256 << 10].randomElement(using: &random)!
         nodeOptions.snapshotBytesPerSecond = [nil, 200 << 10].randomElement(using: &random)!
         engineOptions.maxUnflushedLogBytes = [4 << 10, 64 << 10].randomElement(using: &random)!
-        nodeOptions.leaderWaitTicks = min(40, nodeOptions.requestWaitTicks)
+        nodeOptions.leaderWait = min(40, nodeOptions.requestWait)
         syncTime = [10...100, 100...2_000, 1_000...20_000].randomElement(using: &random)!
-        nodeOptions.laneStallTicks = [30, 500].randomElement(using: &random)!
+        nodeOptions.laneStallTime = [30, 500].randomElement(using: &random)!
         // There must be a majority without the store that is rolled back.
         restoresBackups = nodeCount > 2 && chance(50)
         losesMajority = nodeCount > 2 && chance(25)

@@ -35,7 +35,7 @@ final class AccessLog {
     /// - Parameter isRejected: false if the request is served, because tokens are only observed.
     func note(
         _ failure: HTTPFailure, isRejected: Bool, of identity: Identity, route: String, from address: SocketAddress?,
-        at now: UInt64
+        at now: GatewayInstant
     ) {
         service.observe(failure.code == .unauthorized ? .unauthorized : .forbidden, isRejected: isRejected)
         guard let omitted = warnings.admit("\(address?.ipAddress ?? "") \(identity.label) \(route)", at: now)
@@ -50,7 +50,7 @@ final class AccessLog {
     }
 
     /// - Returns: nil if the audit log has no room for this line; otherwise how many it has omitted since the last.
-    func admitAuditLine(of identity: Identity, from address: String, at now: UInt64) -> Int? {
+    func admitAuditLine(of identity: Identity, from address: String, at now: GatewayInstant) -> Int? {
         auditLines.admit("\(address) \(identity.label)", at: now)
     }
 
@@ -64,11 +64,11 @@ final class AccessLog {
 
 /// Limits the lines of a log per minute, in total and for each subject, so that one client cannot hide the others.
 private struct LineQuota {
-    private static let periodTicks: UInt64 = 600
+    private static let period: GatewayDuration = .minutes(1)
 
     private let perSubject: Int
     private let total: Int
-    private var periodEnd: UInt64 = 0
+    private var periodEnd: GatewayInstant = .start
     private var counts: [String: Int] = [:]
     private var admitted = 0
     private var omitted = 0
@@ -78,10 +78,9 @@ private struct LineQuota {
         self.total = total
     }
 
-    /// - Parameter now: in ticks of 100 ms.
     /// - Returns: nil if the line must be omitted; otherwise how many were since the last one.
-    mutating func admit(_ subject: String, at now: UInt64) -> Int? {
-        if now >= periodEnd { (periodEnd, counts, admitted) = (now + Self.periodTicks, [:], 0) }
+    mutating func admit(_ subject: String, at now: GatewayInstant) -> Int? {
+        if now >= periodEnd { (periodEnd, counts, admitted) = (now + Self.period, [:], 0) }
         guard admitted < total, counts[subject] ?? 0 < perSubject else {
             omitted += 1
             return nil

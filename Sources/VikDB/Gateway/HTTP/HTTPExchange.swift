@@ -163,7 +163,7 @@ package struct HTTPExchange: Sendable {
     /// Bytes of all bodies.
     private var receivedBytes = 0
 
-    package init(_ timeouts: Timeouts, isReserved: Bool, at now: UInt64) {
+    package init(_ timeouts: Timeouts, isReserved: Bool, at now: GatewayInstant) {
         self.timeouts = timeouts
         self.isReserved = isReserved
         deadline = TransferDeadline(fixed: now + (isReserved ? timeouts.reservedHead : timeouts.head))
@@ -187,11 +187,10 @@ package struct HTTPExchange: Sendable {
     }
 
     /// - Parameters:
-    ///   - now: in ticks.
     ///   - taken: the total response bytes that the kernel has accepted. Rarely evaluated.
     /// - Returns: the action to perform. An event that is invalid in the current state closes the connection, because
     ///   the client's intent is unknown.
-    package mutating func handle(_ event: Event, at now: UInt64, taken: @autoclosure () -> Int) -> Action {
+    package mutating func handle(_ event: Event, at now: GatewayInstant, taken: @autoclosure () -> Int) -> Action {
         switch event {
         case .head(let framing, let awaitsContinue):
             return begin(framing, awaitsContinue: awaitsContinue, now)
@@ -243,7 +242,7 @@ package struct HTTPExchange: Sendable {
 
     // MARK: Parts of a request
 
-    private mutating func begin(_ framing: ResponseFraming, awaitsContinue: Bool, _ now: UInt64) -> Action {
+    private mutating func begin(_ framing: ResponseFraming, awaitsContinue: Bool, _ now: GatewayInstant) -> Action {
         switch state {
         case .idle:
             isReserved = false
@@ -284,7 +283,7 @@ package struct HTTPExchange: Sendable {
         }
     }
 
-    private mutating func end(_ now: UInt64, _ taken: @autoclosure () -> Int) -> Action {
+    private mutating func end(_ now: GatewayInstant, _ taken: @autoclosure () -> Int) -> Action {
         switch state {
         case .receiving(let receiving):
             state = .waiting(receiving.framing)
@@ -305,7 +304,7 @@ package struct HTTPExchange: Sendable {
     }
 
     /// Called after the last part of the last well-formed request.
-    private mutating func settle(_ now: UInt64, _ taken: @autoclosure () -> Int) -> Action {
+    private mutating func settle(_ now: GatewayInstant, _ taken: @autoclosure () -> Int) -> Action {
         switch state {
         case .waiting, .sending: return .none
         case .lingering(let lingering): return isInputClosed && lingering.isFlushed ? .close : .none
@@ -320,7 +319,7 @@ package struct HTTPExchange: Sendable {
 
     // MARK: Responses
 
-    private mutating func answer(closes: Bool, _ now: UInt64, _ taken: @autoclosure () -> Int) -> Action {
+    private mutating func answer(closes: Bool, _ now: GatewayInstant, _ taken: @autoclosure () -> Int) -> Action {
         var framing: ResponseFraming
         var isRestDue = false
         switch state {
@@ -345,14 +344,14 @@ package struct HTTPExchange: Sendable {
     }
 
     /// Closes the connection if the node is stopping, because there is no time for the remaining parts.
-    private mutating func sendPart(_ now: UInt64, _ taken: @autoclosure () -> Int) -> Action {
+    private mutating func sendPart(_ now: GatewayInstant, _ taken: @autoclosure () -> Int) -> Action {
         guard case .waiting(let framing) = state, !isStopping else { return .close }
         state = .sending(framing)
         beginTransfer(timeouts.write, now, moved: taken())
         return .none
     }
 
-    private mutating func linger(isRestDue: Bool, _ now: UInt64, _ taken: @autoclosure () -> Int) -> Action {
+    private mutating func linger(isRestDue: Bool, _ now: GatewayInstant, _ taken: @autoclosure () -> Int) -> Action {
         state = .lingering(Lingering(isRestDue: isRestDue))
         if isStopping {
             deadline = TransferDeadline(fixed: now + timeouts.write)
@@ -362,7 +361,7 @@ package struct HTTPExchange: Sendable {
         return .linger
     }
 
-    private mutating func finishFlush(_ now: UInt64) -> Action {
+    private mutating func finishFlush(_ now: GatewayInstant) -> Action {
         guard case .lingering(var lingering) = state else { return .close }
         lingering.isFlushed = true
         state = .lingering(lingering)
@@ -381,7 +380,7 @@ package struct HTTPExchange: Sendable {
     ///
     /// At shutdown the connection stays open briefly, because a request may be in flight. Most busy clients then learn
     /// of the shutdown from their next response, and lose nothing.
-    private mutating func beginIdleTime(_ now: UInt64, _ taken: @autoclosure () -> Int) {
+    private mutating func beginIdleTime(_ now: GatewayInstant, _ taken: @autoclosure () -> Int) {
         if isStopping {
             deadline = TransferDeadline(fixed: min(deadline.tick, now + timeouts.farewell))
         } else if isWritable {
@@ -391,11 +390,11 @@ package struct HTTPExchange: Sendable {
         }
     }
 
-    private mutating func beginTransfer(_ grace: UInt64, _ now: UInt64, moved: Int) {
+    private mutating func beginTransfer(_ grace: GatewayDuration, _ now: GatewayInstant, moved: Int) {
         deadline = TransferDeadline(grace: now + grace, end: now + timeouts.transfer, moved: moved)
     }
 
-    private mutating func expire(_ now: UInt64, _ taken: @autoclosure () -> Int) -> Action {
+    private mutating func expire(_ now: GatewayInstant, _ taken: @autoclosure () -> Int) -> Action {
         let moved =
             switch state {
             case .idle: taken()

@@ -1,23 +1,25 @@
 import NIOCore
 
 extension HTTPExchange {
-    /// Timeouts, in ticks of ``GatewayLoop``; see ``GatewayOptions``.
+    /// Timeouts; see ``GatewayOptions``.
     package struct Timeouts: Equatable, Sendable {
-        package var head: UInt64
-        package var reservedHead: UInt64
-        package var idle: UInt64
-        package var body: UInt64
-        package var answer: UInt64
-        package var longAnswer: UInt64
-        package var write: UInt64
-        package var transfer: UInt64
-        package var linger: UInt64
-        package var farewell: UInt64
+        package var head: GatewayDuration
+        package var reservedHead: GatewayDuration
+        package var idle: GatewayDuration
+        package var body: GatewayDuration
+        package var answer: GatewayDuration
+        package var longAnswer: GatewayDuration
+        package var write: GatewayDuration
+        package var transfer: GatewayDuration
+        package var linger: GatewayDuration
+        package var farewell: GatewayDuration
         package var rate: TransferRate
 
         package init(
-            head: UInt64, reservedHead: UInt64, idle: UInt64, body: UInt64, answer: UInt64, longAnswer: UInt64,
-            write: UInt64, transfer: UInt64, linger: UInt64, farewell: UInt64, rate: TransferRate
+            head: GatewayDuration, reservedHead: GatewayDuration, idle: GatewayDuration, body: GatewayDuration,
+            answer: GatewayDuration, longAnswer: GatewayDuration,
+            write: GatewayDuration, transfer: GatewayDuration, linger: GatewayDuration, farewell: GatewayDuration,
+            rate: TransferRate
         ) {
             self.head = head
             self.reservedHead = reservedHead
@@ -35,11 +37,10 @@ extension HTTPExchange {
 }
 
 extension HTTPExchange.Timeouts {
-    /// - Parameter tick: the length of a tick.
-    init(_ options: GatewayOptions, tick: TimeAmount) {
-        /// The number of ticks after which `time` is certain to have elapsed.
-        func ticks(_ time: TimeAmount) -> UInt64 {
-            UInt64(max(0, time.nanoseconds) / tick.nanoseconds) + 2
+    init(_ options: GatewayOptions) {
+        /// The time after which `time` is certain to have elapsed.
+        func ticks(_ time: TimeAmount) -> GatewayDuration {
+            .milliseconds(Int(max(0, time.nanoseconds) / 1_000_000)) + .ticks(2)
         }
         self.init(
             head: ticks(options.headerTimeout), reservedHead: ticks(options.reservedHeadTimeout),
@@ -48,7 +49,7 @@ extension HTTPExchange.Timeouts {
             transfer: ticks(options.maxTransferTime), linger: ticks(options.lingerTimeout),
             farewell: ticks(options.farewellTimeout),
             rate: TransferRate(
-                bytesPerTick: GatewayOptions.minTransferRate * Int(tick.nanoseconds / 1_000_000) / 1_000,
+                bytesPerTick: GatewayOptions.minTransferRate * GatewayClock.tickMilliseconds / 1_000,
                 maxPause: ticks(options.maxTransferPause)))
     }
 }

@@ -85,16 +85,13 @@ protocol RequestHost: AnyObject {
     var auditLog: AuditLog? { get }
     var authenticator: Authenticator { get }
     var accessLog: AccessLog { get }
-    /// The current time, in ticks.
-    var now: UInt64 { get }
+    var now: GatewayInstant { get }
 
     func warn(ofLeaderAt address: String)
 }
 
 /// A request's details other than target and body. Bound to the connection's loop.
 struct RequestContext {
-    static let ticksPerSecond: UInt64 = 10
-
     let host: any RequestHost
     let origin: LeaderRedirect.Request
     let preconditions: Preconditions

@@ -8,7 +8,7 @@ struct WriteRetries {
         let proposal: Proposal
         let pause: TimeAmount
         /// The tick of the first attempt, whose deadline applies.
-        let firstSentAt: UInt64
+        let firstSentAt: GatewayInstant
     }
 
     private static let maxRetries = 5
@@ -16,13 +16,13 @@ struct WriteRetries {
 
     /// Replaced if its token is checked again.
     var proposal: Proposal
-    private let firstSentAt: UInt64
+    private let firstSentAt: GatewayInstant
     private var retries = 0
     /// Why the outcome of an earlier attempt is unknown. That attempt may still take effect, so from then on no
     /// rejection may be reported as `not_applied`.
     private(set) var lost: UnknownReason?
 
-    init(_ proposal: Proposal, at now: UInt64) {
+    init(_ proposal: Proposal, at now: GatewayInstant) {
         self.proposal = proposal
         firstSentAt = now
     }

@@ -96,11 +96,11 @@ struct FairQueue {
 
     var isEmpty: Bool { count == 0 }
     var oldest: ClientWrite? { isEmpty ? nil : writes[oldestNumber]?.write }
-    var oldestRenewalTick: UInt64? { renewals.first.flatMap { writes[$0]?.write.tick } }
+    var oldestRenewalArrival: NodeInstant? { renewals.first.flatMap { writes[$0]?.write.tick } }
 
     /// The arrival tick of the oldest write that `write` would queue behind in its flow, if there is one. A write
     /// that was blocked does not count, because its age says nothing about the speed of the flow.
-    func oldestTick(aheadOf write: ClientWrite) -> UInt64? {
+    func oldestArrival(aheadOf write: ClientWrite) -> NodeInstant? {
         guard !isEmpty, let first = flows[FlowKey(write)]?.ready.first.flatMap({ writes[$0] }) else { return nil }
         return first.wasBlocked ? nil : first.write.tick
     }

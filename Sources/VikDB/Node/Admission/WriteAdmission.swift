@@ -4,9 +4,9 @@ import VikWire
 ///
 /// The log is applied in order, so this is the only place where one write can overtake another. A write is *released*
 /// once the ``WriteWindow`` has room for it and, unless it is reserved, the ``WritePace`` allows its cost. Until then
-/// it waits in a ``FairQueue``. Counts in ticks.
+/// it waits in a ``FairQueue``.
 struct WriteAdmission {
-    /// An idle queue saves up the credit of this many ticks.
+    /// An idle queue saves up the credit of this much time.
     private static let burstTicks = 10
 
     private var reserved = FairQueue()
@@ -35,7 +35,9 @@ struct WriteAdmission {
     var count: Int { reserved.count + ordinary.count }
     var isEmpty: Bool { reserved.isEmpty && ordinary.isEmpty }
     /// When the oldest waiting renewal or touch arrived; `max` if there is none.
-    var oldestRenewalTick: UInt64 { min(reserved.oldestRenewalTick ?? .max, ordinary.oldestRenewalTick ?? .max) }
+    var oldestRenewalArrival: NodeInstant {
+        min(reserved.oldestRenewalArrival ?? .never, ordinary.oldestRenewalArrival ?? .never)
+    }
     /// Whether writes are waiting for flushes and merges, rather than for each other.
     var isPaced: Bool { awaitedCredit > 0 && !ordinary.isEmpty }
 
@@ -80,7 +82,7 @@ struct WriteAdmission {
         let options = options
         func enqueue(in queue: inout FairQueue, count: Int, cost: Int) -> [ClientWrite] {
             // A write that has waited this long is about to be rejected, and this one is behind it.
-            if let tick = queue.oldestTick(aheadOf: write), write.tick - tick >= options.queueTicks * 3 / 4 {
+            if let tick = queue.oldestArrival(aheadOf: write), write.tick - tick >= 3 * options.maxQueueTime / 4 {
                 return [write]
             }
             var rejected: [ClientWrite] = []
@@ -106,7 +108,7 @@ struct WriteAdmission {
     // MARK: Departures
 
     /// Removes and returns the next write that the limits allow. Those whose clients have left are rejected instead.
-    mutating func release(inFlight: WriteLoad, now: UInt64, _ replies: inout ReplyBatch) -> ClientWrite? {
+    mutating func release(inFlight: WriteLoad, now: NodeInstant, _ replies: inout ReplyBatch) -> ClientWrite? {
         while let write = nextReserved(inFlight) ?? nextOrdinary(inFlight) {
             guard write.tick == now || !write.caller.hasLeft else {
                 replies.append(.notApplied(.overloaded), to: write.caller)
@@ -149,7 +151,7 @@ struct WriteAdmission {
     }
 
     /// Removes and returns the oldest write, if it arrived at `tick` or earlier.
-    mutating func removeOldest(arrivedBy tick: UInt64) -> ClientWrite? {
+    mutating func removeOldest(arrivedBy tick: NodeInstant) -> ClientWrite? {
         if let write = reserved.oldest, write.tick <= tick { return reserved.removeOldest() }
         guard let write = ordinary.oldest, write.tick <= tick else { return nil }
         return ordinary.removeOldest()

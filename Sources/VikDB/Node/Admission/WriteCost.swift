@@ -94,7 +94,7 @@ struct ClientWrite {
     let caller: Caller<WriteOutcome>
     let cost: WriteCost
     /// When it arrived: the tick and, for metrics, the time on ``MonotonicClock``.
-    let tick: UInt64
+    let tick: NodeInstant
     let since = MonotonicClock.nanoseconds
 }
 

@@ -7,21 +7,21 @@ struct WritePace {
     /// Work that is due.
     private struct Pending {
         let generation: UInt64
-        let since: UInt64
+        let since: NodeInstant
     }
 
-    /// The bounds of the expected duration, in ticks.
-    private static let durations: ClosedRange<UInt64> = 25...6_000
+    /// The bounds of the expected duration.
+    private static let durations: ClosedRange<NodeDuration> = .milliseconds(250) ... .minutes(1)
     /// The pace of a follower whose engine lags, and the least that followers can impose, in bytes per tick.
     private static let minFollowerPace = 10 << 10
-    private static let followerLagTicks: UInt64 = 10
+    private static let followerLag: NodeDuration = .milliseconds(100)
 
     private var (flush, merge, sweep): (Pending?, Pending?, Pending?)
     /// In bytes per tick; nil for no limit.
     private(set) var own: Int?
 
     /// - Parameter space: for a full disk, what may be written before a sweep must have reclaimed space.
-    mutating func update(_ backlog: EngineBacklog, space: Headroom?, now: UInt64) {
+    mutating func update(_ backlog: EngineBacklog, space: Headroom?, now: NodeInstant) {
         own = nil
         guard backlog.flush != nil || backlog.merge != nil || space != nil else {
             (flush, merge, sweep) = (nil, nil, nil)
@@ -34,26 +34,26 @@ struct WritePace {
         ].compactMap(\.self).min()
     }
 
-    private static func pace(_ headroom: Headroom?, _ pending: inout Pending?, now: UInt64) -> Int? {
+    private static func pace(_ headroom: Headroom?, _ pending: inout Pending?, now: NodeInstant) -> Int? {
         if headroom?.generation != pending?.generation {
             pending = headroom.map { Pending(generation: $0.generation, since: now) }
         }
         guard let headroom, let pending else { return nil }
         // The last quarter is handed out very slowly, so that small writes continue even if the work hangs.
         let spendable = max(headroom.bytes - headroom.capacity / 4, headroom.bytes / 16)
-        return spendable / Int(min(now - pending.since + durations.lowerBound, durations.upperBound))
+        return spendable / min(now - pending.since + durations.lowerBound, durations.upperBound).ticks
     }
 
     /// What a follower reports to its leader, as in ``HealthReport/pace``.
-    func report(applyLagTicks: UInt64, _ options: NodeOptions) -> UInt32? {
-        if applyLagTicks >= Self.followerLagTicks { return 0 }
-        return own.map { UInt32(clamping: $0 * 1_000 / options.tickMilliseconds / 1_024) }
+    func report(applyLag: NodeDuration) -> UInt32? {
+        if applyLag >= Self.followerLag { return 0 }
+        return own.map { UInt32(clamping: $0 * 1_000 / NodeClock.tickMilliseconds / 1_024) }
     }
 
     /// A leader's pace in bytes per tick, given what the followers of a majority have reported; nil for no limit.
-    func limit(followers: UInt32?, _ options: NodeOptions) -> Int? {
+    func limit(followers: UInt32?) -> Int? {
         guard let followers else { return own }
-        return min(own ?? .max, max(Self.bytesPerTick(reported: followers, options), Self.minFollowerPace))
+        return min(own ?? .max, max(Self.bytesPerTick(reported: followers), Self.minFollowerPace))
     }
 
     /// Whether this node's own pace is so low that even small writes are delayed.
@@ -61,15 +61,15 @@ struct WritePace {
 
     /// Whether a follower's pace is far from being very low.
     static func isAmple(reported pace: UInt32?, _ options: NodeOptions) -> Bool {
-        pace.map { bytesPerTick(reported: $0, options) >= 8 * veryLowPace(options) } ?? true
+        pace.map { bytesPerTick(reported: $0) >= 8 * veryLowPace(options) } ?? true
     }
 
     /// At this pace the smallest window takes as long as a request may wait.
     private static func veryLowPace(_ options: NodeOptions) -> Int {
-        options.windowBytes.lowerBound / options.requestWaitTicks
+        options.windowBytes.lowerBound / options.requestWait.ticks
     }
 
-    private static func bytesPerTick(reported pace: UInt32, _ options: NodeOptions) -> Int {
-        Int(pace) * 1_024 * options.tickMilliseconds / 1_000
+    private static func bytesPerTick(reported pace: UInt32) -> Int {
+        Int(pace) * 1_024 * NodeClock.tickMilliseconds / 1_000
     }
 }

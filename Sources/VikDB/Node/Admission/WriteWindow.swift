@@ -2,9 +2,9 @@
 /// later write can overtake those, so there should be just enough of them to keep disks and links busy.
 ///
 /// The window is the cost that is completed within one *period*, a little longer than a write takes without any queue.
-/// It therefore grows while writes are faster than that, and shrinks while they are slower. Counts in ticks.
+/// It therefore grows while writes are faster than that, and shrinks while they are slower.
 struct WriteWindow {
-    /// How long writes may queue after their release: this many ticks, and this part of their shortest latency.
+    /// How long writes may queue after their release: this long, and this part of their shortest latency.
     private static let queueing = (ticks: 1.0, part: 0.25)
     /// How fast the shortest latency is forgotten, in ticks per tick.
     private static let drift = 0.005
@@ -24,8 +24,8 @@ struct WriteWindow {
     /// The average spans several groups of writes, or each would make room for a larger one.
     private var span: Double { 2 * period + 10 }
 
-    mutating func complete(cost: Int, latency: UInt64) {
-        shortestLatency = min(Double(latency), shortestLatency ?? .infinity)
+    mutating func complete(cost: Int, latency: NodeDuration) {
+        shortestLatency = min(Double(latency.ticks), shortestLatency ?? .infinity)
         rate += Double(cost) / span
     }
 

@@ -4,13 +4,13 @@ import VikWire
 struct BackgroundWork {
     private(set) var isBusy = false
     /// The tick at which the engine may retry a job that lacked disk space.
-    private var retryAt: UInt64 = 0
+    private var retryAt: NodeInstant = .start
     /// The tick at which tombstones may again cause the early flush of a memtable.
-    private var reclaimAt: UInt64 = 0
+    private var reclaimAt: NodeInstant = .start
 
     /// - Parameter probesDisk: whether the disk has refused a table. That table may no longer be due, so if there is
     ///   nothing else to do, the engine probes whether the disk accepts files again.
-    mutating func startIfDue(on lanes: NodeLanes, probesDisk: Bool, options: NodeOptions, now: UInt64) {
+    mutating func startIfDue(on lanes: NodeLanes, probesDisk: Bool, options: NodeOptions, now: NodeInstant) {
         guard !isBusy else { return }
         if lanes.log.hasDiscarded {
             isBusy = true
@@ -22,7 +22,7 @@ struct BackgroundWork {
         guard now >= retryAt,
             let job = lanes.engine.takeBackgroundJob(probesDisk: probesDisk, reclaims: now >= reclaimAt)
         else { return }
-        if job.reclaims { reclaimAt = now + options.reclaimTicks }
+        if job.reclaims { reclaimAt = now + options.reclaimInterval }
         isBusy = true
         lanes.run(.background) { () throws(StorageError) in
             do throws(StorageError) {
@@ -34,11 +34,11 @@ struct BackgroundWork {
         }
     }
 
-    mutating func ended(_ outcome: BackgroundOutcome, options: NodeOptions, now: UInt64) {
+    mutating func ended(_ outcome: BackgroundOutcome, options: NodeOptions, now: NodeInstant) {
         isBusy = false
         switch outcome {
         case .done, .removed: break
-        case .postponed, .refused: retryAt = now + UInt64(options.housekeepingTicks)
+        case .postponed, .refused: retryAt = now + options.housekeepingInterval
         }
     }
 }

@@ -19,12 +19,12 @@ struct DiskSpace {
 
     let budget: SpaceBudget
     private let minFreeFiles: UInt64
-    /// Minimum ticks between two requests for space, and between two leadership transfers.
-    private let pause: UInt64
-    private var askForSpaceAt: UInt64 = 0
-    private var transferAt: UInt64 = 0
+    /// The minimum time between two requests for space, and between two leadership transfers.
+    private let pause: NodeDuration
+    private var askForSpaceAt: NodeInstant = .start
+    private var transferAt: NodeInstant = .start
     /// The tick since which this node has led with a full disk.
-    private var leaderSince: UInt64?
+    private var leaderSince: NodeInstant?
     /// The cost of clients' writes: in all, before the last sweep that was requested, and before the last one that has
     /// finished. All three are equal while the disk is not full.
     private var written: (total: UInt64, requested: UInt64, swept: UInt64) = (0, 0, 0)
@@ -34,7 +34,7 @@ struct DiskSpace {
     init(_ options: NodeOptions) {
         budget = SpaceBudget(reserve: options.minFreeBytes)
         minFreeFiles = options.minFreeFiles
-        pause = options.spaceTicks
+        pause = options.sweepInterval
     }
 
     var isFull: Bool { freeBytes < budget.reserve || freeFiles < minFreeFiles || refusedFile != nil }
@@ -102,7 +102,7 @@ struct DiskSpace {
     private var unswept: UInt64 { written.total - min(written.total, written.swept) }
 
     /// Whether to ask the engine to reclaim space now: periodically, and sooner if clients have written much.
-    mutating func takeRequestForSpace(at now: UInt64) -> Bool {
+    mutating func takeRequestForSpace(at now: NodeInstant) -> Bool {
         guard now >= askForSpaceAt || unswept > budget.unsweptBytes(free: freeBytes) / 4 else { return false }
         askForSpaceAt = now + pause
         return true
@@ -117,8 +117,8 @@ struct DiskSpace {
     mutating func noteSweep() { written.requested = written.total }
 
     /// Whether this leader should transfer leadership to a member with more space: once its disk has been full for
-    /// `patience` ticks.
-    mutating func wantsTransfer(isLeader: Bool, patience: UInt64, at now: UInt64) -> Bool {
+    /// `patience`.
+    mutating func wantsTransfer(isLeader: Bool, patience: NodeDuration, at now: NodeInstant) -> Bool {
         guard isFull, isLeader else {
             leaderSince = nil
             return false
@@ -128,7 +128,7 @@ struct DiskSpace {
         return now - since >= patience && now >= transferAt
     }
 
-    mutating func transferred(at now: UInt64) {
+    mutating func transferred(at now: NodeInstant) {
         transferAt = now + pause
     }
 }

@@ -5,15 +5,15 @@ import Synchronization
 final class LaneMonitor: Sendable {
     private struct Running {
         let progress: JobProgress
-        /// As last sampled, and for how many ticks they have not changed.
+        /// As last sampled, and for how long they have not changed.
         var steps = 0
-        var idleTicks: UInt64 = 0
+        var idleTime: NodeDuration = .zero
     }
 
     private struct Jobs {
         var queued = 0
-        /// The ticks for which jobs were queued and none has run.
-        var idleTicks: UInt64 = 0
+        /// How long jobs were queued and none has run.
+        var idleTime: NodeDuration = .zero
         var running: [Running] = []
     }
 
@@ -29,7 +29,7 @@ final class LaneMonitor: Sendable {
         let progress = JobProgress()
         lanes.withLock { lanes in
             lanes[lane.rawValue].queued -= 1
-            lanes[lane.rawValue].idleTicks = 0
+            lanes[lane.rawValue].idleTime = .zero
             lanes[lane.rawValue].running.append(Running(progress: progress))
         }
         defer { lanes.withLock { $0[lane.rawValue].running.removeAll { $0.progress === progress } } }
@@ -38,19 +38,19 @@ final class LaneMonitor: Sendable {
 
     /// Counts one tick.
     ///
-    /// - Parameter idleTicks: receives the ticks without progress, indexed by the raw value of the lane.
-    func tick(updating idleTicks: inout [UInt64]) {
+    /// - Parameter idleTime: receives the time without progress, indexed by the raw value of the lane.
+    func tick(updating idleTime: inout [NodeDuration]) {
         lanes.withLock { lanes in
             for lane in lanes.indices {
-                if lanes[lane].queued > 0, lanes[lane].running.isEmpty { lanes[lane].idleTicks += 1 }
-                var longest = lanes[lane].idleTicks
+                if lanes[lane].queued > 0, lanes[lane].running.isEmpty { lanes[lane].idleTime += .tick }
+                var longest = lanes[lane].idleTime
                 for job in lanes[lane].running.indices {
                     let (steps, before) = (lanes[lane].running[job].progress.steps, lanes[lane].running[job])
                     lanes[lane].running[job].steps = steps
-                    lanes[lane].running[job].idleTicks = steps == before.steps ? before.idleTicks + 1 : 0
-                    longest = max(longest, lanes[lane].running[job].idleTicks)
+                    lanes[lane].running[job].idleTime = steps == before.steps ? before.idleTime + .tick : .zero
+                    longest = max(longest, lanes[lane].running[job].idleTime)
                 }
-                if idleTicks[lane] != longest { idleTicks[lane] = longest }
+                if idleTime[lane] != longest { idleTime[lane] = longest }
             }
         }
     }

@@ -8,7 +8,7 @@ struct LogUpkeep {
     /// Only one job runs at a time, because they would pile up behind a disk that hangs.
     private var isRunning = false
     /// Samples of the last log index, covering the period within which watchers may resume.
-    private var history: [(tick: UInt64, last: LogIndex)] = []
+    private var history: [(tick: NodeInstant, last: LogIndex)] = []
     private let fileSystem: any FileSystem
     private let directories: [String]
 
@@ -20,10 +20,9 @@ struct LogUpkeep {
 
     var logDirectory: String { directories[0] }
 
-    /// - Parameter length: in ticks.
-    /// - Returns: the last log index `length` ticks ago; 0 if the node has not been running that long.
-    mutating func noteHistory(_ last: LogIndex, at now: UInt64, length: UInt64) -> LogIndex {
-        if now >= (history.last?.tick ?? 0) + length / 64 { history.append((now, last)) }
+    /// - Returns: the last log index `length` ago; 0 if the node has not been running that long.
+    mutating func noteHistory(_ last: LogIndex, at now: NodeInstant, length: NodeDuration) -> LogIndex {
+        if now >= (history.last?.tick ?? .start) + length / 64 { history.append((now, last)) }
         // Keep the newest sample that is at least `length` ticks old.
         while history.count > 1, history[1].tick + length <= now { history.removeFirst() }
         guard let oldest = history.first, oldest.tick + length <= now else { return 0 }
@@ -89,8 +88,8 @@ package struct LogRetention {
     ///   - flushed: the last entry that the tables hold.
     ///   - tailStart: the first entry of the tail, as limited by its size in bytes.
     ///   - neededByPeers: the last entry that no responsive follower needs; nil if none needs any.
-    ///   - snapshotRetryLimit: the same for followers whose last snapshot the log outran. It applies whatever the size of the
-    ///     log.
+    ///   - snapshotRetryLimit: the same for followers whose last snapshot the log outran. It applies whatever the size
+    ///     of the log.
     ///   - resumable: the last entry that no resuming watcher can need.
     ///   - logBytes: the size of the log. From `maxLogBytes` on, `neededByPeers` is ignored.
     package init(

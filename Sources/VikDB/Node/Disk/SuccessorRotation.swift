@@ -8,11 +8,13 @@ struct SuccessorRotation {
     /// The members that have had their turn, the earliest first.
     private var asked: [MemberID] = []
     /// The tick at which the last attempt began.
-    private(set) var lastAttempt: UInt64 = 0
+    private(set) var lastAttempt: NodeInstant = .start
 
     /// The order in which to try `candidates` now. Those not yet asked in this term come first, by how complete their
     /// logs are.
-    mutating func beginAttempt(among candidates: [RaftCore.PeerProgress], in term: Term, at now: UInt64) -> [MemberID] {
+    mutating func beginAttempt(among candidates: [RaftCore.PeerProgress], in term: Term, at now: NodeInstant)
+        -> [MemberID]
+    {
         if term != self.term { (self.term, asked) = (term, []) }
         lastAttempt = now
         let members = candidates.sorted { $0.match > $1.match }.map(\.member)

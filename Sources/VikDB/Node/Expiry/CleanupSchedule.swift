@@ -10,9 +10,9 @@ struct CleanupSchedule {
         case propose(CleanupEntry)
     }
 
-    /// In ticks: the pause after a step that found little, and the shortest one between passes.
-    private static let stepPause: UInt64 = 5
-    private static let passPause: UInt64 = 100
+    /// The pause after a step that found little, and the shortest one between passes.
+    private static let stepPause: NodeDuration = .milliseconds(50)
+    private static let passPause: NodeDuration = .seconds(1)
 
     /// Where the current pass continues; nil between passes. It outlasts a term, so that passes end even if leaders
     /// change often.
@@ -22,17 +22,17 @@ struct CleanupSchedule {
     /// The entry that is removing the records of the last step; 0 if there is none.
     private(set) var pendingEntry: LogIndex = 0
     /// The tick before which nothing is scanned.
-    private var scanAt: UInt64 = 0
+    private var scanAt: NodeInstant = .start
 
     /// The number of client writes when the last pass began; nil before the first, which finds what earlier processes
     /// and releases have left.
     private var writesAtStart: UInt64?
     /// The records that the last pass left in place, and the tick at which it ended.
     private var liveRecords: UInt64 = 0
-    private var endedAt: UInt64 = 0
+    private var endedAt: NodeInstant = .start
 
     /// - Parameter writes: the engine's count of client writes.
-    mutating func step(applied: LogIndex, writes: UInt64, isDiskFull: Bool, now: UInt64) -> Step? {
+    mutating func step(applied: LogIndex, writes: UInt64, isDiskFull: Bool, now: NodeInstant) -> Step? {
         guard applied >= pendingEntry, !isScanning else { return nil }
         pendingEntry = 0
         if let found { return .propose(found) }
@@ -46,18 +46,18 @@ struct CleanupSchedule {
     }
 
     /// A pass is due once a quarter of the records may be stale. A few writes wait a millisecond per record.
-    private func isPassDue(writes: UInt64, isDiskFull: Bool, now: UInt64) -> Bool {
+    private func isPassDue(writes: UInt64, isDiskFull: Bool, now: NodeInstant) -> Bool {
         guard let writesAtStart else { return true }
         let since = writes - writesAtStart
-        return since > 0 && (isDiskFull || since >= liveRecords / 4 || now - endedAt >= liveRecords / 10)
+        return since > 0 && (isDiskFull || since >= liveRecords / 4 || now - endedAt >= .milliseconds(Int(liveRecords)))
     }
 
-    mutating func finish(_ scan: StaleRecordScan, isDiskFull: Bool, now: UInt64) {
+    mutating func finish(_ scan: StaleRecordScan, isDiskFull: Bool, now: NodeInstant) {
         (isScanning, position) = (false, scan.next)
         found = scan.ranges.isEmpty ? nil : CleanupEntry(scan.ranges)
         liveRecords += UInt64(scan.examined - scan.stale)
         let isUrgent = isDiskFull || scan.stale * 10 >= scan.examined
-        scanAt = now + (position == nil ? Self.passPause : isUrgent ? 0 : Self.stepPause)
+        scanAt = now + (position == nil ? Self.passPause : isUrgent ? .zero : Self.stepPause)
         endedAt = now
     }
 

@@ -11,7 +11,7 @@ struct MembershipRequests {
     struct Pending {
         let goal: Goal
         /// The tick at which the wait ends.
-        let deadline: UInt64
+        let deadline: NodeInstant
         let caller: Caller<AdminOutcome>
     }
 
@@ -42,7 +42,7 @@ struct MembershipRequests {
 struct PendingJoins {
     struct Pending {
         let request: JoinRequest
-        let deadline: UInt64
+        let deadline: NodeInstant
         let answer: (JoinReply?) -> Void
     }
 
@@ -73,7 +73,7 @@ struct PendingJoins {
         return due
     }
 
-    mutating func takeExpired(at now: UInt64) -> [Pending] {
+    mutating func takeExpired(at now: NodeInstant) -> [Pending] {
         var expired: [Pending] = []
         func keep(_ joins: [Pending]) -> [Pending] {
             expired += joins.filter { $0.deadline <= now }

@@ -4,7 +4,7 @@ import VikWire
 /// that only the leader can make.
 struct PeerRequests {
     private struct Client<Outcome: Sendable> {
-        let deadline: UInt64
+        let deadline: NodeInstant
         let caller: Caller<Outcome>
     }
 
@@ -34,7 +34,7 @@ struct PeerRequests {
     ///
     /// - Returns: the request to send; nil if an identical one is already pending.
     mutating func add(
-        _ subject: PeerRequest.Subject, to member: MemberID, deadline: UInt64, _ caller: Caller<ReportOutcome>
+        _ subject: PeerRequest.Subject, to member: MemberID, deadline: NodeInstant, _ caller: Caller<ReportOutcome>
     ) -> PeerRequest? {
         let client = Client(deadline: deadline, caller: caller)
         if let same = reports.first(where: { $1.member == member && $1.subject == subject })?.key {
@@ -48,7 +48,7 @@ struct PeerRequests {
 
     /// - Returns: the request to send.
     mutating func add(
-        _ change: AdminRequest, to member: MemberID, deadline: UInt64, _ caller: Caller<AdminOutcome>
+        _ change: AdminRequest, to member: MemberID, deadline: NodeInstant, _ caller: Caller<AdminOutcome>
     ) -> PeerRequest {
         lastID &+= 1
         changes[lastID] = (member, Client(deadline: deadline, caller: caller))
@@ -86,7 +86,7 @@ struct PeerRequests {
         }
     }
 
-    mutating func expire(at now: UInt64, _ replies: inout ReplyBatch) {
+    mutating func expire(at now: NodeInstant, _ replies: inout ReplyBatch) {
         for (id, report) in reports {
             let late = report.clients.prefix { $0.deadline <= now }
             for client in late { replies.append(Self.lostReport, to: client.caller) }

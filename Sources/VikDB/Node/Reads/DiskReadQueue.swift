@@ -1,13 +1,13 @@
 import DequeModule
 import VikWire
 
-/// The reads that wait for the disk, and how many of them it is given at once. Counts in ticks.
+/// The reads that wait for the disk, and how many of them it is given at once.
 ///
 /// Reads that the disk has been given cannot be withdrawn, so it gets only about as many as it completes within
-/// ``targetTicks``. Tokens take turns. A token whose reads wait longer than that is served newest first, because the
+/// ``targetWait``. Tokens take turns. A token whose reads wait longer than that is served newest first, because the
 /// clients of old reads are about to give up (Maurer, "Fail at Scale", 2015).
 struct DiskReadQueue {
-    private static let targetTicks: UInt64 = 25
+    private static let targetWait: NodeDuration = .milliseconds(250)
     private static let concurrency = 16...Lane.maxClientDiskJobs
     /// A burst of this many reads is accepted before the disk's speed is known.
     private static let burst = 1_024
@@ -19,7 +19,7 @@ struct DiskReadQueue {
     private var count = 0
     /// Jobs on the disk lane: those that have not taken a read yet, and the others.
     private var (startingJobs, readingJobs) = (0, 0)
-    /// An exponential moving sum of the reads completed within ``targetTicks``.
+    /// An exponential moving sum of the reads completed within ``targetWait``.
     private var completed = 0.0
 
     init(_ options: NodeOptions) {
@@ -28,7 +28,7 @@ struct DiskReadQueue {
 
     /// Queues a read. If the disk could not serve them all in time, the token with the most reads loses one.
     mutating func append(_ read: PendingReads.Pending, _ replies: inout ReplyBatch) {
-        let inTime = Int(completed) * options.requestWaitTicks / Int(Self.targetTicks)
+        let inTime = Int(completed) * options.requestWait.ticks / Self.targetWait.ticks
         if count + readingJobs >= min(max(inTime, Self.burst), options.maxDiskReads) {
             let own = waiting[read.token]?.count ?? 0
             guard let largest = turns.max(by: { waiting[$0]!.count < waiting[$1]!.count }),
@@ -51,10 +51,10 @@ struct DiskReadQueue {
     }
 
     /// The read that a job serves before it calls ``end()``; nil if none is left.
-    mutating func begin(at now: UInt64, _ replies: inout ReplyBatch) -> PendingReads.Pending? {
+    mutating func begin(at now: NodeInstant, _ replies: inout ReplyBatch) -> PendingReads.Pending? {
         startingJobs -= 1
         while let token = turns.popFirst() {
-            let isOverloaded = now >= arrival(of: waiting[token]![0]) + Self.targetTicks
+            let isOverloaded = now >= arrival(of: waiting[token]![0]) + Self.targetWait
             let read = isOverloaded ? waiting[token]!.removeLast() : waiting[token]!.removeFirst()
             count -= 1
             if waiting[token]!.isEmpty { waiting[token] = nil } else { turns.append(token) }
@@ -71,8 +71,8 @@ struct DiskReadQueue {
     }
 
     /// Rejects the oldest reads while they have timed out or lost their clients. Call once per tick.
-    mutating func tick(at now: UInt64, _ replies: inout ReplyBatch) {
-        completed *= 1 - 1 / Double(Self.targetTicks)
+    mutating func tick(at now: NodeInstant, _ replies: inout ReplyBatch) {
+        completed *= 1 - 1 / Double(Self.targetWait.ticks)
         guard count > 0 else { return }
         for token in turns {
             while waiting[token]!.first?.rejectIfUnwanted(at: now, &replies) == true {
@@ -91,5 +91,5 @@ struct DiskReadQueue {
         (waiting, turns, count) = ([:], [], 0)
     }
 
-    private func arrival(of read: PendingReads.Pending) -> UInt64 { read.deadline - UInt64(options.requestWaitTicks) }
+    private func arrival(of read: PendingReads.Pending) -> NodeInstant { read.deadline - options.requestWait }
 }

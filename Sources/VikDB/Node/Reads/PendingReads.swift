@@ -17,14 +17,14 @@ struct PendingReads {
         var token: TokenID = 0
         /// The arrival time, on ``MonotonicClock``. Used only for metrics.
         let since: UInt64
-        let deadline: UInt64
+        let deadline: NodeInstant
 
         var isForChanges: Bool { if case .query(.changes, _) = request { true } else { false } }
 
         /// Rejects a read that has waited for a lane until it timed out or its client left.
         ///
         /// - Returns: whether it did.
-        func rejectIfUnwanted(at now: UInt64, _ replies: inout ReplyBatch) -> Bool {
+        func rejectIfUnwanted(at now: NodeInstant, _ replies: inout ReplyBatch) -> Bool {
             guard case .query(_, let caller) = request, now > deadline || caller.hasLeft else { return false }
             reject(.notReady("its disk or its readers are too slow to serve this read in time"), &replies)
             return true
@@ -108,7 +108,7 @@ struct PendingReads {
 
     /// Removes and returns a read that has timed out, the oldest of its stage. `isConfirmed` says that it had its
     /// index: a majority had answered, and it waited for the engine.
-    mutating func popFirst(expiredAt now: UInt64) -> (read: Pending, isConfirmed: Bool)? {
+    mutating func popFirst(expiredAt now: NodeInstant) -> (read: Pending, isConfirmed: Bool)? {
         while let first = confirmed.first, first.reads.isEmpty { confirmed.removeFirst() }
         if !confirmed.isEmpty, confirmed[0].reads[0].deadline <= now {
             count -= 1

@@ -18,13 +18,13 @@ final class PinnedViews: Sendable {
         /// Readers that have not reached their last page. Those that have left are never subtracted.
         var readers = 1
         /// The tick of the last page.
-        var usedAt: UInt64
+        var usedAt: NodeInstant
 
         var isScan: Bool { owner != .listings }
 
         /// Whether it may be evicted: a client that has stopped reading must not hold up the others. A listing is read
         /// at least at the minimum transfer rate, whereas a scan's client chooses its own pace.
-        func isIdle(at now: UInt64) -> Bool { readers == 0 || usedAt + (isScan ? 1_000 : 500) <= now }
+        func isIdle(at now: NodeInstant) -> Bool { readers == 0 || usedAt + .seconds(isScan ? 10 : 5) <= now }
     }
 
     private struct State {
@@ -61,7 +61,7 @@ final class PinnedViews: Sendable {
     /// still have as many as this one.
     ///
     /// - Returns: the view's id; nil if no slot is available.
-    func pin(_ view: EngineView, for owner: Owner, now: UInt64) -> UInt64? {
+    func pin(_ view: EngineView, for owner: Owner, now: NodeInstant) -> UInt64? {
         var evicted: Pinned?
         defer { withExtendedLifetime(evicted) {} }
         return state.withLock { state in
@@ -93,7 +93,7 @@ final class PinnedViews: Sendable {
     /// Records that a page was read.
     ///
     /// - Returns: whether the view is still pinned.
-    func didRead(_ id: UInt64, isLastPage: Bool, now: UInt64) -> Bool {
+    func didRead(_ id: UInt64, isLastPage: Bool, now: NodeInstant) -> Bool {
         state.withLock { state in
             guard let pinned = state.pinned[id] else { return false }
             // A scan has one reader, who may repeat any page.
@@ -103,9 +103,10 @@ final class PinnedViews: Sendable {
         }
     }
 
-    /// Releases unused views, and sets the limits. In a shortage scans get no view, and listings one while they read it.
+    /// Releases unused views, and sets the limits. In a shortage scans get no view, and listings one while reading.
     /// A finished scan keeps its view, in case its client retries. Call this on a thread that may block.
-    func release(unusedSince oldest: UInt64, isDiskFull: Bool, isRunning: Bool, _ engine: Engine, now: UInt64) {
+    func release(unusedSince oldest: NodeInstant, isDiskFull: Bool, isRunning: Bool, _ engine: Engine, now: NodeInstant)
+    {
         let before = state.withLock(\.pinned)
         let isShortForScans = isDiskFull || engine.pressure == .stall || !isRunning
         let isShortForListings = isDiskFull || engine.isShortOfMemory(because: before.values.map(\.view))
@@ -114,7 +115,7 @@ final class PinnedViews: Sendable {
                 isShortForScans ? 0 : Self.fullLimits.scans, isShortForListings ? 1 : Self.fullLimits.listings
             )
             state.pinned = state.pinned.filter { _, pinned in
-                guard isRunning, pinned.usedAt > oldest || oldest == 0 else { return false }
+                guard isRunning, pinned.usedAt > oldest || oldest == .start else { return false }
                 return pinned.isScan
                     ? !isShortForScans : isShortForListings ? !pinned.isIdle(at: now) : pinned.readers > 0
             }

@@ -11,7 +11,7 @@ final class QueryRunner: Sendable {
     private let board: StatusBoard
     private let diskReads: Mutex<DiskReadQueue>
     /// The node's tick.
-    private let clock = Atomic<UInt64>(0)
+    private let clock = Atomic<Int>(0)
 
     init(options: NodeOptions, lanes: NodeLanes, board: StatusBoard, seed: UInt64) {
         self.lanes = lanes
@@ -20,7 +20,7 @@ final class QueryRunner: Sendable {
         pins = PinnedViews(seed: seed)
     }
 
-    func run(_ batch: [PendingReads.Pending], now: UInt64) {
+    func run(_ batch: [PendingReads.Pending], now: NodeInstant) {
         // Changes come from the log, whose reads always wait. Each HTTP loop has at most two readers of them.
         if batch.first?.isForChanges == true {
             return lanes.run(.watch) { [self] in
@@ -35,9 +35,9 @@ final class QueryRunner: Sendable {
     }
 
     /// Rejects the other reads. Only a batch that has waited for more than a tick is worth checking.
-    private func stillWanted(_ batch: [PendingReads.Pending], submittedAt: UInt64) -> [PendingReads.Pending] {
-        let now = clock.load(ordering: .relaxed)
-        guard now > submittedAt + 1 else { return batch }
+    private func stillWanted(_ batch: [PendingReads.Pending], submittedAt: NodeInstant) -> [PendingReads.Pending] {
+        let now = NodeInstant(ticks: clock.load(ordering: .relaxed))
+        guard now > submittedAt + .tick else { return batch }
         var replies = ReplyBatch()
         defer { replies.deliver() }
         return batch.filter { !$0.rejectIfUnwanted(at: now, &replies) }
@@ -45,8 +45,8 @@ final class QueryRunner: Sendable {
 
     // MARK: Reads that need the disk
 
-    func tick(at now: UInt64, _ replies: inout ReplyBatch) {
-        clock.store(now, ordering: .relaxed)
+    func tick(at now: NodeInstant, _ replies: inout ReplyBatch) {
+        clock.store(now.ticks, ordering: .relaxed)
         diskReads.withLock { $0.tick(at: now, &replies) }
     }
 
@@ -69,7 +69,7 @@ final class QueryRunner: Sendable {
     }
 
     private func readFromDisk() {
-        let now = clock.load(ordering: .relaxed)
+        let now = NodeInstant(ticks: clock.load(ordering: .relaxed))
         var replies = ReplyBatch()
         let read = diskReads.withLock { $0.begin(at: now, &replies) }
         replies.deliver()
@@ -81,7 +81,7 @@ final class QueryRunner: Sendable {
 
     // MARK: Queries
 
-    private func answer(_ batch: [PendingReads.Pending], from view: EngineView, now: UInt64) {
+    private func answer(_ batch: [PendingReads.Pending], from view: EngineView, now: NodeInstant) {
         var replies = ReplyBatch()
         var arrivals: [UInt64] = []
         arrivals.reserveCapacity(batch.count)
@@ -105,7 +105,7 @@ final class QueryRunner: Sendable {
 
     /// Has no effect if it throws, so it can be repeated.
     private func outcome(
-        of query: Query, for token: TokenID, _ view: EngineView, now: UInt64
+        of query: Query, for token: TokenID, _ view: EngineView, now: NodeInstant
     ) throws(StorageError) -> ReadOutcome {
         switch query {
         case .pinned(let pin, let range): try page(range, pin, for: token, current: view, now: now)
@@ -124,7 +124,7 @@ final class QueryRunner: Sendable {
     ///
     /// - Parameter current: the engine's latest view. The pinned view waits for the disk only if this one may.
     private func page(
-        _ range: RangeQuery, _ pin: Pin, for token: TokenID, current: EngineView, now: UInt64
+        _ range: RangeQuery, _ pin: Pin, for token: TokenID, current: EngineView, now: NodeInstant
     ) throws(StorageError) -> ReadOutcome {
         guard case .kept(let id) = pin else {
             var page = try current.page(range)
@@ -148,7 +148,8 @@ final class QueryRunner: Sendable {
     }
 
     /// The same for a watcher's initial state.
-    private func page(_ query: ListingQuery, current: EngineView, now: UInt64) throws(StorageError) -> ReadOutcome {
+    private func page(_ query: ListingQuery, current: EngineView, now: NodeInstant) throws(StorageError) -> ReadOutcome
+    {
         guard let position = query.position else {
             var page = try current.page(query)
             if page.next != nil {

@@ -11,7 +11,7 @@ struct ReadQueue {
     private let firstContext: UInt64
     /// The number of the newest request, and the tick at which it was sent.
     private var newest: UInt64 = 0
-    private var newestSince: UInt64 = 0
+    private var newestSince: NodeInstant = .start
     /// The number of the request that `joins` wait for.
     private var requestOfJoins: UInt64 = 0
     /// Whether a request that will return the commit index is in flight. The next tick clears this in case it is lost.
@@ -42,7 +42,7 @@ struct ReadQueue {
     ///   - isDue: whether to request an index even if no read needs one. Reads that arrive in the meantime do not wait
     ///     for that reply.
     ///   - forCommit: whether a watcher is waiting for just the commit index.
-    mutating func askForIndex(of core: inout RaftCore, isDue: Bool, forCommit: Bool, now: UInt64) {
+    mutating func askForIndex(of core: inout RaftCore, isDue: Bool, forCommit: Bool, now: NodeInstant) {
         let isAwaited = reads.isGathering || joins.isGathering && !joins.isAsking
         if reads.awaitedRequests > 0 || joins.isAsking {
             guard isAwaited, now > newestSince, reads.awaitedRequests < ReadRounds.maxInFlight else { return }
@@ -99,7 +99,7 @@ struct ReadQueue {
     }
 
     /// Responds to the requests that have timed out.
-    mutating func expire(at now: UInt64, _ replies: inout ReplyBatch) {
+    mutating func expire(at now: NodeInstant, _ replies: inout ReplyBatch) {
         isAskingForCommit = false
         while let (read, isConfirmed) = reads.popFirst(expiredAt: now) {
             read.reject(isConfirmed ? .behind : .noQuorum, &replies)
@@ -122,6 +122,6 @@ struct ReadQueue {
     mutating func refuseAll(_ refusal: Refusal, _ replies: inout ReplyBatch) {
         for read in reads.takeAll() + early { read.reject(refusal, &replies) }
         early = []
-        for join in joins.takeExpired(at: .max) { join.answer(nil) }
+        for join in joins.takeExpired(at: .never) { join.answer(nil) }
     }
 }

@@ -27,11 +27,11 @@ struct ReadService {
     /// - Parameter obstacle: why the node serves no reads at all, if so.
     mutating func admit(
         _ request: PendingReads.Request, _ freshness: ReadOptions, unless obstacle: Refusal?, applied: LogIndex,
-        now: UInt64, _ replies: inout ReplyBatch
+        now: NodeInstant, _ replies: inout ReplyBatch
     ) {
         let read = PendingReads.Pending(
             request: request, minIndex: freshness.minIndex, token: freshness.token, since: MonotonicClock.nanoseconds,
-            deadline: now + UInt64(options.requestWaitTicks))
+            deadline: now + options.requestWait)
         if let refusal = obstacle ?? (queue.count >= options.maxWaitingReads ? .overloaded : nil) {
             return read.reject(refusal, &replies)
         }
@@ -43,14 +43,14 @@ struct ReadService {
     }
 
     /// Starts the reads whose index is applied.
-    mutating func serve(applied: LogIndex, now: UInt64, _ replies: inout ReplyBatch) {
+    mutating func serve(applied: LogIndex, now: NodeInstant, _ replies: inout ReplyBatch) {
         for job in queue.takeServable(applied: applied, maxReads: options.maxReadsPerJob) {
             submit(job, now: now, &replies)
         }
     }
 
     /// Rejects the reads that have timed out. Called once per tick.
-    mutating func expire(at now: UInt64, _ replies: inout ReplyBatch) {
+    mutating func expire(at now: NodeInstant, _ replies: inout ReplyBatch) {
         queue.expire(at: now, &replies)
         runner.tick(at: now, &replies)
     }
@@ -66,7 +66,7 @@ struct ReadService {
         while let backup = takeDueBackup() { replies.append(.notServed(refusal), to: backup.caller) }
     }
 
-    private mutating func submit(_ batch: [PendingReads.Pending], now: UInt64, _ replies: inout ReplyBatch) {
+    private mutating func submit(_ batch: [PendingReads.Pending], now: NodeInstant, _ replies: inout ReplyBatch) {
         // Each of these has a job of its own.
         switch batch.first?.request {
         case .query(.stateHash, let caller): return startHashing(for: caller, &replies)
@@ -109,8 +109,8 @@ struct ReadService {
     // MARK: Releasing views
 
     /// Views use memory and disk space, so they are dropped first when either runs low.
-    func dropUnusedViews(isDiskFull: Bool, isRunning: Bool, now: UInt64) {
-        let oldest = now - min(now, UInt64(options.pinTicks))
+    func dropUnusedViews(isDiskFull: Bool, isRunning: Bool, now: NodeInstant) {
+        let oldest = now - options.pinTimeout
         guard isDiskFull || lanes.engine.pressure == .stall || !isRunning || pins.needUpkeep else { return }
         lanes.run(.fetch) { [pins, engine = lanes.engine] in
             pins.release(unusedSince: oldest, isDiskFull: isDiskFull, isRunning: isRunning, engine, now: now)

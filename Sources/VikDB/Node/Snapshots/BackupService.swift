@@ -8,7 +8,7 @@ struct BackupService {
         let id: UInt64
         let stream: BackupStream
         /// The tick of the last part.
-        var usedAt: UInt64
+        var usedAt: NodeInstant
     }
 
     private var current: Backup?
@@ -27,7 +27,8 @@ struct BackupService {
 
     /// Begins a backup of the engine's current state.
     mutating func begin(
-        isStale: Bool, _ caller: Caller<BackupOutcome>, _ core: inout RaftCore, now: UInt64, _ replies: inout ReplyBatch
+        isStale: Bool, _ caller: Caller<BackupOutcome>, _ core: inout RaftCore, now: NodeInstant,
+        _ replies: inout ReplyBatch
     ) {
         guard current == nil else { return replies.append(.notServed(.backupUnderWay), to: caller) }
         let reader = lanes.engine.snapshotReader()
@@ -42,7 +43,9 @@ struct BackupService {
         sendPart(of: id, to: caller, now: now, &replies)
     }
 
-    mutating func sendPart(of id: UInt64, to caller: Caller<BackupOutcome>, now: UInt64, _ replies: inout ReplyBatch) {
+    mutating func sendPart(
+        of id: UInt64, to caller: Caller<BackupOutcome>, now: NodeInstant, _ replies: inout ReplyBatch
+    ) {
         guard current?.id == id, let stream = current?.stream else {
             return replies.append(.notServed(.gone), to: caller)
         }
@@ -79,9 +82,9 @@ struct BackupService {
     }
 
     /// A backup retains tables that merges have replaced, so it is dropped if the disk is full or its client is gone.
-    mutating func dropIfUnused(isDiskFull: Bool, isRunning: Bool, now: UInt64) {
+    mutating func dropIfUnused(isDiskFull: Bool, isRunning: Bool, now: NodeInstant) {
         guard let (id, index, usedAt) = current.map({ ($0.id, $0.stream.index, $0.usedAt) }),
-            isDiskFull || !isRunning || usedAt <= now - min(now, UInt64(options.backupTicks))
+            isDiskFull || !isRunning || usedAt <= now - options.backupTimeout
         else { return }
         if isRunning { events.dropsBackup(at: index, isDiskFull: isDiskFull) }
         end(id)

@@ -36,7 +36,7 @@ struct OutgoingSnapshots {
     /// after it.
     var lowestIndex: LogIndex? { senders.values.map(\.offer.index).min() }
 
-    mutating func start(to member: MemberID, core: inout RaftCore, now: UInt64) {
+    mutating func start(to member: MemberID, core: inout RaftCore, now: NodeInstant) {
         // The log still knows the term of the last applied entry, because it discards nothing after that.
         let index = lanes.engine.appliedIndex
         guard let indexTerm = core.termOfEntry(at: index), index > 0 else {
@@ -78,7 +78,7 @@ struct OutgoingSnapshots {
     ///
     /// - Throws: ``PeerViolation`` if no correct receiver sends it.
     mutating func answered(
-        by member: MemberID, _ reply: SnapshotReply, core: inout RaftCore, now: UInt64
+        by member: MemberID, _ reply: SnapshotReply, core: inout RaftCore, now: NodeInstant
     ) throws(PeerViolation) {
         guard let sender = senders[member], sender.offer.transfer == reply.transfer else { return }
         switch try sender.answered(reply.outcome, now) {
@@ -101,7 +101,7 @@ struct OutgoingSnapshots {
     }
 
     /// Sends as much as the windows allow, and starts producing the next chunks.
-    mutating func pump(_ core: inout RaftCore, now: UInt64) {
+    mutating func pump(_ core: inout RaftCore, now: NodeInstant) {
         guard !senders.isEmpty else { return }
         for sender in sendersInOrder {
             let member = sender.member
@@ -122,7 +122,7 @@ struct OutgoingSnapshots {
         }
     }
 
-    func progressed(for member: MemberID, _ transfer: UInt64, _ progress: SendingProgress, now: UInt64) {
+    func progressed(for member: MemberID, _ transfer: UInt64, _ progress: SendingProgress, now: NodeInstant) {
         guard let sender = senders[member], sender.offer.transfer == transfer else { return }
         switch progress {
         case .read(let product):
@@ -135,7 +135,7 @@ struct OutgoingSnapshots {
         }
     }
 
-    mutating func tick(_ core: inout RaftCore, now: UInt64) {
+    mutating func tick(_ core: inout RaftCore, now: NodeInstant) {
         guard !senders.isEmpty || !repetitions.isEmpty else { return }
         let progress = core.progressOfPeers
         repetitions.forget { member, goal in
@@ -166,7 +166,7 @@ struct OutgoingSnapshots {
             if let sender = senders[peer.member] { return sender.offer.index }
             // Keeping more of the log does not bring back what it has already discarded.
             guard peer.match >= baseIndex else { return nil }
-            return peer.silence < UInt64(options.raft.electionTicks.upperBound) ? peer.match : nil
+            return peer.silence < options.raft.electionTimeouts.upperBound ? peer.match : nil
         }.min()
     }
 }

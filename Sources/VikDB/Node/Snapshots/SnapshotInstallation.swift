@@ -56,7 +56,7 @@ struct SnapshotInstallation {
 
     // MARK: Receiving
 
-    mutating func offered(_ offer: SnapshotOffer, core: inout RaftCore, disk: DiskSpace, now: UInt64) {
+    mutating func offered(_ offer: SnapshotOffer, core: inout RaftCore, disk: DiskSpace, now: NodeInstant) {
         if let receiver, receiver.offer.transfer == offer.transfer {
             // Chunks that are still being written are acknowledged afterwards. A reply now would ask for them again.
             guard receiver.takenIn + 1 == receiver.nextSequence else { return }
@@ -77,7 +77,7 @@ struct SnapshotInstallation {
 
     /// - Throws: ``PeerViolation`` if no correct sender sends this chunk.
     mutating func received(
-        _ chunk: SnapshotChunk, core: inout RaftCore, disk: DiskSpace, now: UInt64
+        _ chunk: SnapshotChunk, core: inout RaftCore, disk: DiskSpace, now: NodeInstant
     ) throws(PeerViolation) {
         guard case .receiving(let receiver) = state, try receiver.accept(chunk, now) else { return }
         // The offer has only an estimate, and others write to the disk as well.
@@ -103,7 +103,7 @@ struct SnapshotInstallation {
 
     private static func noSpace(at path: String) -> String { "no space left on the device of \(path)" }
 
-    mutating func ended(_ end: SnapshotEnd, core: inout RaftCore, now: UInt64) {
+    mutating func ended(_ end: SnapshotEnd, core: inout RaftCore, now: NodeInstant) {
         guard case .receiving(let receiver) = state else { return }
         receiver.ended(end, now)
         checkIfComplete(receiver, &core)
@@ -130,8 +130,8 @@ struct SnapshotInstallation {
         if !disk.hasRoom(for: receiver.unmeasuredBytes) { giveUp(Self.noRoom, &core) }
     }
 
-    mutating func tick(now: UInt64) {
-        guard case .receiving(let receiver) = state, now - receiver.movedAt >= options.snapshotPatienceTicks else {
+    mutating func tick(now: NodeInstant) {
+        guard case .receiving(let receiver) = state, now - receiver.movedAt >= options.snapshotTimeout else {
             return
         }
         events.givesUpSnapshot("no data has arrived for too long")
@@ -179,7 +179,7 @@ struct SnapshotInstallation {
 
     /// - Returns: the snapshot and its configuration, once it is installed. The caller then informs the core.
     mutating func progressed(
-        _ progress: InstallationProgress, core: inout RaftCore, now: UInt64
+        _ progress: InstallationProgress, core: inout RaftCore, now: NodeInstant
     ) -> (offer: SnapshotOffer, configuration: IndexedConfiguration)? {
         switch (progress, state) {
         case (.wrote(let serial, let sequence, let rawBytes), .receiving(let receiver)) where receiver.serial == serial:

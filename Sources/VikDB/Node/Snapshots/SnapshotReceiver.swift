@@ -14,12 +14,12 @@ final class SnapshotReceiver {
     private(set) var takenIn: UInt64 = 0
     private(set) var rawBytes: UInt64 = 0
     private var end: SnapshotEnd?
-    private(set) var movedAt: UInt64
+    private(set) var movedAt: NodeInstant
     /// Bytes of all accepted records, and of those that the last measurement of free space may not reflect yet.
     private var acceptedBytes: UInt64 = 0
     private(set) var unmeasuredBytes: UInt64 = 0
 
-    init(_ offer: SnapshotOffer, serial: UInt64, engine: Engine, now: UInt64) {
+    init(_ offer: SnapshotOffer, serial: UInt64, engine: Engine, now: NodeInstant) {
         self.offer = offer
         self.serial = serial
         intake = SnapshotIntake(engine: engine, index: offer.index)
@@ -32,7 +32,7 @@ final class SnapshotReceiver {
 
     /// Accepts `chunk` if it is the next one; the caller then writes it. Accepted chunks wait in memory, so a sender
     /// must not exceed the window.
-    func accept(_ chunk: SnapshotChunk, _ now: UInt64) throws(PeerViolation) -> Bool {
+    func accept(_ chunk: SnapshotChunk, _ now: NodeInstant) throws(PeerViolation) -> Bool {
         guard chunk.transfer == offer.transfer, end == nil else { return false }
         guard chunk.sequence <= takenIn + UInt64(WireLimits.maxSnapshotWindow) else {
             throw .chunkBeyondWindow(sequence: chunk.sequence, takenIn: takenIn)
@@ -50,14 +50,14 @@ final class SnapshotReceiver {
         unmeasuredBytes = acceptedBytes - rawBytes
     }
 
-    func wrote(_ sequence: UInt64, rawBytes: UInt64, _ now: UInt64) {
+    func wrote(_ sequence: UInt64, rawBytes: UInt64, _ now: NodeInstant) {
         movedAt = now
         precondition(sequence == takenIn + 1, "chunks are written in order")
         takenIn = sequence
         self.rawBytes += rawBytes
     }
 
-    func ended(_ end: SnapshotEnd, _ now: UInt64) {
+    func ended(_ end: SnapshotEnd, _ now: NodeInstant) {
         guard end.transfer == offer.transfer, end.chunks == nextSequence - 1 else { return }
         self.end = end
         movedAt = now

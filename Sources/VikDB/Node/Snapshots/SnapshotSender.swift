@@ -36,9 +36,9 @@ final class SnapshotSender {
     private static let maxCompressing = 4
     /// Bytes that may be produced now.
     private var credit = 0
-    private var movedAt: UInt64
+    private var movedAt: NodeInstant
     /// The tick of the last offer on this connection; 0 if one is due.
-    private var offeredAt: UInt64 = 0
+    private var offeredAt: NodeInstant?
     /// Whether the offer was repeated because nothing has been acknowledged for a while. The link may only be slow, so
     /// the window is not sent again unless a reply shows that the receiver lacks it.
     private var isProbing = false
@@ -50,14 +50,14 @@ final class SnapshotSender {
     /// - Parameter doublings: how many times to double the configured rate.
     init(
         to member: MemberID, _ offer: SnapshotOffer, _ producer: SnapshotProducer, options: NodeOptions,
-        doublings: Int, now: UInt64
+        doublings: Int, now: NodeInstant
     ) {
         self.member = member
         self.offer = offer
         self.producer = producer
         maxWindow = options.snapshotWindow
         bytesPerTick = options.snapshotBytesPerSecond.map {
-            max(1, $0 * options.tickMilliseconds / 1_000) << doublings
+            max(1, $0 * NodeClock.tickMilliseconds / 1_000) << doublings
         }
         movedAt = now
     }
@@ -70,7 +70,6 @@ final class SnapshotSender {
     func connected() {
         isConnected = true
         sentThrough = nil
-        offeredAt = 0
     }
 
     func disconnected() {
@@ -81,16 +80,16 @@ final class SnapshotSender {
     /// Counts one tick.
     ///
     /// - Returns: false if there has been no progress for too long.
-    func tick(_ now: UInt64, _ options: NodeOptions) -> Bool {
+    func tick(_ now: NodeInstant, _ options: NodeOptions) -> Bool {
         if let bytesPerTick {
             // Unused credit is capped, so that no burst follows a pause.
             credit = min(credit + bytesPerTick, max(10 * bytesPerTick, WireLimits.targetSnapshotChunkBytes))
         }
-        if isConnected, offeredAt != 0, now - max(offeredAt, movedAt) >= options.snapshotOfferTicks {
+        if isConnected, let offeredAt, now - max(offeredAt, movedAt) >= options.snapshotOfferTimeout {
             isProbing = true
-            offeredAt = 0
+            self.offeredAt = nil
         }
-        return now - movedAt < options.snapshotPatienceTicks
+        return now - movedAt < options.snapshotTimeout
     }
 
     /// Whether to read the next chunk now. The caller then reads it, and reports that with ``read(_:_:)`` and, once it
@@ -103,7 +102,7 @@ final class SnapshotSender {
         return true
     }
 
-    func read(_ product: SnapshotProducer.Product, _ now: UInt64) {
+    func read(_ product: SnapshotProducer.Product, _ now: NodeInstant) {
         isReading = false
         movedAt = now
         switch product {
@@ -115,7 +114,7 @@ final class SnapshotSender {
     }
 
     /// Chunks are compressed in any order, but enter the window in sequence.
-    func add(_ chunk: SnapshotChunk, _ now: UInt64) {
+    func add(_ chunk: SnapshotChunk, _ now: NodeInstant) {
         movedAt = now
         compressed[chunk.sequence] = chunk
         while let next = compressed.removeValue(forKey: nextSequence) {
@@ -128,7 +127,7 @@ final class SnapshotSender {
     /// Handles a reply from the receiver.
     ///
     /// - Throws: ``PeerViolation``, without changing any state, if no correct receiver sends this reply.
-    func answered(_ outcome: SnapshotReply.Outcome, _ now: UInt64) throws(PeerViolation) -> Verdict {
+    func answered(_ outcome: SnapshotReply.Outcome, _ now: NodeInstant) throws(PeerViolation) -> Verdict {
         switch outcome {
         case .refused: return .over
         case .installed(let index): return index >= offer.index ? .installed(index) : .over
@@ -161,10 +160,10 @@ final class SnapshotSender {
     }
 
     /// Returns the messages to send now.
-    func takeMessages(_ now: UInt64) -> [Message] {
+    func takeMessages(_ now: NodeInstant) -> [Message] {
         guard isConnected else { return [] }
-        if offeredAt == 0 {
-            offeredAt = max(1, now)
+        if offeredAt == nil {
+            offeredAt = now
             return [.snapshotOffer(offer)]
         }
         guard let sent = sentThrough, !isProbing else { return [] }

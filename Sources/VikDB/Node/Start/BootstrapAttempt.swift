@@ -39,15 +39,14 @@ struct BootstrapAttempt {
     /// and counts only with the store that it has presented, or a cluster may turn out to exist already. Each founder's
     /// latest response applies.
     ///
-    /// - Parameter now: ticks since the start.
-    mutating func beginIfPossible(_ core: inout RaftCore, _ options: NodeOptions, now: UInt64) {
+    mutating func beginIfPossible(_ core: inout RaftCore, _ options: NodeOptions, now: NodeInstant) {
         guard plan != nil else { return }
         guard core.storeState != .entries else {
             plan = nil
             return
         }
-        let patience = plan!.isAlone ? options.loneFounderTicks : options.optionalFounderTicks
-        if now >= UInt64(patience) { plan!.endListening() }
+        let patience = plan!.isAlone ? options.loneFounderWait : options.optionalFounderWait
+        if now >= .start + patience { plan!.endListening() }
         core.bootstrap(
             plan!.configuration(
                 clusterID: clusterID, hasSeenTerm: core.storeState == .voted, highestLevel: options.heldLevel))

@@ -22,33 +22,31 @@ struct ElectionLog {
 
     private let logger: Logger
     private let members: MemberDirectory
-    private let tickMilliseconds: UInt64
     private var last = State()
-    private var observedAt: UInt64 = 0
+    private var observedAt: NodeInstant = .start
     /// The leader and term that were last logged.
     private var followed: (leader: MemberID, term: Term)?
     /// The tick since which this member has had no leader; nil while it has one.
-    private var leaderlessSince: UInt64?
+    private var leaderlessSince: NodeInstant?
     /// Whether a line has said that there is no leader, so that the next one must be logged even if it is the same.
     private var isVacancyLogged = false
     /// A lossy link causes one failed pre-vote after another, in the same term.
     private var termOfLoggedPreVote: Term?
     private var campaigns = 0
-    private var reminder: Reminder
-    /// Ticks without a leader before the first warning.
-    private let patience: UInt64
+    private var reminder: Reminder<NodeClock>
+    /// The time without a leader before the first warning.
+    private let patience: NodeDuration
 
     init(_ logger: Logger, members: MemberDirectory, options: NodeOptions) {
         self.logger = logger
         self.members = members
-        tickMilliseconds = UInt64(options.tickMilliseconds)
-        patience = 10 * UInt64(options.raft.electionTicks.upperBound)
-        reminder = Reminder(first: options.reminderTicks, longest: options.maxReminderTicks)
+        patience = 10 * options.raft.electionTimeouts.upperBound
+        reminder = Reminder(first: options.reminderInterval, longest: options.maxReminderInterval)
     }
 
     /// Collecting the state is too expensive for every loop iteration. A role changes only on a tick, or together with
     /// the term or the leader.
-    func isDue(term: Term, leader: MemberID?, now: UInt64) -> Bool {
+    func isDue(term: Term, leader: MemberID?, now: NodeInstant) -> Bool {
         now != observedAt || term != last.term || leader != last.leader
     }
 
@@ -58,7 +56,7 @@ struct ElectionLog {
     /// - Parameters:
     ///   - isLeaderNamed: whether the leader's name is known. Until then it is not logged.
     ///   - whyNotLeading: why this node would step down of its own accord.
-    mutating func observe(_ state: State, isLeaderNamed: Bool, now: UInt64, whyNotLeading: () -> String) {
+    mutating func observe(_ state: State, isLeaderNamed: Bool, now: NodeInstant, whyNotLeading: () -> String) {
         observedAt = now
         if state != last {
             if last.role == .leader, state.role != .leader { steppedDown(state, whyNotLeading) }
@@ -76,13 +74,13 @@ struct ElectionLog {
     }
 
     /// Also for a node that does not campaign: a learner, or one that is not connected to a majority.
-    private mutating func noteVacancy(_ state: State, now: UInt64) {
+    private mutating func noteVacancy(_ state: State, now: NodeInstant) {
         leaderlessSince = state.isMember ? leaderlessSince ?? now : nil
         guard let since = leaderlessSince, now - since >= patience, reminder.isDue("", at: now) else { return }
         isVacancyLogged = true
         logger.warning(
             "no leader has been elected: check that a majority of the voters is running and connected",
-            metadata: ["term": "\(state.term)", "seconds": "\((now - since) * tickMilliseconds / 1_000)"])
+            metadata: ["term": "\(state.term)", "seconds": "\((now - since).seconds)"])
     }
 
     private func steppedDown(_ state: State, _ whyNotLeading: () -> String) {

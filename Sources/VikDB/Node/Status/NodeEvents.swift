@@ -13,7 +13,7 @@ final class NodeEvents {
     private var notedPressure = PressureRecord()
     private var notedStalledTerm: Term?
     private var notedMerge: UInt64 = 0
-    private var bootstrapReminder: Reminder
+    private var bootstrapReminder: Reminder<NodeClock>
     private var isDiskNotedFull = false
     /// The refused file that was logged. Kept until the disk has space again, because each retry uses another file
     /// name.
@@ -25,10 +25,8 @@ final class NodeEvents {
         self.logger = logger
         self.members = members
         self.options = options
-        bootstrapReminder = Reminder(first: options.reminderTicks, longest: options.maxReminderTicks)
+        bootstrapReminder = Reminder(first: options.reminderInterval, longest: options.maxReminderInterval)
     }
-
-    private func milliseconds(_ ticks: UInt64) -> UInt64 { ticks * UInt64(options.tickMilliseconds) }
 
     func failed(_ error: StorageError) {
         logger.critical("the node stops: \(error)")
@@ -104,12 +102,12 @@ final class NodeEvents {
     }
 
     /// Logs what the first start waits for, which may last forever; nil once it is over.
-    func waits(toBootstrap bootstrap: Bootstrap?, hasSeenTerm: Bool, now: UInt64) {
+    func waits(toBootstrap bootstrap: Bootstrap?, hasSeenTerm: Bool, now: NodeInstant) {
         let (duplicate, member) = (bootstrap?.doubledName, bootstrap?.memberWithEntries?.nodeName)
         let obstacle = bootstrap?.obstacle(hasSeenTerm: hasSeenTerm)
         if duplicate == nil, member == nil, obstacle != nil {
             // Most founders respond within seconds, so check only occasionally.
-            guard now % UInt64(options.housekeepingTicks * 5) == 0 else { return }
+            guard now.isMultiple(of: 5 * options.housekeepingInterval) else { return }
         }
         guard bootstrapReminder.isDue(obstacle, at: now), let obstacle else { return }
         if let duplicate {
@@ -256,42 +254,42 @@ final class NodeEvents {
                 : "the engine is much slower than another voter's: transferring leadership")
     }
 
-    func logStall(_ turn: StallWatch.Turn?, ticksOut: UInt64) {
+    func logStall(_ turn: StallWatch.Turn?, delay: NodeDuration) {
         switch turn {
         case .began:
             logger.warning(
                 """
                 a log write is stalled: the disk is slow or hung; this node acknowledges and applies nothing until it \
                 completes
-                """, metadata: ["out_ms": "\(milliseconds(ticksOut))"])
+                """, metadata: ["out_ms": "\(delay.milliseconds)"])
         case .ended(let longest):
-            logger.warning("the log's disk has recovered", metadata: ["longest_ms": "\(milliseconds(longest))"])
+            logger.warning("the log's disk has recovered", metadata: ["longest_ms": "\(longest.milliseconds)"])
         case nil: break
         }
     }
 
-    func laneStall(_ turn: StallWatch.Turn?, _ lane: Lane, ticksOut: UInt64) {
+    func laneStall(_ turn: StallWatch.Turn?, _ lane: Lane, delay: NodeDuration) {
         switch turn {
         case .began:
             logger.warning(
                 "a job makes no progress: its disk is probably hung",
-                metadata: ["lane": "\(lane)", "idle_ms": "\(milliseconds(ticksOut))"])
+                metadata: ["lane": "\(lane)", "idle_ms": "\(delay.milliseconds)"])
         case .ended(let longest):
-            logger.warning("all jobs make progress again", metadata: ["longest_ms": "\(milliseconds(longest))"])
+            logger.warning("all jobs make progress again", metadata: ["longest_ms": "\(longest.milliseconds)"])
         case nil: break
         }
     }
 
-    func applyStall(_ turn: StallWatch.Turn?, ticksOut: UInt64, applied: LogIndex, committed: LogIndex) {
+    func applyStall(_ turn: StallWatch.Turn?, delay: NodeDuration, applied: LogIndex, committed: LogIndex) {
         switch turn {
         case .began:
             logger.warning(
                 "committed entries are not applied in time: reads time out waiting for them",
                 metadata: [
-                    "behind_ms": "\(milliseconds(ticksOut))", "applied": "\(applied)", "committed": "\(committed)",
+                    "behind_ms": "\(delay.milliseconds)", "applied": "\(applied)", "committed": "\(committed)",
                 ])
         case .ended(let longest):
-            logger.warning("the engine has caught up", metadata: ["longest_ms": "\(milliseconds(longest))"])
+            logger.warning("the engine has caught up", metadata: ["longest_ms": "\(longest.milliseconds)"])
         case nil: break
         }
     }

@@ -7,22 +7,22 @@ struct ApplyStage {
     private(set) var applied: LogIndex
     private(set) var isRunning = false
     /// The index being timed, and the tick at which it was sampled. Once it is applied, a new sample is taken.
-    private var timed: (index: LogIndex, since: UInt64) = (0, 0)
-    private var lastWait: UInt64 = 0
-    /// The ticks between an entry becoming applicable and being applied; 0 if none is waiting.
-    private(set) var ticksBehind: UInt64 = 0
+    private var timed: (index: LogIndex, since: NodeInstant) = (0, .start)
+    private var lastWait: NodeDuration = .zero
+    /// The time between an entry becoming applicable and being applied; 0 if none is waiting.
+    private(set) var lag: NodeDuration = .zero
 
     init(applied: LogIndex) {
         self.applied = applied
     }
 
-    mutating func tick(applicable: LogIndex, at now: UInt64) {
+    mutating func tick(applicable: LogIndex, at now: NodeInstant) {
         let isDone = applied >= applicable
         if isDone || applied >= timed.index {
-            lastWait = isDone ? 0 : now - timed.since
+            lastWait = isDone ? .zero : now - timed.since
             timed = (applicable, now)
         }
-        ticksBehind = max(lastWait, now - timed.since)
+        lag = max(lastWait, now - timed.since)
     }
 
     /// The next run, if one may begin. It ends with ``end(_:)``.

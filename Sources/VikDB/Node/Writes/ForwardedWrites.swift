@@ -8,8 +8,8 @@ struct ForwardedWrites {
         let leader: MemberID
         let proposal: Proposal
         let cost: WriteCost
-        let tick: UInt64
-        var deadline: UInt64
+        let tick: NodeInstant
+        var deadline: NodeInstant
         let caller: Caller<WriteOutcome>
         /// Why the outcome is unknown if the deadline passes.
         var reason = UnknownReason.timedOut
@@ -40,7 +40,7 @@ struct ForwardedWrites {
     var transactionReadBytes: Int { WireLimits.maxTransactionReadBytes / (readers + 1) }
 
     /// - Returns: the id under which the leader replies.
-    mutating func add(_ write: ClientWrite, to leader: MemberID, now: UInt64, deadline: UInt64) -> UInt64 {
+    mutating func add(_ write: ClientWrite, to leader: MemberID, now: NodeInstant, deadline: NodeInstant) -> UInt64 {
         lastID &+= 1
         // Forget the known leader. Otherwise, if leadership returned to it before the next tick, `follow` would see no
         // change, and this write would wait for a deposed leader until its deadline.
@@ -57,7 +57,7 @@ struct ForwardedWrites {
     ///
     /// - Returns: the violation, if no correct leader would send this reply to this write.
     mutating func finish(
-        _ reply: ForwardedReply, from member: MemberID, _ outcome: WriteOutcome, now: UInt64,
+        _ reply: ForwardedReply, from member: MemberID, _ outcome: WriteOutcome, now: NodeInstant,
         _ window: inout WriteWindow, _ replies: inout ReplyBatch
     ) -> PeerViolation? {
         guard let write = waiting[reply.id], write.leader == member else { return nil }
@@ -73,7 +73,7 @@ struct ForwardedWrites {
     }
 
     /// Shortens the wait for a deposed leader, which may be frozen with its connections open.
-    mutating func follow(_ leader: MemberID?, at now: UInt64, _ options: RaftOptions) {
+    mutating func follow(_ leader: MemberID?, at now: NodeInstant, _ options: RaftOptions) {
         guard let leader, leader != self.leader else { return }
         self.leader = leader
         shortenWaits(because: .leadershipLost, at: now, options) { $0 != leader }
@@ -81,7 +81,7 @@ struct ForwardedWrites {
 
     /// Shortens the wait for a member that has just connected to this node. Replies travel on its connections, so those
     /// that it sent before are lost.
-    mutating func accepted(_ member: MemberID, at now: UInt64, _ options: RaftOptions) {
+    mutating func accepted(_ member: MemberID, at now: NodeInstant, _ options: RaftOptions) {
         shortenWaits(because: .connectionLost, at: now, options) { $0 == member }
     }
 
@@ -89,12 +89,13 @@ struct ForwardedWrites {
     /// two more heartbeats. Others get an election timeout, because giving up leaves their outcome unknown, or loses
     /// the results of their reads.
     private mutating func shortenWaits(
-        because reason: UnknownReason, at now: UInt64, _ options: RaftOptions, forLeader isAffected: (MemberID) -> Bool
+        because reason: UnknownReason, at now: NodeInstant, _ options: RaftOptions,
+        forLeader isAffected: (MemberID) -> Bool
     ) {
         for (id, write) in waiting where isAffected(write.leader) {
             let isCheap = write.proposal.mayBeResent && write.proposal.reads == nil
-            let grace = isCheap ? 2 * options.heartbeatTicks : options.electionTicks.upperBound
-            waiting[id]?.deadline = min(write.deadline, now + UInt64(grace))
+            let grace = isCheap ? 2 * options.heartbeatInterval : options.electionTimeouts.upperBound
+            waiting[id]?.deadline = min(write.deadline, now + grace)
             waiting[id]?.reason = reason
         }
     }
@@ -104,7 +105,7 @@ struct ForwardedWrites {
         abandon(&replies) { $0.leader == leader ? .connectionLost : nil }
     }
 
-    mutating func expire(at now: UInt64, _ replies: inout ReplyBatch) {
+    mutating func expire(at now: NodeInstant, _ replies: inout ReplyBatch) {
         abandon(&replies) { $0.deadline <= now ? $0.reason : nil }
     }
 

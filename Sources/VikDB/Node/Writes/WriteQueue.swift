@@ -10,14 +10,14 @@ struct WriteQueue {
     struct Admitted {
         var write: ClientWrite
         /// The tick until which it may wait for a leader.
-        let deadline: UInt64
+        let deadline: NodeInstant
     }
 
     /// Entries that were proposed together.
     private struct Group {
         let last: LogIndex
         let load: WriteLoad
-        let tick: UInt64
+        let tick: NodeInstant
     }
 
     /// In order of their deadlines.
@@ -38,7 +38,7 @@ struct WriteQueue {
     private var hadLeaseCommand = false
     var mayHoldRenewal: Bool { hadLeaseCommand && hasAdmitted }
 
-    mutating func admit(_ write: consuming ClientWrite, deadline: UInt64) {
+    mutating func admit(_ write: consuming ClientWrite, deadline: NodeInstant) {
         hadLeaseCommand = mayHoldRenewal || write.proposal.kind == .lease
         admittedLoad.add(write.cost)
         neededLevel = max(neededLevel, write.proposal.level)
@@ -49,7 +49,7 @@ struct WriteQueue {
     /// command that may revoke a token stay admitted.
     ///
     /// - Returns: the index of that command, if there was one.
-    mutating func propose(to core: inout RaftCore, now: UInt64, deadline: UInt64, _ replies: inout ReplyBatch)
+    mutating func propose(to core: inout RaftCore, now: NodeInstant, deadline: NodeInstant, _ replies: inout ReplyBatch)
         -> LogIndex?
     {
         let revocation = neededLevel < .tokens ? nil : admitted.firstIndex(where: \.write.proposal.mayRevoke)
@@ -96,7 +96,7 @@ struct WriteQueue {
     /// Refuses admitted writes that have waited for a leader until their deadline.
     ///
     /// - Parameter now: the current tick; nil to refuse all of them.
-    mutating func refuseAdmitted(_ refusal: Refusal, expiredAt now: UInt64? = nil, _ replies: inout ReplyBatch) {
+    mutating func refuseAdmitted(_ refusal: Refusal, expiredAt now: NodeInstant? = nil, _ replies: inout ReplyBatch) {
         let count = now.map { now in admitted.prefix { $0.deadline <= now }.count } ?? admitted.count
         for held in admitted.prefix(count) {
             admittedLoad.remove(held.write.cost)
@@ -124,7 +124,7 @@ struct WriteQueue {
     }
 
     /// Takes the entries up to `index` out of the ``load``, and tells the window how long they took.
-    mutating func complete(through index: LogIndex, now: UInt64, _ window: inout WriteWindow) {
+    mutating func complete(through index: LogIndex, now: NodeInstant, _ window: inout WriteWindow) {
         while let group = unapplied.first, group.last <= index {
             unapplied.removeFirst()
             unappliedLoad = unappliedLoad - group.load
@@ -146,7 +146,7 @@ struct WriteQueue {
     }
 
     /// Answers the proposed writes that have timed out.
-    mutating func expire(at now: UInt64, _ replies: inout ReplyBatch) {
+    mutating func expire(at now: NodeInstant, _ replies: inout ReplyBatch) {
         while let write = proposed.popFirst(expiredAt: now) {
             replies.append(.unknown(.timedOut), to: write.caller)
         }
@@ -173,7 +173,7 @@ struct PendingWrites {
     struct Pending {
         let index: LogIndex
         let term: Term
-        let deadline: UInt64
+        let deadline: NodeInstant
         /// When it arrived and when it was proposed, on ``MonotonicClock``. Only metrics use them.
         let admitted: UInt64
         let since: UInt64
@@ -208,7 +208,7 @@ struct PendingWrites {
     }
 
     /// Removes and returns the first write, if it has timed out.
-    mutating func popFirst(expiredAt now: UInt64) -> Pending? {
+    mutating func popFirst(expiredAt now: NodeInstant) -> Pending? {
         guard let first = queue.first, first.deadline <= now else { return nil }
         return removeFirst()
     }

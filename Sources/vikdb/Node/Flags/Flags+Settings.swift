@@ -20,18 +20,16 @@ extension Flags {
         settings.engine.compression = storage.sstableCompression
         settings.node.heldLevel = replication.holdLevel
 
-        let tick = settings.node.tickMilliseconds
-        settings.node.raft.heartbeatTicks = timing.heartbeat / tick
-        settings.node.raft.electionTicks =
-            timing.electionTimeout.lowerBound / tick...timing.electionTimeout.upperBound / tick
-        settings.node.raft.usedStorePatienceTicks = UInt64(
-            NodeSettings.usedStorePatience * timing.electionTimeout.upperBound / tick)
-        settings.node.requestWaitTicks = timing.requestWait / tick
-        settings.node.leaderWaitTicks = min(2 * timing.electionTimeout.upperBound, timing.requestWait) / tick
+        let election = timing.electionTimeout
+        settings.node.raft.heartbeatInterval = .milliseconds(timing.heartbeat)
+        settings.node.raft.electionTimeouts = .milliseconds(election.lowerBound) ... .milliseconds(election.upperBound)
+        settings.node.raft.usedStoreTimeout = .milliseconds(NodeSettings.usedStorePatience * election.upperBound)
+        settings.node.requestWait = .milliseconds(timing.requestWait)
+        settings.node.leaderWait = .milliseconds(min(2 * election.upperBound, timing.requestWait))
         settings.node.logTailEntries = UInt64(storage.logTailEntries)
         settings.node.logTailBytes = UInt64(storage.logTailBytes)
         settings.node.logRetentionMaxBytes = UInt64(storage.logRetentionMax)
-        settings.node.historyTicks = storage.watchHistory / UInt64(tick)
+        settings.node.watchHistory = .milliseconds(Int(storage.watchHistory))
         settings.node.snapshotBytesPerSecond = storage.snapshotRate == 0 ? nil : storage.snapshotRate
         // Writes that were acknowledged or are in flight may still need log segments and a table.
         settings.node.minFreeBytes = UInt64(2 * storage.logSegmentSize + storage.memtableMaxSize + (64 << 20))

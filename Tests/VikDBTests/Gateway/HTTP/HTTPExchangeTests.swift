@@ -50,7 +50,7 @@ import VikDB
     /// An exchange with its clock and the number of response bytes that the kernel has accepted.
     private struct Script {
         var exchange: HTTPExchange
-        var now: UInt64 = 0
+        var now: Int = 0
         var taken = 0
 
         init(_ events: [Event] = [], isReserved: Bool = false) {
@@ -61,12 +61,12 @@ import VikDB
         var name: Name { Name(exchange.state) }
 
         mutating func report(_ event: Event) -> Action {
-            exchange.handle(event, at: now, taken: taken)
+            exchange.handle(event, at: GatewayInstant(ticks: now), taken: taken)
         }
 
         /// Moves the clock to the deadline.
         mutating func expire() -> Action {
-            now = exchange.deadline.tick - 1
+            now = exchange.deadline.tick.ticks - 1
             #expect(report(.tick) == .none)
             now += 1
             return report(.tick)
@@ -182,7 +182,7 @@ import VikDB
     }
 
     @Test func everyStateTimesOutAtItsOwnDeadline() {
-        let expected: [(UInt64, Action)] = [
+        let expected: [(Int, Action)] = [
             (10, .close), (20, .refuse(.bodyTooSlow)), (50, .refuse(.noReply)), (30, .close), (20, .close),
             (30, .close),
             (12, .close),
@@ -219,7 +219,7 @@ import VikDB
             #expect(!Script(Name.waiting.path).exchange.takesInput)
             #expect(script.report(.end) == .serve)
             #expect(script.report(.answer(closes: false)) == .respond(ResponseFraming(.keepAlive, omitsBody: true)))
-            #expect(script.exchange.deadline.tick == script.now + 60)
+            #expect(script.exchange.deadline.tick.ticks == script.now + 60)
         }
         #expect(script.expire() == .close)
     }
@@ -331,7 +331,7 @@ import VikDB
         script.taken = 250
         #expect(script.expire() == .none)
         #expect(script.report(.partTaken) == .askForPart)
-        #expect(script.exchange.deadline.tick == script.now + 500)
+        #expect(script.exchange.deadline.tick.ticks == script.now + 500)
         #expect(script.report(.part) == .none)
         #expect(script.report(.partTaken) == .askForPart)
         #expect(script.report(.answer(closes: true)) == .respond(Self.last))

@@ -25,7 +25,7 @@ extension NodeOptions {
     /// Keeps no flushed entries, so that a watcher's position is gone at this node although others have it.
     var withoutHistory: NodeOptions {
         var options = self
-        (options.logTailEntries, options.historyTicks) = (0, 0)
+        (options.logTailEntries, options.watchHistory) = (0, 0)
         return options
     }
 }
@@ -84,9 +84,9 @@ extension SimulationProfile {
         self.http = http
 
         nodeOptions.heldLevel = http.firstLevel
-        nodeOptions.requestWaitTicks = 300
-        nodeOptions.pinTicks = 500
-        nodeOptions.spaceTicks = 100
+        nodeOptions.requestWait = 300
+        nodeOptions.pinTimeout = 500
+        nodeOptions.sweepInterval = 100
         nodeOptions.maxRecordsPerEntry = http.bulkKeys > 1_000 ? pick(8, 8, 1_000) : pick(20, 1_000)
         nodeOptions.maxApplyEntries = 64
         nodeOptions.minFreeBytes = pick(256 << 10, 1 << 20)
@@ -94,7 +94,7 @@ extension SimulationProfile {
         nodeOptions.logTailEntries = pick(20, 1_000)
         nodeOptions.logTailBytes = pick(8 << 10, 1 << 20)
         nodeOptions.logRetentionMaxBytes = pick(64 << 10, 1 << 30)
-        nodeOptions.historyTicks = pick(0, 300)
+        nodeOptions.watchHistory = pick(0, 300)
         nodeOptions.snapshotChunkBytes = 64 << 10
         nodeOptions.raft.maxInflightBytes = 1 << 20
         nodeOptions.raft.appendBytes = 64 << 10

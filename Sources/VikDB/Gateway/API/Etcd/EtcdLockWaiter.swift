@@ -13,8 +13,8 @@ final class EtcdLockWaiter {
     /// A waiter looks at the lock every second if it is next, and less often the further back it is, up to this many.
     private static let maxLookAhead = 5
     private static let maxEvictions = 64
-    /// How long the lock may stay free before the first waiter is presumed dead or frozen, in ticks.
-    private static let stallTicks = RequestContext.ticksPerSecond / 2
+    /// How long the lock may stay free before the first waiter is presumed dead or frozen.
+    private static let stallTime = GatewayDuration.milliseconds(500)
 
     private let keys: EtcdLockKeys
     private let lease: LogIndex
@@ -23,7 +23,7 @@ final class EtcdLockWaiter {
     /// The version of the key with the lock's name when it was last read; 0 if it was missing.
     private var nameVersion: LogIndex = 0
     /// The first ticket while the lock is free, and since which tick that has been so.
-    private var stall: (ticket: [UInt8], version: LogIndex, since: UInt64)?
+    private var stall: (ticket: [UInt8], version: LogIndex, since: GatewayInstant)?
     private var evictions = 1
 
     init(_ keys: EtcdLockKeys, etcdID: UInt64, _ ticket: Ticket) {
@@ -134,7 +134,7 @@ final class EtcdLockWaiter {
             stall = (head.key, head.version, context.host.now)
             return nil
         }
-        guard context.host.now >= stall.since + Self.stallTicks else { return nil }
+        guard context.host.now >= stall.since + Self.stallTime else { return nil }
         // A machine may have died with many waiters.
         evictions = min(2 * evictions, Self.maxEvictions)
         let isUnchanged = Transaction.Condition(key: head.key, .number(.version, .equal, [head.version]))

@@ -81,7 +81,7 @@ struct GetHandler: RequestHandler {
     /// Whether it also waits for a missing key to appear.
     private var awaitsKey = false
     /// The tick at which the wait ends, once it has begun.
-    private var deadline: UInt64?
+    private var deadline: GatewayInstant?
 
     init(key: [UInt8], query: Span<UInt8>, isRaw: Bool) throws(HTTPFailure) {
         self.key = key
@@ -112,12 +112,12 @@ struct GetHandler: RequestHandler {
         var request = WatchRequest()
         (request.filter, request.isKeysOnly, request.format) = (WatchFilter(keys: [key]), true, .elements)
         (request.since, request.wait, request.isHint) = (index, Int(wait), true)
-        let deadline = deadline ?? context.host.now + UInt64(wait) * RequestContext.ticksPerSecond
+        let deadline = deadline ?? context.host.now + .seconds(Int(wait))
         return .watch(request, head: nil) { changes, context in
-            let ticksLeft = isFinal || changes.lines.readableBytes == 0 ? 0 : deadline - min(deadline, context.host.now)
+            let left = isFinal || changes.lines.readableBytes == 0 ? .zero : deadline - min(deadline, context.host.now)
             var next = self
             next.deadline = deadline
-            next.wait = UInt16((ticksLeft + RequestContext.ticksPerSecond - 1) / RequestContext.ticksPerSecond)
+            next.wait = UInt16((left.milliseconds + 999) / 1_000)
             // Many clients may want the value at the same moment.
             return .read(.get(key, isLarge: true), ReadOptions(.stale, minIndex: changes.id), then: next.respond)
         }

@@ -31,16 +31,16 @@ final class ChangeFeed {
         case confirmation
     }
 
-    /// In ticks of 100 ms: how often the node must confirm that it is not behind, how long confirmation may keep
+    /// How often the node must confirm that it is not behind, how long confirmation may keep
     /// failing, how long a stream may be silent, and how often to check that a silent client is still connected.
-    private static let confirmationTicks: UInt64 = 40
-    private static let maxUnconfirmedTicks: UInt64 = 300
-    private static let quietTicks: UInt64 = 50
-    private static let presenceTicks: UInt64 = 50
-    /// Likewise: how often and how long to retry a page that the node rejects, and how long to cache a window.
-    private static let retryTicks: UInt64 = 3
-    private static let maxRetryTicks: UInt64 = 100
-    private static let cacheTicks: UInt64 = 100
+    private static let confirmationInterval: GatewayDuration = .seconds(4)
+    private static let maxUnconfirmedTime: GatewayDuration = .seconds(30)
+    private static let maxQuietTime: GatewayDuration = .seconds(5)
+    private static let presenceInterval: GatewayDuration = .seconds(5)
+    /// How often and how long to retry a page that the node rejects, and how long to cache a window.
+    private static let retryInterval: GatewayDuration = .milliseconds(300)
+    private static let maxRetryTime: GatewayDuration = .seconds(10)
+    private static let cacheTime: GatewayDuration = .seconds(10)
 
     private let eventLoop: any EventLoop
     private let service: any KeyValueService
@@ -48,7 +48,7 @@ final class ChangeFeed {
     private var reads: [UInt64: Read] = [:]
     /// The most recent id given to a read or to an entry of `index`. Both draw from this counter.
     private var lastID: UInt64 = 0
-    private var now: UInt64 = 0
+    private var now: GatewayInstant = .start
     private var isClosed = false
     /// The version of the tokens when all watchers were last checked.
     private var tokenVersion: LogIndex = 0
@@ -68,7 +68,7 @@ final class ChangeFeed {
     private var etcdHeader = EtcdHeader()
     /// When and at which index the node last confirmed that it was not behind, and whether idle watchers are due a
     /// progress line for that.
-    private var confirmation = (tick: UInt64(0), index: LogIndex(0), isPending: false, isUnreported: false)
+    private var confirmation = (tick: GatewayInstant.start, index: LogIndex(0), isPending: false, isUnreported: false)
 
     init(eventLoop: any EventLoop, service: any KeyValueService, _ options: GatewayOptions) {
         self.eventLoop = eventLoop
@@ -204,7 +204,7 @@ final class ChangeFeed {
         wake(subscription)
         subscription.watcher.etcdHeader = etcdHeader
         // Scattered, so that the clients do not all arrive at another node at once.
-        let pause = 100 + Int((UInt64(subscription.slot) + now) &* 1_237 % 1_901)
+        let pause = 100 + (subscription.slot + now.ticks) &* 1_237 % 1_901
         perform(subscription.watcher.end(reason, pause: pause, failure: failure), for: subscription)
     }
 
@@ -284,7 +284,8 @@ final class ChangeFeed {
     }
 
     private func isQuiet(_ subscription: Subscription) -> Bool {
-        !subscription.watcher.isPoll && !subscription.watcher.isSilent && now >= subscription.activeAt + Self.quietTicks
+        !subscription.watcher.isPoll && !subscription.watcher.isSilent
+            && now >= subscription.activeAt + Self.maxQuietTime
     }
 
     /// Wakes the idle watchers that may want one of the window's changes.
@@ -355,7 +356,7 @@ final class ChangeFeed {
             enqueue(.page(subscription, page, at: index))
         case (.page(let subscription), _):
             listings.endRead()
-            if refusal == .tooManyPins || refusal == .overloaded, now < subscription.activeAt + Self.maxRetryTicks {
+            if refusal == .tooManyPins || refusal == .overloaded, now < subscription.activeAt + Self.maxRetryTime {
                 listings.retryLater(subscription)
             } else {
                 enqueue(
@@ -405,9 +406,9 @@ final class ChangeFeed {
 
     /// Every 100 ms.
     func tick() {
-        now += 1
-        cache.evict(unusedSince: now - min(now, Self.cacheTicks))
-        if now % Self.retryTicks == 0 { listings.retryDeferred() }
+        now += .tick
+        cache.evict(unusedSince: now - Self.cacheTime)
+        if now.isMultiple(of: Self.retryInterval) { listings.retryDeferred() }
         if watcherQuota.total > 0 { checkWatchers() }
         run()
     }
@@ -419,21 +420,21 @@ final class ChangeFeed {
             tokenVersion = version
             for case let subscription? in subscriptions { enqueue(.checkAccess(subscription)) }
         }
-        let isUnconfirmed = now >= confirmation.tick + Self.maxUnconfirmedTicks
+        let isUnconfirmed = now >= confirmation.tick + Self.maxUnconfirmedTime
         for case let subscription? in subscriptions
-        where isUnconfirmed || subscription.deadline < .max || subscription.watcher.isSilent {
-            let isChecked = (now + UInt64(subscription.slot)) % Self.presenceTicks == 0
+        where isUnconfirmed || subscription.deadline < .never || subscription.watcher.isSilent {
+            let isChecked = (now + .ticks(subscription.slot)).isMultiple(of: Self.presenceInterval)
             if isUnconfirmed || isChecked && subscription.connection.hasGivenUp {
                 enqueue(.end(subscription, .unavailable, nil))
             } else if now >= subscription.deadline {
-                subscription.deadline = .max
+                subscription.deadline = .never
                 enqueue(.progress(subscription))
             } else if isChecked, subscription.watcher.isSilent {
                 subscription.connection.markAsLongPoll()
             }
         }
         if isUnconfirmed { confirmation.tick = now }
-        guard !confirmation.isPending, now >= confirmation.tick + Self.confirmationTicks else { return }
+        guard !confirmation.isPending, now >= confirmation.tick + Self.confirmationInterval else { return }
         confirmation.isPending = true
         read(.changes(after: nil, maxBytes: 0), .linearizable, .confirmation)
     }

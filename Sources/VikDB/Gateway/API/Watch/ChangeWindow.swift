@@ -80,7 +80,7 @@ struct WindowCache {
 
     private let maxBytes: Int
     /// The most recently used is last.
-    private var entries: [(window: ChangeWindow, usedAt: UInt64)] = []
+    private var entries: [(window: ChangeWindow, usedAt: GatewayInstant)] = []
     private(set) var bytes = 0
 
     /// - Parameter maxBytes: the newest window is kept even if it is larger.
@@ -88,21 +88,21 @@ struct WindowCache {
         self.maxBytes = maxBytes
     }
 
-    mutating func insert(_ window: ChangeWindow, at now: UInt64) {
+    mutating func insert(_ window: ChangeWindow, at now: GatewayInstant) {
         entries.append((window, now))
         bytes += window.bytes
         if entries.count > Self.maxCount { evict(at: entries.firstIndex { $0.window.bytes < Self.largeBytes } ?? 0) }
         while bytes > maxBytes, entries.count > 1 { evict(at: 0) }
     }
 
-    mutating func window(after position: LogIndex, at now: UInt64) -> ChangeWindow? {
+    mutating func window(after position: LogIndex, at now: GatewayInstant) -> ChangeWindow? {
         guard let place = entries.lastIndex(where: { $0.window.continues(position) }) else { return nil }
         let window = entries.remove(at: place).window
         entries.append((window, now))
         return window
     }
 
-    mutating func evict(unusedSince tick: UInt64) {
+    mutating func evict(unusedSince tick: GatewayInstant) {
         while let oldest = entries.first, oldest.usedAt < tick { evict(at: 0) }
     }
 

@@ -23,16 +23,16 @@ final class Subscription {
     /// Its id in the ``FilterIndex``, once it is there.
     var indexID: UInt64?
     /// The tick of its last part, or of its start.
-    var activeAt: UInt64
+    var activeAt: GatewayInstant
     /// The tick at which a long poll times out.
-    var deadline: UInt64
+    var deadline: GatewayInstant
 
-    init(_ request: WatchRequest, _ connection: any WatcherConnection, slot: Int, now: UInt64) {
+    init(_ request: WatchRequest, _ connection: any WatcherConnection, slot: Int, now: GatewayInstant) {
         watcher = Watcher(request)
         self.connection = connection
         self.slot = slot
         activeAt = now
-        deadline = request.wait.map { now + UInt64($0) * 10 } ?? .max
+        deadline = request.wait.map { now + .seconds($0) } ?? .never
     }
 
     var isIdle: Bool { if case .changes = wait { true } else { false } }

@@ -23,6 +23,7 @@ case $task in
         python3 -c 'import ensurepip, venv' 2>/dev/null || packages+=(python3-venv)
         ;;
     test)
+        command -v python3 >/dev/null || packages+=(python3)
         command -v ip >/dev/null || packages+=(iproute2)
         PATH=$PATH:/usr/sbin command -v nginx >/dev/null || packages+=(nginx-light)
         command -v openssl >/dev/null || packages+=(openssl)

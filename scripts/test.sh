@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Builds everything and runs all tests: first, in parallel, those that run in one process, then, one at a time, those
-# that depend on the clock or start real nodes. Ends with the test runner's own summaries.
+# Builds everything and runs the tests with scripts/run-tests.py, except those of scripts/upgrade-check.sh.
 #
 #     VIK_SEED=… scripts/test.sh      replays the random tests with a seed that an earlier run printed
+#     VIK_TEST_JOBS=1 scripts/test.sh runs one suite with real nodes at a time
 #     scripts/test.sh --in-process BUILD-FOLDER [BUILD-FLAG…]
 #                                     leaves out the tests with real nodes, and builds in a folder of its own
 set -euo pipefail
@@ -10,57 +10,15 @@ cd "$(dirname "$0")/.."
 
 swift=${SWIFT:-swift}
 folder=()
-without=()
+selection=(--skip /UpgradeTests)
 if [ "${1:-}" = --in-process ]; then
     folder=(--scratch-path "$2")
-    without=(--skip ProcessTests)
+    selection=(--skip ProcessTests --verbose)
     shift 2
 fi
-readonly seconds=${VIK_TEST_SECONDS:-1200}
-output=$(mktemp -d)
-running=
-trap 'rm -rf "$output"' EXIT
-trap '[ -z "$running" ] || kill -TERM "$running"; exit 130' INT TERM
+if [ -n "${VIK_SEED:-}" ]; then selection+=(--verbose); fi
 
-# By default `swift test` builds with testable imports and `swift build` does not, so that each would rebuild what the
-# other has built. The tests need no testable imports, because they have `package` access.
-#
-# `timeout` gives the run its own process group, and ends all of it, nodes included, if it hangs or is interrupted.
-run_tests() {
-    local name=$1
-    shift
-    echo
-    echo "== $name"
-    local status=0 tee log
-    exec {log}> >(tee "$output/$name.log")
-    tee=$!
-    timeout --kill-after=10 "$seconds" \
-        "$swift" test -c release "${folder[@]}" --skip-build --disable-testable-imports --disable-xctest "$@" \
-        >&"$log" 2>&1 &
-    running=$!
-    exec {log}>&-
-    wait "$running" || status=$?
-    # End the nodes that a crashed test left behind.
-    kill -KILL -- "-$running" 2>/dev/null || true
-    running=
-    wait "$tee"
-    return "$status"
-}
-
+# `swift test` would rebuild everything with testable imports. The tests need none, because they have `package` access.
 "$swift" build -c release "${folder[@]}" --build-tests "$@"
-
-alone="ProcessTests|VikClientTests|GatewaySocketTests|HungLoopTests|Transport[A-Za-z]*Tests|JoinClientTests"
-alone+="|KeyAndLeaseExpiryTests|[.]WatchTests|GatewayForwardingTests"
-status=0
-run_tests "tests in one process" --parallel --skip "$alone" || status=$?
-run_tests "tests with a clock or real nodes" --no-parallel --filter "$alone" "${without[@]}" || status=$?
-
-echo
-echo "== summary"
-for log in "$output"/*.log; do
-    if ! grep -E '^.{0,4}Test run with [1-9]' "$log"; then
-        echo "$(basename "$log" .log): no summary of tests that ran, see above"
-        status=1
-    fi
-done
-exit "$status"
+products=$("$swift" build -c release "${folder[@]}" --show-bin-path)
+exec scripts/run-tests.py "$products/VikDBPackageTests.xctest" "${selection[@]}"

@@ -2,28 +2,34 @@ import Glibc
 import Synchronization
 
 /// Free ports for listeners. They are below 32768, outside the kernel's ephemeral range, so a free port stays free
-/// until a node listens on it. No port is handed out twice.
+/// until a node listens on it. No port is handed out twice, and each process takes its ports from blocks that it has
+/// reserved.
 package enum Ports {
-    private static let next = Mutex(20_000 + Int(getpid()) * 37 % 8_000)
+    private static let blockSize = 100
+    private static let blocks = Array(stride(from: 20_000, to: 32_000, by: blockSize))
+    private static let unused = Mutex(0..<0)
 
     package static func take(_ count: Int) -> [Int] {
         (0..<count).map { _ in take() }
     }
 
     package static func take() -> Int {
-        next.withLock { next in
-            for _ in 0..<12_000 {
-                let port = next
-                next = next == 31_999 ? 20_000 : next + 1
-                if isFree(port) { return port }
+        unused.withLock { unused in
+            while true {
+                while let port = unused.popFirst() {
+                    if isFree(port) { return port }
+                }
+                guard let block = blocks.shuffled().first(where: { Reservation.claim("ports-\($0)") }) else {
+                    preconditionFailure("no port between 20000 and 31999 is free")
+                }
+                unused = block..<block + blockSize
             }
-            preconditionFailure("no port between 20000 and 31999 is free")
         }
     }
 
     /// Without SO_REUSEADDR, so that ports with connections in TIME_WAIT are left alone.
     private static func isFree(_ port: Int) -> Bool {
-        let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
+        let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         precondition(descriptor >= 0, "cannot open a socket")
         defer { close(descriptor) }
         var address = sockaddr_in()

@@ -10,7 +10,7 @@ func judge(_ history: History) throws {
     #expect(ok > 200, "a history of failures proves nothing")
     let verdict = LinearizabilityChecker.check(history)
     if verdict != .linearizable {
-        let path = "/tmp/vikdb-history-\(getpid()).jsonl"
+        let path = "/tmp/vikdb-history-\(getpid())-\(UInt32.random(in: 0...UInt32.max)).jsonl"
         TextFile.write(try history.jsonLines(), to: path)
         Issue.record("\(verdict); the history is in \(path)")
     }

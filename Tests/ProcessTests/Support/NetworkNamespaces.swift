@@ -8,13 +8,13 @@ final class NetworkNamespaces: Sendable {
     static let isWanted = geteuid() == 0 || getenv("CI").map { String(cString: $0) } == "true"
 
     let count: Int
-    private let tag = "vk\(getpid() % 100_000)"
+    private let tag = "vk\(getpid())"
+    private let subnet = NetworkNamespaces.reservedSubnet
     /// In the block set aside for tests of network devices (RFC 2544).
-    private let subnet: String
+    private static let reservedSubnet = (20..<220).shuffled().map { "198.18.\($0)" }.first(where: Reservation.claim)!
 
     init(_ count: Int) throws {
         self.count = count
-        subnet = "198.18.\(getpid() % 200 + 20)"
         try ip("link add \(tag)br type bridge")
         try ip("addr add \(subnet).254/24 dev \(tag)br")
         try ip("link set \(tag)br up")

@@ -9,7 +9,8 @@ export VIKDB_PINNED = 1
 
 build:
 	@scripts/prerequisites.sh build
-	$(SWIFT) build -c release
+	$(SWIFT) build -c release --product vikdb
+	$(SWIFT) build -c release --product vikbench
 	@scripts/link-binaries.sh
 
 # Builds `vikdb` alone, which saves a first start most of a minute. VIKDB_PORT=9080 takes the six ports from there on.
@@ -77,15 +78,12 @@ install-check: build
 	@scripts/prerequisites.sh install-check
 	@scripts/install-check.sh
 
-# Whether programs written for the last release of VikClient still compile. Needs the git history. The
-# tool also reports declarations with package access, which no other package can use; those are listed in the file.
-RELEASE ?= 354f083
+# Whether programs written for the last release of VikClient still compile. Needs the git history.
 compat-check:
 	@scripts/prerequisites.sh build
-	$(SWIFT) package diagnose-api-breaking-changes $(RELEASE) --products VikClient \
-		--breakage-allowlist-path scripts/compat-allowlist.txt
+	@scripts/compat-check.sh $(RELEASE)
 
-# A cluster of an earlier commit, upgraded to this build: make upgrade-check COMMIT=354f083
+# A cluster of the last release, or of COMMIT, upgraded to this build. Needs the git history.
 upgrade-check:
 	@scripts/prerequisites.sh test
 	@scripts/upgrade-check.sh $(COMMIT)

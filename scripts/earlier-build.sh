@@ -1,0 +1,27 @@
+#!/usr/bin/env bash
+# Builds an earlier commit, unless that was done before, and prints the folder with its `vikdb` and `VikClient.json`,
+# a description of the client's API.
+#
+#     scripts/earlier-build.sh [COMMIT]      default: the last release
+#
+# It builds in .build, to share the compiled dependencies. The next build there compiles VikDB's own sources again.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+readonly swift=${SWIFT:-swift} last_release=354f083
+if ! commit=$(git rev-parse --quiet --verify "${1:-$last_release}^{commit}"); then
+    echo "The commit ${1:-$last_release} is not in this repository; in a shallow clone, run git fetch --unshallow" >&2
+    exit 1
+fi
+readonly folder=$PWD/.build-upgrade/$commit
+
+if [ ! -x "$folder/vikdb" ]; then
+    rm -rf "$folder"
+    mkdir -p "$folder/source"
+    git archive "$commit" | tar -x -m -C "$folder/source"
+    "$swift" build -c release --product vikdb --package-path "$folder/source" --scratch-path .build >&2
+    [ ! -d "$folder/source/Sources/VikClient" ] || scripts/client-api.sh "$folder/VikClient.json"
+    mv .build/release/vikdb "$folder/vikdb"
+    rm -rf "$folder/source"
+fi
+echo "$folder"

@@ -1,5 +1,6 @@
 import Testing
 import VikDB
+import VikTestSupport
 
 /// The state machine of a client connection: every event in every state, then the rules that span several states. Times
 /// are ticks of a clock that the tests advance.

@@ -1,5 +1,6 @@
 import Glibc
 import Logging
+import NIOCore
 import Testing
 import VikDB
 import VikTestSupport

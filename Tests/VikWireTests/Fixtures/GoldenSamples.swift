@@ -250,7 +250,7 @@ enum GoldenSamples {
             ("forwarded-reply-no-lease", reply(.leased(1_003, .ended(keys: nil)))),
             ("forwarded-reply-locked", reply(.decided(1_003, Decision(.otherwise, found: 999, lease: 812), []))),
             (
-                "forwarded-reply-read-expiration",
+                "forwarded-reply-read-ending",
                 reply(
                     .decided(
                         1_003, Decision(.then),

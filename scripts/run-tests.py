@@ -112,8 +112,9 @@ def report(run: Running, is_late: bool, is_verbose: bool) -> tuple[int, bool]:
     with run.output:
         run.output.seek(0)
         text = run.output.read().decode(errors="replace")
-    summary, skipped = SUMMARY.search(text), SKIPPED.findall(text)
-    count = int(summary[1]) if summary else 0
+    summary, skipped = SUMMARY.findall(text), SKIPPED.findall(text)
+    # A failure may quote another summary, so the last one counts.
+    count = int(summary[-1]) if summary else 0
     if is_late:
         problem = "took longer than VIK_TEST_SECONDS"
     elif run.process.returncode != 0:

@@ -91,7 +91,7 @@ package struct RequestFields: Equatable {
             throw .badFraming("both \"Content-Length\" and \"Transfer-Encoding\" are given, expected one")
         }
         guard hosts == 1 || (hosts == 0 && isHTTP10) else {
-            throw .badFraming("header \"Host\" is given \(hosts) timeouts, expected once")
+            throw .badFraming("header \"Host\" is given \(hosts) times, expected once")
         }
         guard !unknownExpectation else {
             throw HTTPFailure(

@@ -35,14 +35,15 @@ extension NodeShell {
         events.transfersLeadership(isStalled: isStalled, in: core.term)
     }
 
-    /// Whether this leader's engine delays expiry or even small writes, although no other voter's would. Under overload
-    /// one follower may finish a long merge well before the rest, so a single fast one proves nothing.
+    /// Whether this leader's engine delays expiry or even small writes, although no healthy voter's would. Under
+    /// overload one follower may finish a long merge well before the rest, so a single fast one proves nothing.
     private var isBottleneck: Bool {
         guard core.isLeader, !disk.isFull,
             applier.stage.lag >= options.successorLag || pace.isVeryLow(options)
         else { return false }
         let peers = core.progressOfPeers.filter { canLead($0) && reportsPace($0) }
-        return !peers.isEmpty && peers.allSatisfy { WritePace.isAmple(reported: $0.health.pace, options) }
+        let unhealthy = core.progressOfPeers.count { isResponsiveVoter($0) && $0.health.isUnhealthy }
+        return peers.count > unhealthy && peers.allSatisfy { WritePace.isAmple(reported: $0.health.pace, options) }
     }
 
     private func reportsPace(_ peer: RaftCore.PeerProgress) -> Bool {
@@ -76,7 +77,11 @@ extension NodeShell {
     }
 
     private func canLead(_ peer: RaftCore.PeerProgress) -> Bool {
-        !peer.health.isUnhealthy && !peer.isInstalling && peer.silence < options.raft.electionTimeouts.upperBound
+        !peer.health.isUnhealthy && !peer.isInstalling && isResponsiveVoter(peer)
+    }
+
+    private func isResponsiveVoter(_ peer: RaftCore.PeerProgress) -> Bool {
+        peer.silence < options.raft.electionTimeouts.upperBound
             && core.configuration?.member(peer.member)?.role == .voter
     }
 }

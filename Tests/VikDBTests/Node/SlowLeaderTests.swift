@@ -56,8 +56,9 @@ import VikWire
         #expect(Self.transfers(node, running: [.log, .fetch], followers: health) { _ in } == moves)
     }
 
-    @Test func oneFastVoterBesideASlowOneCausesNoTransfer() throws {
-        let (node, slow) = (try Self.leader(), HealthReport(pace: 500))
+    @Test(arguments: [HealthReport(pace: 500), HealthReport(isUnhealthy: true)])
+    func oneFastVoterBesideASlowOneCausesNoTransfer(slow: HealthReport) throws {
+        let node = try Self.leader()
         _ = node.put("bulk", bytes: 100_000)
         #expect(!Self.transfers(node, running: [.log, .fetch], followers: HealthReport(), third: slow) { _ in })
     }

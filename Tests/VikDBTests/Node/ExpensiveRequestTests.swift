@@ -58,36 +58,57 @@ import VikWire
         #expect([2, 2, 2, 1, 3].map(pins) == [true, true, false, false, true])
     }
 
-    /// The memtables of pinned states count the same as the engine's own.
-    @Test func oldestPinnedStatesAreEvictedAtTheMemtableLimit() throws {
+    private static func nodeWithSmallMemtables() throws -> ShellHarness {
         var engineOptions = EngineOptions()
         engineOptions.memtableMaxBytes = 1 << 20
-        let node = try ShellHarness(engineOptions: engineOptions)
-        func write(_ bytes: Int) {
-            for _ in 0..<bytes / 50_000 {
-                let write = node.put([UInt8](repeating: 7, count: 50_000), key: "\(UInt64.random(in: 0 ... .max))")
-                node.run(.log, .apply, .background)
-                #expect(node.isWritten(write))
-            }
+        return try ShellHarness(engineOptions: engineOptions)
+    }
+
+    private func write(_ bytes: Int, to node: ShellHarness) {
+        for _ in 0..<bytes / 50_000 {
+            let write = node.put([UInt8](repeating: 7, count: 50_000), key: "\(UInt64.random(in: 0 ... .max))")
+            node.run(.log, .apply, .background)
+            #expect(node.isWritten(write))
         }
-        func page(_ pin: Pin, from start: [UInt8] = []) -> RangePage? {
-            let query = RangeQuery(start: start, end: [], limit: 1, maxBytes: 1 << 20, content: .keys)
-            let read = node.read(.pinned(pin, query))
-            node.run(.log, .read, .disk, .fetch)
-            guard case .served(.page(let page), _)? = node.outcome(of: read) else { return nil }
-            return page
+    }
+
+    private func page(_ pin: Pin, from start: [UInt8] = [], of node: ShellHarness) -> RangePage? {
+        let query = RangeQuery(start: start, end: [], limit: 1, maxBytes: 1 << 20, content: .keys)
+        let read = node.read(.pinned(pin, query))
+        node.run(.log, .read, .disk, .fetch)
+        guard case .served(.page(let page), _)? = node.outcome(of: read) else { return nil }
+        return page
+    }
+
+    @Test func finishedScansAreEvictedBeforeOneThatIsBeingRead() throws {
+        let node = try Self.nodeWithSmallMemtables()
+        write(900_000, to: node)
+        let first = try #require(page(.new, of: node))
+        for _ in 0..<3 {
+            node.tick(2)
+            write(900_000, to: node)
+            let pin = try #require(page(.new, of: node)?.pin)
+            #expect(page(.kept(pin), from: [0xff], of: node)?.items.isEmpty == true)
         }
+        node.tick(2)
+        #expect(node.metrics.pinnedStates < 4)
+        #expect(page(.kept(try #require(first.pin)), from: try #require(first.next), of: node)?.items.count == 1)
+    }
+
+    /// The memtables of pinned states count the same as the engine's own.
+    @Test func oldestPinnedStatesAreEvictedAtTheMemtableLimit() throws {
+        let node = try Self.nodeWithSmallMemtables()
         var pages: [RangePage] = []
         for _ in 0..<4 {
-            write(900_000)
-            pages.append(try #require(page(.new)))
+            write(900_000, to: node)
+            pages.append(try #require(page(.new, of: node)))
             node.tick(2)
         }
         #expect(node.metrics.pinnedStates < 4 && node.metrics.pinnedStates > 0)
         // The newest is still there, with the same contents.
         let newest = pages[3]
-        #expect(page(.kept(try #require(newest.pin)), from: try #require(newest.next))?.items.count == 1)
-        #expect(page(.kept(try #require(pages[0].pin)), from: try #require(pages[0].next)) == nil)
+        #expect(page(.kept(try #require(newest.pin)), from: try #require(newest.next), of: node)?.items.count == 1)
+        #expect(page(.kept(try #require(pages[0].pin)), from: try #require(pages[0].next), of: node) == nil)
         // The table disk hangs, and no work piles up behind it.
         node.tick(10, running: [.log, .apply])
         #expect(node.waitingJobs(.read) + node.waitingJobs(.fetch) < 5)

@@ -134,14 +134,16 @@ final class PinnedViews: Sendable {
         }
     }
 
-    /// Releases the least recently used views until the rest fit in the engine's memtable budget. One scan and one
-    /// listing keep theirs, or a long one could never finish under concurrent writes. Call this on a thread that may
-    /// block.
+    /// Releases finished views, then the least recently used, until the rest fit in the engine's memtable budget. One
+    /// scan and one listing keep theirs, or a long one could never finish under concurrent writes. Call this on a
+    /// thread that may block.
     func fit(into engine: Engine) {
         let before = state.withLock { $0 }
         var kept = before.pinned
-        let candidates = before.views(ofScans: true).dropLast() + before.views(ofScans: false).dropLast()
-        for (id, _) in candidates.sorted(by: { ($0.value.usedAt, $0.key) < ($1.value.usedAt, $1.key) }) {
+        let (scans, listings) = (before.views(ofScans: true), before.views(ofScans: false))
+        let inUse = [scans, listings].flatMap { $0.filter { $0.value.readers > 0 }.dropLast() }
+        let finished = (scans + listings).filter { $0.value.readers <= 0 }
+        for (id, _) in finished + inUse.sorted(by: { ($0.value.usedAt, $0.key) < ($1.value.usedAt, $1.key) }) {
             guard engine.isShortOfMemory(because: kept.values.map(\.view)) else { break }
             kept[id] = nil
         }
@@ -149,7 +151,7 @@ final class PinnedViews: Sendable {
             for (id, pinned) in before.pinned where kept[id] == nil {
                 state.pinned[id] = nil
                 // Otherwise each new listing would end an older one.
-                if !pinned.isScan { state.limits.listings = 1 }
+                if !pinned.isScan, pinned.readers > 0 { state.limits.listings = 1 }
             }
             state.isFitting = false
         }

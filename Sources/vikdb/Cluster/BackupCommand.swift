@@ -14,8 +14,9 @@ struct BackupCommand: Subcommand {
         discussion: """
             Any node can provide the backup, and keeps serving while it does. The request must come from the node's \
             own machine, go to its -admin-addr, or have an admin token. If a node refuses this machine or fails \
-            partway, the backup restarts from the next of the -endpoints, until -timeout has passed. A node may be \
-            silent for as long as -timeout, or without that flag for a minute. A transfer may take any time.
+            partway, the backup restarts from the next of the -endpoints, until -timeout has passed. The last of \
+            them may be silent for as long as -timeout, or without that flag for a minute; the others for 20 seconds. \
+            A transfer may take any time.
 
             The backup is verified as it is written, and the file appears only when it is complete. Use vikdb restore \
             to create a new cluster from it.
@@ -82,7 +83,7 @@ struct BackupCommand: Subcommand {
         var output = try OutputStream(file)
         while true {
             let silence: Silence =
-                schedule.hasTriedOthers && !schedule.hasTriedAll
+                schedule.hasTriedOthers && !schedule.hasTriedAll || targets.count == 1
                 ? (longest, longest) : (min(Self.shortSilence.atFirst, longest), min(Self.shortSilence.later, longest))
             var written = 0
             let summary: String
@@ -204,7 +205,7 @@ struct BackupCommand: Subcommand {
 
     private static func summary(of reader: borrowing BackupReader) -> String {
         "\(reader.keyCount) keys, \(reader.bytesRead) bytes, state at index \(reader.offer.index) of cluster "
-            + "\(reader.header.clusterID), taken \(WallClock.text(ofSecond: reader.header.time))"
+            + "\(reader.header.clusterID), taken \(WallClock.text(of: reader.header.time))"
             + (reader.header.isStale ? ", possibly stale" : "")
     }
 }

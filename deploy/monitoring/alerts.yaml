@@ -24,7 +24,7 @@ groups:
             Start the nodes that are down: a majority of the voters must be up and able to reach each other. If all
             nodes are up, their logs say why they cannot connect. If a majority is lost for good, see
             docs/backup-and-recovery.md, "A lost majority".
-          runbook: 'docs/operations.md, "Connections between nodes"'
+          runbook: 'docs/log-messages.md, "Connections between nodes"'
 
       - alert: VikDBTwoLeaders
         expr: sum by (cluster) (vikdb_is_leader * (vikdb_loop_silence_seconds < bool 5)) > 1
@@ -38,7 +38,7 @@ groups:
             all nodes. Stop those that were started with other directories or another -cluster, and keep their data
             until you know which writes they took. If the clusters are meant to be separate, give each its own label
             "cluster" in Prometheus.
-          runbook: 'docs/operations.md, "Members and leadership"'
+          runbook: 'docs/log-messages.md, "Members and leadership"'
 
       - alert: VikDBNodeDown
         expr: up{job="vikdb"} == 0
@@ -50,7 +50,7 @@ groups:
           description: >-
             Start it again. If it does not stay up, the last line of its log says why. If its disk or machine is lost,
             replace it.
-          runbook: 'docs/operations.md, "Fatal errors"'
+          runbook: 'docs/log-messages.md, "Fatal errors"'
 
       # Only the leader knows its followers. A cluster tolerates the loss of half its voting followers, rounded down.
       # Learners do not count, but version 0.2 does not report which followers are learners.
@@ -117,7 +117,7 @@ groups:
           description: >-
             Its log or the "member" check of its /readyz says why: it is waiting to be added, was removed, is being
             rejected, or cannot connect.
-          runbook: 'docs/operations.md, "Connections between nodes"'
+          runbook: 'docs/log-messages.md, "Connections between nodes"'
 
       - alert: VikDBApplyBehind
         expr: vikdb_apply_behind_seconds > 5
@@ -129,7 +129,7 @@ groups:
           description: >-
             Its reads time out. The load is too high for the -sstable-dir disk: check what else uses that disk, or
             move the node to a faster one.
-          runbook: 'docs/operations.md, "Disk and engine"'
+          runbook: 'docs/log-messages.md, "Disk and engine"'
 
       # If a node is down, that is the cause, and has its own alert.
       - alert: VikDBFollowerSilent
@@ -144,7 +144,7 @@ groups:
           description: >-
             All monitored nodes are up, so the connection is at fault. The logs of {{ $labels.node_id }} and of
             the leader, {{ $labels.instance }}, say why. If that member is gone for good, remove it.
-          runbook: 'docs/operations.md, "Connections between nodes"'
+          runbook: 'docs/log-messages.md, "Connections between nodes"'
 
       # A new leader cannot know how far behind a silent follower is.
       - alert: VikDBFollowerLags
@@ -206,7 +206,7 @@ groups:
           description: >-
             Flushes and merges cannot keep up with the writes. Check what else uses the -sstable-dir disk, use a
             faster one, or raise -memtable-max-size if the load comes in bursts.
-          runbook: 'docs/operations.md, "Disk and engine"'
+          runbook: 'docs/log-messages.md, "Disk and engine"'
 
       - alert: VikDBPeerViolation
         expr: increase(vikdb_peer_violations_total[1h]) > 0
@@ -217,7 +217,7 @@ groups:
           description: >-
             Do not restart or wipe anything yet. The log of {{ $labels.instance }} names the member. Look for a disk
             that lost data or was rolled back, or for two processes with copies of one store.
-          runbook: 'docs/operations.md, "Members and leadership"'
+          runbook: 'docs/log-messages.md, "Members and leadership"'
 
       - alert: VikDBSnapshotsRepeated
         expr: increase(vikdb_snapshots_repeated_total[1h]) > 0

@@ -3,7 +3,7 @@ import VikWire
 
 /// Logs the events of the shell, and remembers what was last logged, so that a lasting condition is logged once.
 ///
-/// Confined to the node's loop. docs/operations.md explains the messages to operators.
+/// Confined to the node's loop. docs/log-messages.md explains the messages to operators.
 final class NodeEvents {
     private let logger: Logger
     private let members: MemberDirectory

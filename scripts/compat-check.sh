@@ -16,6 +16,7 @@ scripts/client-api.sh "$work/VikClient.json"
 tools=$(dirname "$(readlink -f "$(command -v "$swift")")")
 "$tools/swift-api-digester" -diagnose-sdk -input-paths "$earlier/VikClient.json" -input-paths "$work/VikClient.json" \
     -o "$work/report"
+test -s "$work/report"
 if grep -vE '^(/\*.*\*/)?$' "$work/report" | grep -vxFf scripts/compat-allowlist.txt; then
     echo "These changes break programs that use VikClient." >&2
     exit 1

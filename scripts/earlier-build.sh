@@ -19,7 +19,9 @@ if [ ! -x "$folder/vikdb" ]; then
     rm -rf "$folder"
     mkdir -p "$folder/source"
     git archive "$commit" | tar -x -m -C "$folder/source"
-    "$swift" build -c release --product vikdb --package-path "$folder/source" --scratch-path .build >&2
+    # A cached build plan could be this checkout's, and the checks would then compare it with itself.
+    "$swift" build -c release --product vikdb --package-path "$folder/source" --scratch-path .build \
+        --disable-build-manifest-caching >&2
     [ ! -d "$folder/source/Sources/VikClient" ] || scripts/client-api.sh "$folder/VikClient.json"
     mv .build/release/vikdb "$folder/vikdb"
     rm -rf "$folder/source"

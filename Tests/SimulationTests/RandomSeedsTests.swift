@@ -1,5 +1,6 @@
 import Foundation
 import Glibc
+import Synchronization
 import Testing
 import VikTestSupport
 
@@ -35,10 +36,16 @@ import VikTestSupport
         var coverage = Coverage()
         let http = (1...max(1, count / 5)).map { $0 | Simulation.httpSeeds }
         let availability = (1...max(1, count / 8)).map { $0 | Simulation.availabilitySeeds }
-        for seed in Array(1...count) + http + availability {
-            let simulation = Simulation.run(seed: seed)
-            coverage.add(simulation.coverage)
-            if let violation = simulation.violation { report(seed, violation) }
+        let seeds = Array(1...count) + http + availability
+        let results = Mutex<[(seed: UInt64, coverage: Coverage, violation: String?)]>([])
+        DispatchQueue.concurrentPerform(iterations: seeds.count) { position in
+            let simulation = Simulation.run(seed: seeds[position])
+            let result = (seeds[position], simulation.coverage, simulation.violation)
+            results.withLock { $0.append(result) }
+        }
+        for result in results.withLock({ $0 }) {
+            coverage.add(result.coverage)
+            if let violation = result.violation { report(result.seed, violation) }
         }
         print("\(count) seeds covered:\n\(coverage.report)")
         if count >= 200 {

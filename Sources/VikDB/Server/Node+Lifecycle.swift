@@ -169,7 +169,7 @@ private struct LoopParts: Sendable {
         let sender = TransportSender()
         let shell = NodeShell(
             identity: identity, options: settings.node, recovered: recovered, executor: executor, inbox: inbox,
-            peers: sender, board: board, logger: logger, seed: seed)
+            peers: sender, board: board, logger: logger, seed: seed, clock: settings.expiryClock)
         var options = TransportOptions(seed: seed)
         options.startupGrace = .seconds(5)
         options.credentials = settings.replication?.credentials

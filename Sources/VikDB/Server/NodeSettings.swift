@@ -27,6 +27,8 @@ package struct NodeSettings: Sendable {
     package var log = LogOptions()
     package var engine = EngineOptions()
     package var node = NodeOptions()
+    /// Monotonic nanoseconds by which keys and leases expire. Tests replace it.
+    package var expiryClock: @Sendable () -> UInt64 = { MonotonicClock.nanoseconds }
     /// Tests stretch it, to tell what happens at once from what waits for a tick.
     package var tickLength = TimeAmount.milliseconds(Int64(NodeClock.tickMilliseconds))
     package var gateway = GatewayOptions()

@@ -5,10 +5,9 @@ import VikTestSupport
 
 /// Expiring keys and leases, on a complete node.
 @Suite(.ownThreads) struct KeyAndLeaseExpiryTests {
-    private static func seconds(_ body: () throws -> Void) rethrows -> Double {
-        let start = MonotonicClock.nanoseconds
-        try body()
-        return Double(MonotonicClock.nanoseconds - start) / 1e9
+    private func withManualClock(_ body: (WatchedNode, ManualClock) throws -> Void) throws {
+        let clock = ManualClock()
+        try withNode(configure: { $0.expiryClock = { clock.read() } }) { try body($0, clock) }
     }
 
     /// Waits until there is no such key.
@@ -19,19 +18,19 @@ import VikTestSupport
     }
 
     @Test func keyExpiresAfterItsTTL() throws {
-        try withNode { node in
+        try withManualClock { node, clock in
             let watch = node.watch("?prefix=k")
             _ = try watch.begin()
-            let time = try Self.seconds {
-                try node.write("PUT", "/kv/a2V5", #"{"value":"MQ==","ttl":1.9}"#)
-                let value = try #require(node.client().request("GET", "/kv/a2V5"))
-                #expect(value.text.contains(#","expires_in":2,"#), "\(value.text)")
-                let page = try #require(node.client().request("GET", "/kv/range"))
-                #expect(page.text.contains(#","expires_in":2}"#), "\(page.text)")
-                #expect(node.client().request("GET", "/raw/key")?.headers["vik-expires-in"] == "2")
-                try Self.waitForEnd(of: "key", node)
-            }
-            #expect(1.9...6 ~= time)
+            try node.write("PUT", "/kv/a2V5", #"{"value":"MQ==","ttl":1.9}"#)
+            let value = try #require(node.client().request("GET", "/kv/a2V5"))
+            #expect(value.text.contains(#","expires_in":2,"#), "\(value.text)")
+            let page = try #require(node.client().request("GET", "/kv/range"))
+            #expect(page.text.contains(#","expires_in":2}"#), "\(page.text)")
+            #expect(node.client().request("GET", "/raw/key")?.headers["vik-expires-in"] == "2")
+            try clock.advance(milliseconds: 1_800)
+            #expect(node.client().request("GET", "/raw/key")?.status == 200)
+            try clock.advance(milliseconds: 400)
+            try Self.waitForEnd(of: "key", node)
             #expect(
                 watch.lines(2).last?.hasSuffix(#""changes":[{"op":"delete","key":"a2V5","reason":"expired"}]}"#) == true
             )
@@ -39,7 +38,7 @@ import VikTestSupport
     }
 
     @Test func putReplacesTheExpiryUnlessKeepTTLIsSet() throws {
-        try withNode { node in
+        try withManualClock { node, clock in
             for key in ["a", "b", "c", "d"] { try node.write("PUT", "/raw/\(key)?ttl=1", "1") }
             try node.write("PUT", "/raw/a", "2")
             try node.write("PUT", "/raw/b?keep_ttl=true", "2")
@@ -49,8 +48,8 @@ import VikTestSupport
                 "POST", "/kv/txn",
                 #"{"if":[{"key":"ZA==","target":"exists","value":true}],"then":[{"op":"put","key":"ZA==","value":"Mg=="}]}"#
             )
+            try clock.advance(milliseconds: 1_300)
             try Self.waitForEnd(of: "b", node)
-            usleep(100_000)
             let page = try #require(node.client().request("GET", "/kv/range?keys_only=true"))
             #expect(page.text.components(separatedBy: "\"key\"").count == 4, "\(page.text)")
             #expect(page.text.components(separatedBy: "expires_in").count == 2, "\(page.text)")
@@ -59,7 +58,7 @@ import VikTestSupport
 
     /// Many expire at once, and none is missed.
     @Test func thousandsOfKeysWithTheSameTTLAllExpire() throws {
-        try withNode { node in
+        try withManualClock { node, clock in
             for part in 0..<6 {
                 let keys = (0..<1_000).map { Data("\(part)/\($0)".utf8).base64EncodedString() }
                 let body =
@@ -67,6 +66,7 @@ import VikTestSupport
                     + Array(repeating: "\"\"", count: 1_000).joined(separator: ",") + #"],"ttl":1}"#
                 try node.write("POST", "/kv/batch", body)
             }
+            try clock.advance(milliseconds: 1_300)
             try poll(within: 10, for: "the expiry of all keys") { Self.isEmpty(node) ? () : nil }
         }
     }
@@ -76,7 +76,7 @@ import VikTestSupport
     }
 
     @Test func leaseExpiresUnlessItIsRenewed() throws {
-        try withNode { node in
+        try withManualClock { node, clock in
             let grant = try #require(node.client().request("POST", "/lease", #"{"ttl":1}"#))
             let id = try #require(grant.text.firstMatch(of: /"id":([0-9]+)/)?.1)
             #expect(grant.text == #"{"success":true,"id":\#(id),"ttl":1,"renew_in":0.333}"#)
@@ -89,13 +89,16 @@ import VikTestSupport
             #expect(refused?.status == 412)
             #expect(refused?.text.contains(#""lease":\#(id)"#) == true, "\(refused?.text ?? "")")
             for _ in 0..<10 {
-                usleep(200_000)
+                try clock.advance(milliseconds: 200)
                 let renewal = node.client().request("POST", "/lease/renew", #"{"ids":[\#(id),1]}"#)
                 #expect(renewal?.text == #"{"success":true,"renewed":[\#(id)],"gone":[1],"renew_in":0.333}"#)
             }
             let state = try #require(node.client().request("GET", "/lease/\(id)"))
             #expect(state.text.hasPrefix(#"{"success":true,"id":\#(id),"ttl":1,"expires_in":1,"keys":["bG9jaw=="],"#))
-            #expect(try Self.seconds { try Self.waitForEnd(of: "lock", node) } > 0.9)
+            try clock.advance(milliseconds: 900)
+            #expect(node.client().request("GET", "/raw/lock")?.status == 200)
+            try clock.advance(milliseconds: 400)
+            try Self.waitForEnd(of: "lock", node)
             #expect(watch.lines(2).last?.contains(#""reason":"lease""#) == true)
             #expect(node.client().request("GET", "/lease")?.text.hasPrefix(#"{"success":true,"leases":[],"#) == true)
             let late = node.client().request("PUT", "/raw/lock?lease=\(id)", "me")

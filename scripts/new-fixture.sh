@@ -9,7 +9,7 @@ cd "$(dirname "$0")/.."
 readonly name=${1:-}
 case $name in
     store-*) writer=FixtureWritingTests ;;
-    protocol-*) writer=GoldenTests/aWrittenFileReadsBack ;;
+    protocol-*) writer=GoldenTests/goldenFileInTheCurrentFormatRoundTrips ;;
     *)
         echo "Name a folder that begins with store- or protocol-, as in $0 protocol-9" >&2
         exit 2

@@ -9,12 +9,12 @@ package struct BackupHeader: Equatable, Sendable {
 
     /// The cluster that the state is from.
     package var clusterID: ClusterID
-    /// When the backup began, by the clock of the node that wrote it, in seconds since 1970.
-    package var time: UInt64
+    /// When the backup began, by the clock of the node that wrote it.
+    package var time: UnixTime
     /// The node had not confirmed that its state was up to date.
     package var isStale: Bool
 
-    package init(clusterID: ClusterID, time: UInt64, isStale: Bool) {
+    package init(clusterID: ClusterID, time: UnixTime, isStale: Bool) {
         self.clusterID = clusterID
         self.time = time
         self.isStale = isStale
@@ -23,7 +23,8 @@ package struct BackupHeader: Equatable, Sendable {
     package func write(into buffer: inout ByteBuffer) {
         let start = buffer.writerIndex
         buffer.writeMultipleIntegers(
-            Self.magic, Self.version, isStale ? Self.staleFlag : 0, clusterID.high, clusterID.low, time, UInt32(0))
+            Self.magic, Self.version, isStale ? Self.staleFlag : 0, clusterID.high, clusterID.low, time.seconds,
+            UInt32(0))
         buffer.writeInteger(Checksum.crc32(buffer.getSlice(at: start, length: Self.byteCount - 4)!))
     }
 
@@ -43,6 +44,6 @@ package struct BackupHeader: Equatable, Sendable {
         guard flags & ~Self.staleFlag == 0, reserved == 0 else {
             throw .unknown(field: "backup flags", value: UInt64(flags))
         }
-        self.init(clusterID: ClusterID(high: high, low: low), time: time, isStale: flags != 0)
+        self.init(clusterID: ClusterID(high: high, low: low), time: UnixTime(seconds: time), isStale: flags != 0)
     }
 }

@@ -78,11 +78,10 @@ package struct Deadline: Hashable, Sendable {
     package static let headerBytes = 9
     package static let idempotencyKind = Kind.idempotencyKeys.rawValue
 
-    /// Milliseconds.
-    package var time: UInt64
+    package var time: ClusterTime
     package var subject: Subject
 
-    package init(_ time: UInt64, _ subject: Subject) {
+    package init(_ time: ClusterTime, _ subject: Subject) {
         self.time = time
         self.subject = subject
     }
@@ -98,7 +97,7 @@ package struct Deadline: Hashable, Sendable {
         func begin(_ kind: Kind, then count: Int) {
             bytes.reserveCapacity(prefix.count + Self.headerBytes + count)
             bytes.append(contentsOf: prefix)
-            append(time)
+            append(time.rawValue)
             bytes.append(kind.rawValue)
         }
         switch subject {
@@ -107,7 +106,7 @@ package struct Deadline: Hashable, Sendable {
             bytes.append(contentsOf: key)
         case .lease(let lease):
             begin(.lease, then: 8)
-            append(lease)
+            append(lease.rawValue)
         case .idempotencyKeys: begin(.idempotencyKeys, then: 0)
         }
         return bytes
@@ -116,13 +115,13 @@ package struct Deadline: Hashable, Sendable {
     /// Returns nil if `bytes` is not a valid encoding.
     package init?(_ bytes: UnsafeRawBufferPointer) {
         guard bytes.count >= Self.headerBytes else { return nil }
-        let time = bytes.loadUnaligned(as: UInt64.self).bigEndian
+        let time = ClusterTime(rawValue: bytes.loadUnaligned(as: UInt64.self).bigEndian)
         let rest = UnsafeRawBufferPointer(rebasing: bytes[Self.headerBytes...])
-        guard time <= 2 * WireLimits.maxTime else { return nil }
+        guard time <= .latestDeadline else { return nil }
         switch Kind(rawValue: bytes[Self.headerBytes - 1]) {
         case .key where 1...WireLimits.maxKeyBytes ~= rest.count: self.init(time, .key([UInt8](rest)))
         case .lease where rest.count == 8:
-            let lease = rest.loadUnaligned(as: LogIndex.self).bigEndian
+            let lease = LogIndex(rawValue: rest.loadUnaligned(as: UInt64.self).bigEndian)
             guard 1...WireLimits.maxIndex ~= lease else { return nil }
             self.init(time, .lease(lease))
         case .idempotencyKeys where rest.isEmpty: self.init(time, .idempotencyKeys)

@@ -22,7 +22,7 @@ extension Decision {
         let flags =
             (lease == 0 ? 0 : Self.leaseFlag) | (firstRun == 0 ? 0 : Self.repetitionFlag)
             | (isExactReplay ? Self.exactFlag : 0) | (numbers.isEmpty ? 0 : Self.numbersFlag)
-        buffer.writeMultipleIntegers(outcome.rawValue | flags, found, UInt16(deletions.count))
+        buffer.writeMultipleIntegers(outcome.rawValue | flags, found.rawValue, UInt16(deletions.count))
         if lease != 0 { buffer.writeInteger(lease) }
         if firstRun != 0 { buffer.writeInteger(firstRun) }
         for deletion in deletions {
@@ -35,7 +35,9 @@ extension Decision {
     }
 
     package init(from body: inout ByteBuffer) throws(WireError) {
-        guard let (rawOutcome, found, count) = body.readMultipleIntegers(as: (UInt8, UInt64, UInt16).self) else {
+        guard let rawOutcome: UInt8 = body.readInteger(), let found: LogIndex = body.readInteger(),
+            let count: UInt16 = body.readInteger()
+        else {
             throw .truncated("decision")
         }
         guard let outcome = Outcome(rawValue: rawOutcome & Self.outcomeMask) else {

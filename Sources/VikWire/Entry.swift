@@ -138,8 +138,8 @@ package struct Entry: Sendable, Equatable {
                 entry.storeBytes(of: UInt32(length).bigEndian, as: UInt32.self)
                 // Kind, flags and reserved.
                 entry.storeBytes(of: (UInt32(kind.rawValue) << 24).bigEndian, toByteOffset: 4, as: UInt32.self)
-                entry.storeBytes(of: term.bigEndian, toByteOffset: 8, as: UInt64.self)
-                entry.storeBytes(of: (first + UInt64(position)).bigEndian, toByteOffset: 16, as: UInt64.self)
+                entry.storeBytes(of: term.rawValue.bigEndian, toByteOffset: 8, as: UInt64.self)
+                entry.storeBytes(of: (first + position).rawValue.bigEndian, toByteOffset: 16, as: UInt64.self)
                 payload.withUnsafeReadableBytes {
                     UnsafeMutableRawBufferPointer(rebasing: entry[headerBytes...]).copyMemory(from: $0)
                 }
@@ -153,7 +153,7 @@ package struct Entry: Sendable, Equatable {
         for position in 0..<count {
             let (kind, payload) = content(position)
             let bytes = storage.readSlice(length: headerBytes + payload.readableBytes)!
-            entries.append(Entry(index: first + UInt64(position), term: term, kind: kind, bytes: bytes))
+            entries.append(Entry(index: first + position, term: term, kind: kind, bytes: bytes))
         }
         return entries
     }
@@ -181,8 +181,8 @@ package struct Entry: Sendable, Equatable {
         guard let bytes = buffer.readSlice(length: Self.headerBytes + Int(length)) else {
             throw .truncated("entry payload")
         }
-        self.index = index
-        self.term = term
+        self.index = LogIndex(rawValue: index)
+        self.term = Term(rawValue: term)
         self.kind = known
         self.bytes = bytes
     }

@@ -144,16 +144,17 @@ package struct ForwardedReply: Equatable, Sendable {
     func writeBody(into buffer: inout ByteBuffer) {
         buffer.writeInteger(id)
         switch outcome {
-        case .applied(let index): buffer.writeMultipleIntegers(Kind.applied.rawValue, index)
+        case .applied(let index): buffer.writeMultipleIntegers(Kind.applied.rawValue, index.rawValue)
         case .decided(let index, let decision, let reads):
-            buffer.writeMultipleIntegers(Kind.decided.rawValue, index)
+            buffer.writeMultipleIntegers(Kind.decided.rawValue, index.rawValue)
             decision.write(into: &buffer)
             buffer.writeInteger(UInt16(reads.count))
             for read in reads { read.write(into: &buffer) }
         case .leased(let index, let outcome):
-            buffer.writeMultipleIntegers(Kind.leased.rawValue, index)
+            buffer.writeMultipleIntegers(Kind.leased.rawValue, index.rawValue)
             outcome.write(into: &buffer)
-        case .token(let index, let outcome): buffer.writeMultipleIntegers(Kind.token.rawValue, index, outcome.rawValue)
+        case .token(let index, let outcome):
+            buffer.writeMultipleIntegers(Kind.token.rawValue, index.rawValue, outcome.rawValue)
         case .notApplied(let refusal): buffer.writeMultipleIntegers(Kind.notApplied.rawValue, refusal.rawValue)
         case .unknown: buffer.writeMultipleIntegers(Kind.unknown.rawValue, UInt8(0))
         }

@@ -298,15 +298,17 @@ extension Hello {
 
 extension LogEnd {
     func write(into buffer: inout ByteBuffer) {
-        buffer.writeMultipleIntegers(term, durableIndex, durableTerm, commitIndex, commitTerm)
+        buffer.writeMultipleIntegers(
+            term.rawValue, durableIndex.rawValue, durableTerm.rawValue, commitIndex.rawValue, commitTerm.rawValue)
     }
 
     init(from body: inout ByteBuffer) throws(WireError) {
         guard
-            let (term, durableIndex, durableTerm, commitIndex, commitTerm) = body.readMultipleIntegers(
-                as: (UInt64, UInt64, UInt64, UInt64, UInt64).self)
+            let term: Term = body.readInteger(), let durableIndex: LogIndex = body.readInteger(),
+            let durableTerm: Term = body.readInteger(), let commitIndex: LogIndex = body.readInteger(),
+            let commitTerm: Term = body.readInteger()
         else { throw .truncated("end of the log") }
-        guard term <= WireLimits.maxTerm else { throw .tooLarge(field: "term", value: term, limit: WireLimits.maxTerm) }
+        try checkCount("term", term.rawValue, limit: WireLimits.maxTerm.rawValue)
         try checkPosition(durableIndex, durableTerm, in: term)
         try checkPosition(commitIndex, commitTerm, in: durableTerm)
         guard commitIndex <= durableIndex else { throw .invalid("a log is committed beyond its end") }
@@ -326,16 +328,17 @@ extension StoreVerdict {
     func writeBody(into buffer: inout ByteBuffer) {
         switch finding {
         case .lost(let index):
-            buffer.writeMultipleIntegers(term, Outcome.lost.rawValue, index, Term(0))
+            buffer.writeMultipleIntegers(term.rawValue, Outcome.lost.rawValue, index.rawValue, UInt64(0))
         case .contradicted(let index, let leaderTerm):
-            buffer.writeMultipleIntegers(term, Outcome.contradicted.rawValue, index, leaderTerm)
+            buffer.writeMultipleIntegers(
+                term.rawValue, Outcome.contradicted.rawValue, index.rawValue, leaderTerm.rawValue)
         }
     }
 
     init(from body: inout ByteBuffer) throws(WireError) {
         guard
-            let (term, rawOutcome, index, entryTerm) = body.readMultipleIntegers(
-                as: (UInt64, UInt8, UInt64, UInt64).self)
+            let term: Term = body.readInteger(), let rawOutcome: UInt8 = body.readInteger(),
+            let index: LogIndex = body.readInteger(), let entryTerm: Term = body.readInteger()
         else { throw .truncated("store verdict") }
         try checkTerm(term)
         try checkIndex(index)
@@ -343,7 +346,7 @@ extension StoreVerdict {
         guard entryTerm <= term else { throw .invalid("an entry's term is later than the message's") }
         switch Outcome(rawValue: rawOutcome) {
         case .lost:
-            guard entryTerm == 0 else { throw .unknown(field: "store verdict's term", value: entryTerm) }
+            guard entryTerm == 0 else { throw .unknown(field: "store verdict's term", value: entryTerm.rawValue) }
             self.init(term: term, finding: .lost(index))
         case .contradicted:
             self.init(term: term, finding: .contradicted(index, leaderTerm: entryTerm))

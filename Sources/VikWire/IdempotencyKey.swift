@@ -76,7 +76,8 @@ package struct IdempotencyKey: Equatable, Sendable {
     package func marking(_ write: ByteBuffer) -> ByteBuffer {
         var payload = ByteBufferAllocator().buffer(capacity: encodedBytes + write.readableBytes)
         payload.writeMultipleIntegers(
-            fingerprint == nil ? Self.layout : Self.fingerprintLayout, since, memory.milliseconds, memory.maxKeys,
+            fingerprint == nil ? Self.layout : Self.fingerprintLayout, since.rawValue, memory.milliseconds,
+            memory.maxKeys,
             memory.leastMilliseconds, checksum, UInt8(bytes.count))
         payload.writeBytes(bytes)
         if let fingerprint {
@@ -107,8 +108,9 @@ package struct IdempotencyKey: Equatable, Sendable {
         let hasFingerprint = hasFingerprint(payload)
         guard hasFingerprint || payload.getInteger(at: payload.readerIndex) == layout else { return nil }
         guard
-            let (_, since, milliseconds, maxKeys, leastMilliseconds, checksum, length) = payload.readMultipleIntegers(
-                as: (UInt8, LogIndex, UInt32, UInt32, UInt32, UInt64, UInt8).self),
+            let _: UInt8 = payload.readInteger(), let since: LogIndex = payload.readInteger(),
+            let (milliseconds, maxKeys, leastMilliseconds, checksum, length) = payload.readMultipleIntegers(
+                as: (UInt32, UInt32, UInt32, UInt64, UInt8).self),
             let bytes = payload.readBytes(length: Int(length))
         else { throw .truncated("idempotency key") }
         guard length > 0, maxKeys > 0 else { throw .invalid("an empty idempotency key, or a key limit of 0") }

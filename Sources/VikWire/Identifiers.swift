@@ -1,9 +1,3 @@
-/// The position of an entry in the replicated log. The first entry has index 1; 0 stands for "before the first entry".
-package typealias LogIndex = UInt64
-
-/// A Raft term. Term 0 is the state before the first election.
-package typealias Term = UInt64
-
 /// The identity of a cluster member, never reused once that member is gone (invariant 8).
 ///
 /// A founder's id is a hash of its `-cluster` entry; see ``MemberID/founder(address:)``. Any other member's id is the

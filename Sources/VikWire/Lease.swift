@@ -29,8 +29,8 @@ package enum LeaseCommand: Equatable, Sendable {
             switch self {
             case .grant(let milliseconds): (.grant, [milliseconds])
             case .grantChosen(let etcdID, let milliseconds): (.grantChosen, [milliseconds, etcdID])
-            case .renew(let leases): (.renew, leases)
-            case .end(let lease): (.end, [lease])
+            case .renew(let leases): (.renew, leases.map(\.rawValue))
+            case .end(let lease): (.end, [lease.rawValue])
             }
         var buffer = ByteBuffer()
         buffer.writeMultipleIntegers(kind.rawValue, UInt16(numbers.count))
@@ -85,8 +85,9 @@ package enum LeaseCommand: Equatable, Sendable {
             self = .grantChosen(etcdID: numbers[1], milliseconds: numbers[0])
             return
         }
-        for number in numbers { try checkIndex(number) }
-        self = kind == .renew ? .renew(numbers) : .end(numbers[0])
+        let leases = numbers.map(LogIndex.init(rawValue:))
+        for lease in leases { try checkIndex(lease) }
+        self = kind == .renew ? .renew(leases) : .end(leases[0])
     }
 }
 
@@ -121,17 +122,15 @@ package enum LeaseOutcome: Equatable, Sendable {
     }
 
     /// Kind (1), a number (8), and the number of leases that are gone (2), with their ids.
-    static let byteCounts = 11...11 + 8 * WireLimits.maxOperationsPerCommand
-
     func write(into buffer: inout ByteBuffer) {
         let (kind, number, gone): (Kind, UInt64, [LogIndex]) =
             switch self {
-            case .granted(let id): (.granted, id ?? 0, [])
+            case .granted(let id): (.granted, id?.rawValue ?? 0, [])
             case .exists: (.exists, 0, [])
             case .renewed(let milliseconds, let gone): (.renewed, milliseconds, gone)
             case .ended(let keys?): (.ended, UInt64(keys), [])
             case .ended(nil): (.notFound, 0, [])
-            case .forbidden(let lease): (.forbidden, lease, [])
+            case .forbidden(let lease): (.forbidden, lease.rawValue, [])
             }
         buffer.writeMultipleIntegers(kind.rawValue, number, UInt16(gone.count))
         for lease in gone { buffer.writeInteger(lease) }
@@ -148,21 +147,21 @@ package enum LeaseOutcome: Equatable, Sendable {
         let numbers: ClosedRange<UInt64> =
             switch kind {
             case .notFound, .exists: 0...0
-            case .granted: 0...WireLimits.maxIndex
+            case .granted: 0...WireLimits.maxIndex.rawValue
             case .renewed, .ended: 0...WireLimits.maxTime
-            case .forbidden: 1...WireLimits.maxIndex
+            case .forbidden: 1...WireLimits.maxIndex.rawValue
             }
         guard kind == .renewed || gone.isEmpty, numbers.contains(number) else {
             throw .invalid("an impossible outcome of a lease command")
         }
         self =
             switch kind {
-            case .granted: .granted(id: number == 0 ? nil : number)
+            case .granted: .granted(id: number == 0 ? nil : LogIndex(rawValue: number))
             case .exists: .exists
             case .renewed: .renewed(milliseconds: number, gone: gone)
             case .ended: .ended(keys: Int(number))
             case .notFound: .ended(keys: nil)
-            case .forbidden: .forbidden(number)
+            case .forbidden: .forbidden(LogIndex(rawValue: number))
             }
     }
 }
@@ -206,7 +205,7 @@ package struct LeaseState: Equatable, Sendable {
 
     package init(id: LogIndex, milliseconds: UInt64, left: UInt64, keys: [[UInt8]]? = nil) {
         self.id = id
-        etcdID = id
+        etcdID = id.rawValue
         self.milliseconds = milliseconds
         self.left = left
         self.keys = keys

@@ -9,7 +9,7 @@ package enum LeaseID {
 
     /// The id of the lease with this etcd id, which must not be 0.
     package static func from(etcdID: UInt64) -> LogIndex {
-        etcdID < limit ? etcdID : limit / 2 + mix(etcdID) % (limit / 2)
+        LogIndex(rawValue: etcdID < limit ? etcdID : limit / 2 + mix(etcdID) % (limit / 2))
     }
 
     /// What a cluster adds to the index of a grant. A cluster that is founded again starts with the same indexes, and
@@ -21,7 +21,7 @@ package enum LeaseID {
     /// The offset to try next if a client has chosen the id that the grant at `index` would get. The step is large and
     /// varies, so that no run of chosen ids makes a grant slow.
     package static func offset(after offset: UInt64, at index: LogIndex) -> UInt64 {
-        offset + 1 + mix(offset ^ mix(index)) % 4_096
+        offset + 1 + mix(offset ^ mix(index.rawValue)) % 4_096
     }
 
     /// SplitMix64's finalizer. Stored ids depend on it, so it must never change.

@@ -24,7 +24,7 @@ package enum Lifetime: Hashable, Sendable {
         switch self {
         case .unlimited: preconditionFailure("a plain put has no encoded lifetime")
         case .limited(let milliseconds): buffer.writeMultipleIntegers(Kind.limited.rawValue, milliseconds)
-        case .leased(let lease): buffer.writeMultipleIntegers(Kind.leased.rawValue, lease)
+        case .leased(let lease): buffer.writeMultipleIntegers(Kind.leased.rawValue, lease.rawValue)
         case .kept: buffer.writeMultipleIntegers(Kind.kept.rawValue, UInt64(0))
         }
     }
@@ -38,8 +38,8 @@ package enum Lifetime: Hashable, Sendable {
             try WireLimits.checkLifetime(number)
             self = .limited(number)
         case .leased:
-            try checkIndex(number)
-            self = .leased(number)
+            try checkIndex(LogIndex(rawValue: number))
+            self = .leased(LogIndex(rawValue: number))
         case .kept:
             guard number == 0 else { throw .invalid("a kept lifetime must have the number 0") }
             self = .kept
@@ -50,8 +50,8 @@ package enum Lifetime: Hashable, Sendable {
 
 /// When a stored key expires.
 package enum Expiration: Hashable, Sendable {
-    /// Once the cluster's clock is past this, in milliseconds.
-    case at(UInt64)
+    /// Once the cluster's clock is past this.
+    case at(ClusterTime)
     /// With the lease that has this etcd id (see ``LeaseID``), which watchers need even after the lease has ended.
     case withLease(UInt64)
     /// After this many milliseconds. Replaces ``at(_:)`` for recipients that do not know the cluster's clock.
@@ -61,8 +61,8 @@ package enum Expiration: Hashable, Sendable {
     package var lease: LogIndex? { if case .withLease(let etcdID) = self { LeaseID.from(etcdID: etcdID) } else { nil } }
 
     /// Makes an absolute expiry relative to the current `time`, for recipients that do not know the cluster's clock.
-    package func relative(to time: UInt64) -> Expiration {
-        if case .at(let end) = self { .after(end - min(end, time)) } else { self }
+    package func relative(to time: ClusterTime) -> Expiration {
+        if case .at(let end) = self { .after(end.milliseconds(since: time)) } else { self }
     }
 }
 

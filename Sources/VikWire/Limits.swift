@@ -29,14 +29,14 @@ package enum WireLimits {
     package static let maxHelloBodyBytes = 1_024
     /// Highest term accepted from a peer: far above any real one, and far enough below 2^64 that arithmetic on it
     /// cannot overflow.
-    package static let maxTerm: Term = 1 << 62
+    package static let maxTerm = Term(rawValue: 1 << 62)
     /// Elections never take a cluster beyond this term: at a thousand per second that would take 70 million years.
-    package static let maxElectedTerm: Term = 1 << 61
+    package static let maxElectedTerm = Term(rawValue: 1 << 61)
     /// Beyond ``maxElectedTerm``, how far a message's term may be ahead of the node's own. This keeps the remaining
     /// terms from being exhausted.
-    package static let maxTermLeap: Term = 1 << 24
+    package static let maxTermLeap: UInt64 = 1 << 24
     /// Highest log index accepted from a peer, for the same reason as ``maxTerm``.
-    package static let maxIndex: LogIndex = 1 << 62
+    package static let maxIndex = LogIndex(rawValue: 1 << 62)
     /// Highest read-index round accepted from a peer, for the same reason.
     package static let maxRound: UInt64 = 1 << 62
     /// Maximum number of snapshot chunks in flight: sent, but not yet accepted.

@@ -33,28 +33,29 @@ extension Message {
         switch self {
         case .voteRequest(let message):
             buffer.writeMultipleIntegers(
-                message.term, message.lastIndex, message.lastTerm,
+                message.term.rawValue, message.lastIndex.rawValue, message.lastTerm.rawValue,
                 VoteFlags.byte(preVote: message.isPreVote, leadershipTransfer: message.isLeadershipTransfer))
         case .voteReply(let message):
             buffer.writeMultipleIntegers(
-                message.term, VoteFlags.byte(preVote: message.isPreVote, granted: message.isGranted))
+                message.term.rawValue, VoteFlags.byte(preVote: message.isPreVote, granted: message.isGranted))
         case .append(let message):
             message.writeBody(into: &buffer)
         case .appendReply(let message):
             switch message.outcome {
             case .matched(let index):
-                buffer.writeMultipleIntegers(message.term, AppendOutcome.matched.rawValue, index)
+                buffer.writeMultipleIntegers(message.term.rawValue, AppendOutcome.matched.rawValue, index.rawValue)
             case .rejected(let previousIndex, let hintIndex, let hintTerm):
                 buffer.writeMultipleIntegers(
-                    message.term, AppendOutcome.rejected.rawValue, previousIndex, hintIndex, hintTerm)
+                    message.term.rawValue, AppendOutcome.rejected.rawValue, previousIndex.rawValue, hintIndex.rawValue,
+                    hintTerm.rawValue)
             }
         case .heartbeat(let message):
-            buffer.writeMultipleIntegers(message.term, message.commit, message.round)
+            buffer.writeMultipleIntegers(message.term.rawValue, message.commit.rawValue, message.round)
         case .heartbeatReply(let message): message.writeBody(into: &buffer)
         case .readIndexRequest(let message):
-            buffer.writeMultipleIntegers(message.term, message.context)
+            buffer.writeMultipleIntegers(message.term.rawValue, message.context)
         case .readIndexReply(let message):
-            buffer.writeMultipleIntegers(message.term, message.context, message.index)
+            buffer.writeMultipleIntegers(message.term.rawValue, message.context, message.index.rawValue)
         case .snapshotOffer(let message): message.writeBody(into: &buffer)
         case .snapshotChunk(let message): message.writeBody(into: &buffer)
         case .snapshotEnd(let message): message.writeBody(into: &buffer)
@@ -124,13 +125,11 @@ private enum AppendOutcome: UInt8 {
 
 func checkTerm(_ term: Term) throws(WireError) {
     guard term >= 1 else { throw .invalid("the term of a message starts at 1") }
-    guard term <= WireLimits.maxTerm else { throw .tooLarge(field: "term", value: term, limit: WireLimits.maxTerm) }
+    try checkCount("term", term.rawValue, limit: WireLimits.maxTerm.rawValue)
 }
 
 func checkIndex(_ index: LogIndex) throws(WireError) {
-    guard index <= WireLimits.maxIndex else {
-        throw .tooLarge(field: "index", value: index, limit: WireLimits.maxIndex)
-    }
+    try checkCount("index", index.rawValue, limit: WireLimits.maxIndex.rawValue)
 }
 
 /// Checks a number against its limit before anything is computed from it.
@@ -148,8 +147,8 @@ func checkPosition(_ index: LogIndex, _ entryTerm: Term, in term: Term) throws(W
 extension VoteRequest {
     fileprivate init(from body: inout ByteBuffer) throws(WireError) {
         guard
-            let (term, lastIndex, lastTerm, flags) = body.readMultipleIntegers(
-                as: (UInt64, UInt64, UInt64, UInt8).self)
+            let term: Term = body.readInteger(), let lastIndex: LogIndex = body.readInteger(),
+            let lastTerm: Term = body.readInteger(), let flags: UInt8 = body.readInteger()
         else { throw .truncated("vote request") }
         try checkTerm(term)
         try checkPosition(lastIndex, lastTerm, in: term)
@@ -166,7 +165,7 @@ extension VoteRequest {
 
 extension VoteReply {
     fileprivate init(from body: inout ByteBuffer) throws(WireError) {
-        guard let (term, flags) = body.readMultipleIntegers(as: (UInt64, UInt8).self) else {
+        guard let term: Term = body.readInteger(), let flags: UInt8 = body.readInteger() else {
             throw .truncated("vote reply")
         }
         guard flags & ~(VoteFlags.preVote | VoteFlags.granted) == 0 else {
@@ -187,7 +186,8 @@ extension AppendRequest {
         precondition(entries.count <= WireLimits.maxEntriesPerAppend, "the leader bounds an append")
         let size = entries.reduce(Self.fixedBytes) { $0 + $1.bytes.readableBytes }
         buffer.reserveCapacity(minimumWritableBytes: size)
-        buffer.writeMultipleIntegers(term, previousIndex, previousTerm, commit, UInt32(entries.count))
+        buffer.writeMultipleIntegers(
+            term.rawValue, previousIndex.rawValue, previousTerm.rawValue, commit.rawValue, UInt32(entries.count))
         for entry in entries {
             buffer.writeImmutableBuffer(entry.bytes)
         }
@@ -195,8 +195,9 @@ extension AppendRequest {
 
     fileprivate init(from body: inout ByteBuffer) throws(WireError) {
         guard
-            let (term, previousIndex, previousTerm, commit, count) = body.readMultipleIntegers(
-                as: (UInt64, UInt64, UInt64, UInt64, UInt32).self)
+            let term: Term = body.readInteger(), let previousIndex: LogIndex = body.readInteger(),
+            let previousTerm: Term = body.readInteger(), let commit: LogIndex = body.readInteger(),
+            let count: UInt32 = body.readInteger()
         else { throw .truncated("append request") }
         try checkTerm(term)
         try checkPosition(previousIndex, previousTerm, in: term)
@@ -238,7 +239,9 @@ extension AppendRequest {
 
 extension AppendReply {
     fileprivate init(from body: inout ByteBuffer) throws(WireError) {
-        guard let (term, rawOutcome, index) = body.readMultipleIntegers(as: (UInt64, UInt8, UInt64).self) else {
+        guard let term: Term = body.readInteger(), let rawOutcome: UInt8 = body.readInteger(),
+            let index: LogIndex = body.readInteger()
+        else {
             throw .truncated("append reply")
         }
         try checkTerm(term)
@@ -247,7 +250,7 @@ extension AppendReply {
         case .matched:
             self.init(term: term, outcome: .matched(index))
         case .rejected:
-            guard let (hintIndex, hintTerm) = body.readMultipleIntegers(as: (UInt64, UInt64).self) else {
+            guard let hintIndex: LogIndex = body.readInteger(), let hintTerm: Term = body.readInteger() else {
                 throw .truncated("append reply")
             }
             try checkPosition(hintIndex, hintTerm, in: term)
@@ -262,7 +265,9 @@ extension AppendReply {
 
 extension Heartbeat {
     fileprivate init(from body: inout ByteBuffer) throws(WireError) {
-        guard let (term, commit, round) = body.readMultipleIntegers(as: (UInt64, UInt64, UInt64).self) else {
+        guard let term: Term = body.readInteger(), let commit: LogIndex = body.readInteger(),
+            let round: UInt64 = body.readInteger()
+        else {
             throw .truncated("heartbeat")
         }
         try checkTerm(term)
@@ -282,7 +287,7 @@ extension HeartbeatReply {
     }
 
     fileprivate func writeBody(into buffer: inout ByteBuffer) {
-        buffer.writeMultipleIntegers(term, round, verified)
+        buffer.writeMultipleIntegers(term.rawValue, round, verified.rawValue)
         let flags =
             (isDiskFull ? Flags.diskFull : 0) | (health.isUnhealthy ? Flags.unhealthy : 0)
             | (health.pace == nil ? 0 : Flags.hasPace)
@@ -291,7 +296,9 @@ extension HeartbeatReply {
     }
 
     fileprivate init(from body: inout ByteBuffer) throws(WireError) {
-        guard let (term, round, verified) = body.readMultipleIntegers(as: (UInt64, UInt64, UInt64).self) else {
+        guard let term: Term = body.readInteger(), let round: UInt64 = body.readInteger(),
+            let verified: LogIndex = body.readInteger()
+        else {
             throw .truncated("heartbeat reply")
         }
         try checkTerm(term)
@@ -309,7 +316,7 @@ extension HeartbeatReply {
 
 extension ReadIndexRequest {
     fileprivate init(from body: inout ByteBuffer) throws(WireError) {
-        guard let (term, context) = body.readMultipleIntegers(as: (UInt64, UInt64).self) else {
+        guard let term: Term = body.readInteger(), let context: UInt64 = body.readInteger() else {
             throw .truncated("read index request")
         }
         try checkTerm(term)
@@ -319,7 +326,9 @@ extension ReadIndexRequest {
 
 extension ReadIndexReply {
     fileprivate init(from body: inout ByteBuffer) throws(WireError) {
-        guard let (term, context, index) = body.readMultipleIntegers(as: (UInt64, UInt64, UInt64).self) else {
+        guard let term: Term = body.readInteger(), let context: UInt64 = body.readInteger(),
+            let index: LogIndex = body.readInteger()
+        else {
             throw .truncated("read index reply")
         }
         try checkTerm(term)
@@ -330,7 +339,7 @@ extension ReadIndexReply {
 
 extension TimeoutNow {
     fileprivate init(from body: inout ByteBuffer) throws(WireError) {
-        guard let term = body.readInteger(as: UInt64.self) else { throw .truncated("timeout now") }
+        guard let term = body.readInteger(as: Term.self) else { throw .truncated("timeout now") }
         try checkTerm(term)
         self.init(term: term)
     }

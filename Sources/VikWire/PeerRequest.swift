@@ -145,7 +145,7 @@ package struct PeerReply: Equatable, Sendable {
         case .text(let text):
             buffer.writeInteger(Kind.text.rawValue)
             buffer.writeImmutableBuffer(text)
-        case .changed(let index): buffer.writeMultipleIntegers(Kind.changed.rawValue, index)
+        case .changed(let index): buffer.writeMultipleIntegers(Kind.changed.rawValue, index.rawValue)
         case .notChanged(let refusal):
             let (kind, reason): (Kind, String?) =
                 switch refusal {

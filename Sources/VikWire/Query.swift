@@ -139,7 +139,7 @@ package struct StoredValue: Equatable, Sendable {
     package var metadata: KeyMetadata { KeyMetadata(created: created, writes: writes, expiration: expiration) }
 
     /// Returns the value with its expiry relative to `time`, for recipients that do not know the cluster's clock.
-    package func relative(to time: UInt64) -> StoredValue {
+    package func relative(to time: ClusterTime) -> StoredValue {
         var value = self
         value.expiration = expiration?.relative(to: time)
         return value

@@ -3,13 +3,14 @@ import NIOCore
 /// The bodies of the frames of a snapshot transfer; the layouts are in `proto-spec.md`.
 extension SnapshotOffer {
     func writeBody(into buffer: inout ByteBuffer) {
-        buffer.writeMultipleIntegers(term, transfer, index, indexTerm, estimatedBytes)
+        buffer.writeMultipleIntegers(term.rawValue, transfer, index.rawValue, indexTerm.rawValue, estimatedBytes)
     }
 
     init(from body: inout ByteBuffer) throws(WireError) {
         guard
-            let (term, transfer, index, indexTerm, estimatedBytes) = body.readMultipleIntegers(
-                as: (UInt64, UInt64, UInt64, UInt64, UInt64).self)
+            let term: Term = body.readInteger(), let transfer: UInt64 = body.readInteger(),
+            let index: LogIndex = body.readInteger(), let indexTerm: Term = body.readInteger(),
+            let estimatedBytes: UInt64 = body.readInteger()
         else { throw .truncated("snapshot offer") }
         try checkTerm(term)
         try checkPosition(index, indexTerm, in: term)
@@ -25,7 +26,7 @@ extension SnapshotChunk {
 
     func writeBody(into buffer: inout ByteBuffer) {
         buffer.writeMultipleIntegers(
-            term, transfer, sequence, encoding.rawValue, UInt8(0), UInt16(0), rawBytes, rawChecksum)
+            term.rawValue, transfer, sequence, encoding.rawValue, UInt8(0), UInt16(0), rawBytes, rawChecksum)
         buffer.writeImmutableBuffer(bytes)
     }
 
@@ -33,8 +34,9 @@ extension SnapshotChunk {
     /// ones are smaller.
     init(from body: inout ByteBuffer) throws(WireError) {
         guard
-            let (term, transfer, sequence, rawEncoding, reserved8, reserved16, rawBytes, rawChecksum) =
-                body.readMultipleIntegers(as: (UInt64, UInt64, UInt64, UInt8, UInt8, UInt16, UInt32, UInt32).self)
+            let term: Term = body.readInteger(),
+            let (transfer, sequence, rawEncoding, reserved8, reserved16, rawBytes, rawChecksum) =
+                body.readMultipleIntegers(as: (UInt64, UInt64, UInt8, UInt8, UInt16, UInt32, UInt32).self)
         else { throw .truncated("snapshot chunk") }
         try checkTerm(term)
         guard sequence >= 1 else { throw .invalid("chunks are numbered from 1") }
@@ -63,13 +65,14 @@ extension SnapshotChunk {
 
 extension SnapshotEnd {
     func writeBody(into buffer: inout ByteBuffer) {
-        buffer.writeMultipleIntegers(term, transfer, chunks, records, rawBytes, checksum)
+        buffer.writeMultipleIntegers(term.rawValue, transfer, chunks, records, rawBytes, checksum)
     }
 
     init(from body: inout ByteBuffer) throws(WireError) {
         guard
-            let (term, transfer, chunks, records, rawBytes, checksum) = body.readMultipleIntegers(
-                as: (UInt64, UInt64, UInt64, UInt64, UInt64, UInt32).self)
+            let term: Term = body.readInteger(),
+            let (transfer, chunks, records, rawBytes, checksum) = body.readMultipleIntegers(
+                as: (UInt64, UInt64, UInt64, UInt64, UInt32).self)
         else { throw .truncated("snapshot end") }
         try checkTerm(term)
         try checkCount("snapshot chunk count", chunks, limit: WireLimits.maxSnapshotChunks)
@@ -94,16 +97,16 @@ extension SnapshotReply {
         let (outcome, value): (SnapshotOutcome, UInt64) =
             switch outcome {
             case .wants(let sequence): (.wants, sequence)
-            case .installed(let index): (.installed, index)
+            case .installed(let index): (.installed, index.rawValue)
             case .refused: (.refused, 0)
             }
-        buffer.writeMultipleIntegers(term, transfer, outcome.rawValue, value)
+        buffer.writeMultipleIntegers(term.rawValue, transfer, outcome.rawValue, value)
     }
 
     init(from body: inout ByteBuffer) throws(WireError) {
         guard
-            let (term, transfer, rawOutcome, value) = body.readMultipleIntegers(
-                as: (UInt64, UInt64, UInt8, UInt64).self)
+            let term: Term = body.readInteger(),
+            let (transfer, rawOutcome, value) = body.readMultipleIntegers(as: (UInt64, UInt8, UInt64).self)
         else { throw .truncated("snapshot reply") }
         try checkTerm(term)
         let outcome: Outcome
@@ -114,9 +117,9 @@ extension SnapshotReply {
             try checkCount("chunk number", value, limit: WireLimits.maxSnapshotChunks + 1)
             outcome = .wants(sequence: value)
         case .installed:
-            try checkIndex(value)
+            try checkIndex(LogIndex(rawValue: value))
             guard value >= 1 else { throw .invalid("a snapshot's index must be at least 1") }
-            outcome = .installed(value)
+            outcome = .installed(LogIndex(rawValue: value))
         case .refused:
             guard value == 0 else { throw .invalid("a refusal must have the value 0") }
             outcome = .refused

@@ -313,7 +313,7 @@ extension Transaction.Operation {
         case .increment(_, let amount, let milliseconds):
             write(Transaction.incrementKind, (UInt64(bitPattern: amount), milliseconds ?? 0), into: &buffer)
         case .touch(_, let milliseconds, let version):
-            write(Transaction.touchKind, (version ?? 0, milliseconds), into: &buffer)
+            write(Transaction.touchKind, (version?.rawValue ?? 0, milliseconds), into: &buffer)
         }
     }
 
@@ -363,7 +363,8 @@ extension Transaction.Operation {
             let key = try body.readKey(keyLength)
             let (version, milliseconds) = try body.readNumbers(valueLength)
             try WireLimits.checkLifetime(milliseconds)
-            self = .touch(key: key, milliseconds: milliseconds, version: version == 0 ? nil : version)
+            self = .touch(
+                key: key, milliseconds: milliseconds, version: version == 0 ? nil : LogIndex(rawValue: version))
         default: throw .unknown(field: "operation kind", value: UInt64(kind))
         }
     }

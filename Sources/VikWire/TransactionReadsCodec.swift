@@ -102,7 +102,7 @@ extension TransactionReadResult {
         case .value(let value?):
             let tag = value.expiration == nil ? Tag.value : .valueThatEnds
             buffer.writeMultipleIntegers(
-                tag.rawValue, value.version, value.created, value.writes, UInt32(value.bytes.count))
+                tag.rawValue, value.version.rawValue, value.created.rawValue, value.writes, UInt32(value.bytes.count))
             switch value.expiration {
             case .after(let milliseconds):
                 buffer.writeMultipleIntegers(ExpirationKind.after.rawValue, milliseconds)
@@ -123,8 +123,8 @@ extension TransactionReadResult {
         case .range: self = .range(try Self.items(from: &buffer))
         case .value, .valueThatEnds:
             guard
-                let (version, created, writes, length) = buffer.readMultipleIntegers(
-                    as: (UInt64, UInt64, UInt64, UInt32).self)
+                let version: LogIndex = buffer.readInteger(), let created: LogIndex = buffer.readInteger(),
+                let (writes, length) = buffer.readMultipleIntegers(as: (UInt64, UInt32).self)
             else { throw .truncated("read result") }
             let expiration = tag == .value ? nil : try Self.expiration(from: &buffer)
             guard let bytes = buffer.readBytes(length: Int(length)) else { throw .truncated("read result") }

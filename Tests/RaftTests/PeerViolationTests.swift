@@ -48,7 +48,7 @@ import VikWire
 
     /// A few messages cannot use up all terms, whoever sends them.
     @Test func aLeapToTheEndOfAllTerms() {
-        let (elected, leap, last) = (WireLimits.maxElectedTerm, WireLimits.maxTermLeap, WireLimits.maxTerm)
+        let (elected, leap, last) = (WireLimits.maxElectedTerm, Int(WireLimits.maxTermLeap), WireLimits.maxTerm)
         var subject = RaftSubject(terms: [1, 1])
         for term in [elected + leap + 1, last - 1, last] {
             let violation = PeerViolation.leapsAhead(to: term, from: 1)
@@ -62,7 +62,7 @@ import VikWire
         // The node may have missed any number of elections.
         subject.step(.heartbeat(elected), from: 2)
         #expect(subject.core.term == elected && subject.core.leader == Names.member(2))
-        for count in 1...3 as ClosedRange<Term> {
+        for count in 1...3 {
             let own = subject.core.term
             Self.expect(.leapsAhead(to: own + leap + 1, from: own), of: .heartbeat(own + leap + 1), &subject)
             subject.step(.heartbeat(own + leap), from: 3)

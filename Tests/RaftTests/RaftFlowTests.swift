@@ -110,24 +110,24 @@ extension RaftPaperTests {
         }
 
         /// The entries that are sent to member 3, counted from the first one that is proposed here.
-        private func entries(_ sent: [Outgoing]) -> [LogIndex] {
+        private func entries(_ sent: [Outgoing]) -> [Int] {
             sent.to(3).compactMap(\.asAppend).flatMap(\.entries).map { $0.index - before }
         }
 
-        mutating func propose(bytes: Int = 1, reachesMember2: Bool = true) -> [LogIndex] {
+        mutating func propose(bytes: Int = 1, reachesMember2: Bool = true) -> [Int] {
             var sent = leader.propose(bytes: bytes)
             if reachesMember2 { sent += leader.match(leader.core.lastIndex, from: 2) }
             return entries(sent)
         }
 
-        mutating func acknowledge(_ entry: LogIndex) -> [LogIndex] { entries(leader.match(before + entry, from: 3)) }
+        mutating func acknowledge(_ entry: Int) -> [Int] { entries(leader.match(before + entry, from: 3)) }
 
-        mutating func read() -> [LogIndex] {
+        mutating func read() -> [Int] {
             let request = ReadIndexRequest(term: leader.core.term, context: 1)
             return entries(leader.step(.readIndexRequest(request), from: 3))
         }
 
-        mutating func transfer() -> [LogIndex] {
+        mutating func transfer() -> [Int] {
             entries(leader.input { _ = $0.transferLeadership(to: Names.member(3)) })
         }
     }

@@ -125,10 +125,10 @@ struct RaftMajorityTests {
         Self.forEachPlaces(voters - 1) { others in
             var subject = leader
             for (offset, place) in others.enumerated() where place > 0 {
-                subject.match(before + LogIndex(place), from: offset + 2)
+                subject.match(before + place, from: offset + 2)
                 let known = others.enumerated().map { $0.offset <= offset ? $0.element : 0 }
                 guard subject.core.isLeader else { break }
-                #expect(subject.core.commit == before + LogIndex(Self.committed(known)), "\(others) through \(offset)")
+                #expect(subject.core.commit == before + Int(Self.committed(known)), "\(others) through \(offset)")
             }
         }
     }

@@ -30,7 +30,7 @@ extension RaftPaperTests {
         // Member 3 has entries through 5, which is the one before the first.
         subject.input { $0.discard(through: 5) }
         let appends = subject.input { $0.disconnected(Names.member(3)) }.to(3).compactMap(\.asAppend)
-        #expect(appends.map { [$0.previousIndex, $0.previousTerm, UInt64($0.entries.count)] } == [[5, 2, 3]])
+        #expect(appends.map { [Int($0.previousIndex), Int($0.previousTerm), $0.entries.count] } == [[5, 2, 3]])
         #expect(subject.takeSnapshotsNeeded().isEmpty)
     }
 
@@ -84,7 +84,7 @@ extension RaftPaperTests {
         subject.propose()
         let sent = subject.input { $0.snapshotEnded(for: Names.member(3), installed: 8) }
         #expect(!subject.core.isInstalling(Names.member(3)))
-        #expect(sent.to(3).compactMap(\.asAppend).map { [$0.previousIndex, $0.previousTerm] } == [[8, 2]])
+        #expect(sent.to(3).compactMap(\.asAppend).map { [Int($0.previousIndex), Int($0.previousTerm)] } == [[8, 2]])
         #expect(subject.core.progressOfPeers.first { $0.member == Names.member(3) }?.match == 8)
         #expect(subject.match(9, from: 3).isEmpty && subject.core.commit == 9)
     }

@@ -248,7 +248,7 @@ struct RaftScriptWorld {
 
     private func state(_ index: Int) -> String {
         let core = nodes[index].core
-        let log = core.lastIndex == 0 ? [] : (1...core.lastIndex).map { String(core.termOfEntry(at: $0)!) }
+        let log = core.lastIndex == 0 ? [] : (1...core.lastIndex).map { core.termOfEntry(at: $0)!.description }
         var text = "\(index + 1): \(down.contains(index) ? "down" : "\(core.role)") term \(core.term)"
         if core.hardState.vote != .none { text += " vote \(core.hardState.vote)" }
         if let leader = core.leader { text += " leader \(leader)" }
@@ -280,7 +280,7 @@ extension Message {
             "\(reply.isPreVote ? "pre-vote" : "vote") \(reply.isGranted ? "granted" : "refused") term \(reply.term)"
         case .append(let request):
             "append term \(request.term) after \(request.previousIndex)/\(request.previousTerm)"
-                + " [\(request.entries.map { String($0.term) }.joined(separator: " "))] commit \(request.commit)"
+                + " [\(request.entries.map { $0.term.description }.joined(separator: " "))] commit \(request.commit)"
         case .appendReply(let reply):
             switch reply.outcome {
             case .matched(let index): "matched \(index) term \(reply.term)"

@@ -196,7 +196,7 @@ struct RaftSubject {
     ) -> [Outgoing] {
         let entries = configurations.enumerated().map { offset, configuration in
             Entry(
-                index: previous.index + 1 + UInt64(offset), term: term, kind: .configuration,
+                index: previous.index + 1 + offset, term: term, kind: .configuration,
                 payload: configuration.encoded())
         }
         return step(

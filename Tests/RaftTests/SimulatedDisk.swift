@@ -30,7 +30,7 @@ struct SimulatedDisk {
         }
     }
 
-    var lastIndex: LogIndex { base.index + LogIndex(entries.count) }
+    var lastIndex: LogIndex { base.index + entries.count }
     var lastTerm: Term { entries.last?.term ?? base.term }
 
     func entry(at index: LogIndex) -> Entry? {

@@ -6,7 +6,7 @@ extension Message {
         term: Term, after previous: (index: LogIndex, term: Term), _ terms: [Term] = [], commit: LogIndex = 0
     ) -> Message {
         let entries = terms.enumerated().map { offset, term in
-            Entry(index: previous.index + 1 + UInt64(offset), term: term, kind: .noOp)
+            Entry(index: previous.index + 1 + offset, term: term, kind: .noOp)
         }
         return .append(
             AppendRequest(

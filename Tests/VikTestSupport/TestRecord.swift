@@ -24,7 +24,7 @@ package struct TestRecord: Equatable {
     package func write(into chunk: inout ByteBuffer) {
         chunk.writeMultipleIntegers(UInt16(1 + key.count + 13), UInt32(value.count), space)
         chunk.writeBytes(key)
-        chunk.writeMultipleIntegers(index, ordinal, kind)
+        chunk.writeMultipleIntegers(index.rawValue, ordinal, kind)
         chunk.writeBytes(value)
     }
 
@@ -46,7 +46,7 @@ package struct TestRecord: Equatable {
                 let value = chunk.readBytes(length: Int(valueLength))
             else { return nil }
             records.append(
-                TestRecord(space: space, key: key, index: index, ordinal: ordinal, kind: kind, value: value))
+                TestRecord(space: space, key: key, index: LogIndex(index), ordinal: ordinal, kind: kind, value: value))
         }
         return records
     }

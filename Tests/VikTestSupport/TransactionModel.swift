@@ -6,9 +6,9 @@ import VikWire
 package struct ClusterModel {
     package struct Lease: Equatable {
         package let milliseconds: UInt64
-        package var deadline: UInt64
+        package var deadline: ClusterTime
         /// The time under which the lease appears in the deadline list.
-        package var listed: UInt64
+        package var listed: ClusterTime
         let owner: TokenID?
         var etcdID: UInt64?
     }
@@ -34,8 +34,8 @@ package struct ClusterModel {
         let key: [UInt8]
         let owner: TokenID?
         let index: LogIndex
-        let time: UInt64
-        let end: UInt64
+        let time: ClusterTime
+        let end: ClusterTime
         let checksum: UInt64
         let digest: [UInt8]?
         /// Nil for a lease command, or if the run comes from the cluster's initial data.
@@ -48,7 +48,7 @@ package struct ClusterModel {
     /// The number of internal (non-client) records in the engine.
     package private(set) var records = 0
     /// The clock's initial value, if the cluster started with existing data.
-    private var firstTime: UInt64 = 0
+    private var firstTime: ClusterTime = 0
 
     package init() {}
 
@@ -101,7 +101,7 @@ package struct ClusterModel {
     }
 
     /// The time on the cluster's clock.
-    package var time: UInt64 { served.values.reduce(firstTime, +) }
+    package var time: ClusterTime { served.values.reduce(firstTime, +) }
 
     /// A key as a client sees it.
     package func told(_ key: [UInt8]) -> StoredValue? {
@@ -237,7 +237,7 @@ package struct ClusterModel {
                         return Decision(.leaseOver, found: decision.found, lease: lease)
                     }
                     if isForbidden(lease) { return Decision(.leaseForbidden, found: decision.found, lease: lease) }
-                    expiration = .withLease(leases[lease]?.etcdID ?? lease)
+                    expiration = .withLease(leases[lease]?.etcdID ?? lease.rawValue)
                 }
                 store(
                     key,
@@ -317,12 +317,12 @@ package struct ClusterModel {
         case .grant(let milliseconds):
             if let configuration, configuration.level >= .leaseIDs {
                 var offset = leaseOffset ?? LeaseID.firstOffset(in: configuration.clusterID)
-                while leases[index + offset] != nil { offset = LeaseID.offset(after: offset, at: index) }
+                while leases[index + Int(offset)] != nil { offset = LeaseID.offset(after: offset, at: index) }
                 leaseOffset = offset
             }
             let granted = lease(milliseconds)
-            leases[index + (leaseOffset ?? 0)] = granted
-            return (.granted(id: leaseOffset.map { index + $0 }), [])
+            leases[index + Int(leaseOffset ?? 0)] = granted
+            return (.granted(id: leaseOffset.map { index + Int($0) }), [])
         case .grantChosen(let etcdID, let milliseconds):
             let (id, granted) = (LeaseID.from(etcdID: etcdID), lease(milliseconds, etcdID: etcdID))
             guard leases[id] == nil else { return (.exists, []) }
@@ -358,7 +358,9 @@ extension ClockEntry {
             guard case .at(let time) = model.values[key]?.expiration, Int.random(in: 0..<4, using: &random) > 0 else {
                 continue
             }
-            due.append(Deadline(Int.random(in: 0..<8, using: &random) == 0 ? time - 1 : time, .key(key)))
+            due.append(
+                Deadline(
+                    Int.random(in: 0..<8, using: &random) == 0 ? time.subtracting(milliseconds: 1) : time, .key(key)))
         }
         for id in model.leases.keys.sorted() where Int.random(in: 0..<4, using: &random) > 0 {
             due.append(Deadline(model.leases[id]!.listed, .lease(id)))
@@ -431,8 +433,8 @@ extension Transaction.Condition {
         case .number(let number, let comparison, let operands):
             let found =
                 switch number {
-                case .version: stored?.version ?? 0
-                case .created: stored?.created ?? 0
+                case .version: stored?.version.rawValue ?? 0
+                case .created: stored?.created.rawValue ?? 0
                 case .writes: stored?.writes ?? 0
                 }
             return switch comparison {
@@ -485,8 +487,8 @@ extension Transaction {
             let number = Number.allCases.randomElement(using: &random)!
             let found =
                 switch number {
-                case .version: stored?.version ?? 0
-                case .created: stored?.created ?? 0
+                case .version: stored?.version.rawValue ?? 0
+                case .created: stored?.created.rawValue ?? 0
                 case .writes: stored?.writes ?? 0
                 }
             var operands = [Bool.random(using: &random) ? found : found + UInt64.random(in: 0...3, using: &random)]

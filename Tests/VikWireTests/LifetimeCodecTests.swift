@@ -1,5 +1,6 @@
 import NIOCore
 import Testing
+import VikTestSupport
 import VikWire
 
 @Suite struct LifetimeCodecTests {
@@ -34,7 +35,8 @@ import VikWire
 
     @Test(arguments: [
         ClockEntry(served: 0),
-        ClockEntry(served: 70_000, due: [Deadline(60_000, .key(key)), Deadline(.max >> 4, .lease(812))]),
+        ClockEntry(
+            served: 70_000, due: [Deadline(60_000, .key(key)), Deadline(ClusterTime(rawValue: .max >> 4), .lease(812))]),
     ])
     func whatTheClockSays(_ entry: ClockEntry) throws {
         let encoded = entry.encoded()

@@ -22,12 +22,12 @@ import VikWire
     func termsHaveBounds(_ name: String) throws {
         let example = SpecExamples[name]
         let channel = try #require(Samples.messages.first { $0.name == name }).message.channel
-        for term in [UInt64.max, WireLimits.maxTerm + 1] {
+        for term in [UInt64.max, WireLimits.maxTerm.rawValue + 1] {
             #expect(
                 Self.refusal(of: example.reframed(0, term), on: channel)
-                    == .tooLarge(field: "term", value: term, limit: WireLimits.maxTerm))
+                    == .tooLarge(field: "term", value: term, limit: WireLimits.maxTerm.rawValue))
         }
-        #expect(Self.refusal(of: example.reframed(0, WireLimits.maxTerm), on: channel) == nil)
+        #expect(Self.refusal(of: example.reframed(0, WireLimits.maxTerm.rawValue), on: channel) == nil)
         #expect(Self.refusal(of: example.reframed(0, UInt64(0)), on: channel) != nil)
     }
 
@@ -37,10 +37,10 @@ import VikWire
             ("append-reply-rejected", 17), ("heartbeat", 8), ("heartbeat-reply", 16), ("read-index-reply", 16),
         ])
     func indexesHaveBounds(_ name: String, _ offset: Int) {
-        for index in [UInt64.max, WireLimits.maxIndex + 1] {
+        for index in [UInt64.max, WireLimits.maxIndex.rawValue + 1] {
             #expect(
                 Self.refusal(of: SpecExamples[name].reframed(offset, index))
-                    == .tooLarge(field: "index", value: index, limit: WireLimits.maxIndex))
+                    == .tooLarge(field: "index", value: index, limit: WireLimits.maxIndex.rawValue))
         }
     }
 
@@ -48,11 +48,11 @@ import VikWire
     @Test(
         arguments: [
             ("heartbeat", 16, WireLimits.maxRound), ("heartbeat-reply", 8, WireLimits.maxRound),
-            ("snapshot-offer", 16, WireLimits.maxIndex), ("snapshot-offer", 32, WireLimits.maxSnapshotBytes),
+            ("snapshot-offer", 16, WireLimits.maxIndex.rawValue), ("snapshot-offer", 32, WireLimits.maxSnapshotBytes),
             ("snapshot-chunk", 16, WireLimits.maxSnapshotChunks), ("snapshot-end", 16, WireLimits.maxSnapshotChunks),
             ("snapshot-end", 32, WireLimits.maxSnapshotBytes),
             ("snapshot-reply-wants", 17, WireLimits.maxSnapshotChunks + 1),
-            ("snapshot-reply-installed", 17, WireLimits.maxIndex), ("read-index-request", 8, .max),
+            ("snapshot-reply-installed", 17, WireLimits.maxIndex.rawValue), ("read-index-request", 8, .max),
             ("read-index-reply", 8, .max), ("snapshot-offer", 8, .max), ("snapshot-chunk", 8, .max),
             ("snapshot-end", 8, .max), ("snapshot-reply-wants", 8, .max),
         ] as [(String, Int, UInt64)])
@@ -149,7 +149,7 @@ import VikWire
     }
 
     @Test func appendHeader() {
-        #expect(Self.append(8, WireLimits.maxIndex + 1) != nil)
+        #expect(Self.append(8, WireLimits.maxIndex.rawValue + 1) != nil)
         #expect(Self.append(8, UInt64.max) != nil)
         #expect(Self.append(8, UInt64(0)) != nil, "previous term without index")
         #expect(Self.append(16, UInt64(0)) != nil, "previous index without term")
@@ -197,7 +197,7 @@ import VikWire
         }
         #expect(Self.refusal(of: append(last - 2), on: .bulk) == nil)
         let error = Self.refusal(of: append(last - 1), on: .bulk)
-        #expect(error == .tooLarge(field: "index", value: last + 1, limit: last))
+        #expect(error == .tooLarge(field: "index", value: last.rawValue + 1, limit: last.rawValue))
     }
 
     @Test func unknownEntryKindsAndFlagsAreRefused() {

@@ -1,3 +1,4 @@
+import Foundation
 import NIOCore
 import Testing
 import VikTestSupport
@@ -5,6 +6,12 @@ import VikWire
 
 /// Encodes and decodes the examples in `proto-spec.md`.
 @Suite struct SpecTests {
+    @Test func specNamesTheNewestProtocolVersion() throws {
+        let path = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../../proto-spec.md")
+        let text = try String(contentsOf: path.standardized, encoding: .utf8)
+        #expect(text.contains("[version](#versions) **\(Hello.currentVersion)**"))
+    }
+
     @Test(arguments: Samples.messages.map(\.name))
     func message(_ name: String) throws {
         let message = try #require(Samples.messages.first { $0.name == name }).message
@@ -128,8 +135,8 @@ import VikWire
         #expect(WireLimits.targetSnapshotChunkBytes == 256 << 10)
         #expect(WireLimits.maxRound == 1 << 62 && WireLimits.maxSnapshotWindow == 32)
         #expect(WireLimits.maxSnapshotChunks == 1 << 48 && WireLimits.maxSnapshotBytes == 1 << 56)
-        #expect(WireLimits.maxTerm == 1 << 62 && WireLimits.maxIndex == 1 << 62)
-        #expect(WireLimits.maxElectedTerm == 1 << 61 && WireLimits.maxTermLeap == 1 << 24)
+        #expect(WireLimits.maxTerm.rawValue == 1 << 62 && WireLimits.maxIndex.rawValue == 1 << 62)
+        #expect(WireLimits.maxElectedTerm.rawValue == 1 << 61 && WireLimits.maxTermLeap == 1 << 24)
         #expect(WireLimits.maxOperationsPerCommand == 1_000 && WireLimits.maxKeyBytes == 4_096)
         #expect(WireLimits.maxValueBytes == 1 << 20 && WireLimits.maxCommandPayloadBytes == 8 << 20)
         #expect(WireLimits.maxNodeNameBytes == 128 && WireLimits.maxAddressBytes == 300 && HostPort.maxHostBytes == 253)

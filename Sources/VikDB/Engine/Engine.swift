@@ -31,7 +31,7 @@ package final class Engine: Sendable {
         /// As of the last entry applied; nil until first needed.
         var clock: ClusterClock?
         /// The earliest deadline added by the entry being applied.
-        var firstNewDeadline = UInt64.max
+        var firstNewDeadline = ClusterTime.never
         /// The number of keys that have expired since the engine was opened.
         var endedKeys: UInt64 = 0
         /// Likewise, the number of keys that clients have put or deleted, and of stale records removed.
@@ -52,7 +52,7 @@ package final class Engine: Sendable {
         var gaps = KeyGaps()
         /// The cluster's idempotency keys and clock, for metrics.
         var memory = IdempotencyMemory()
-        var time: UInt64 = 0
+        var time = ClusterTime.start
         /// As of the end of the last background job.
         var maintenance: TableMaintenance.Status
         /// A sweep that was requested and has not begun.
@@ -114,7 +114,7 @@ package final class Engine: Sendable {
         writer.hasNews = false
         published.withLock {
             $0.memory = writer.memory
-            $0.time = writer.clock?.time ?? 0
+            $0.time = writer.clock?.time ?? .start
         }
     }
 
@@ -186,9 +186,9 @@ package final class Engine: Sendable {
             if let gaps = writer.gaps.takeChanged() { published.withLock { $0.gaps = gaps } }
             applied.store(entry.index, ordering: .releasing)
             // Announce the deadline after the index, so that any thread that sees it also finds it in the list.
-            if writer.firstNewDeadline < .max {
-                firstNewDeadline.min(Int64(writer.firstNewDeadline), ordering: .releasing)
-                writer.firstNewDeadline = .max
+            if writer.firstNewDeadline < .never {
+                firstNewDeadline.min(Int64(writer.firstNewDeadline.rawValue), ordering: .releasing)
+                writer.firstNewDeadline = .never
             }
             writer.unsealedLogBytes += entry.bytes.readableBytes
             if writer.unsealedLogBytes >= options.maxUnflushedLogBytes {
@@ -314,6 +314,6 @@ package final class Engine: Sendable {
             },
             blockCache: storage.blockCache.usage, openTables: storage.tableCache.usage, counters: counters,
             isSweeping: maintenance.isSweeping || isSweepRequested, idempotencyKeys: memory.count,
-            idempotencyMilliseconds: memory.count == 0 ? 0 : time - min(memory.oldest, time))
+            idempotencyMilliseconds: memory.count == 0 ? 0 : time.milliseconds(since: memory.oldest))
     }
 }

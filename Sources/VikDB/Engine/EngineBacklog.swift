@@ -1,4 +1,5 @@
 import Synchronization
+import VikWire
 
 /// How much more can be written before some work that is under way must have finished.
 package struct Headroom: Equatable, Sendable {
@@ -43,7 +44,8 @@ extension Engine {
                 activeBytes: UInt64(activeBytes))
             if let oldest = sealed.first {
                 let limit = options.maxSealedMemtables
-                backlog.flush = headroom(left: limit - sealed.count, of: limit - 1, generation: oldest.last.index)
+                backlog.flush = headroom(
+                    left: limit - sealed.count, of: limit - 1, generation: oldest.last.index.rawValue)
             }
             if level0.count >= options.level0MergeTables, let oldest = level0.last {
                 let limit = options.level0StallTables

@@ -1,3 +1,5 @@
+import VikWire
+
 /// A point-in-time summary of an engine's contents, for `/health` and metrics.
 package struct EngineStatistics: Equatable, Sendable {
     package struct Level: Equatable, Sendable {
@@ -7,7 +9,7 @@ package struct EngineStatistics: Equatable, Sendable {
         package var tombstones: UInt64
     }
 
-    package var appliedIndex: UInt64
+    package var appliedIndex: LogIndex
     package var flushed: FlushedPosition
     /// Memory used by the active and the sealed memtables, in bytes.
     package var memtableBytes: Int

@@ -71,7 +71,7 @@ package struct EngineView: Sendable {
 
     /// The stored ``TransactionEffects`` of an entry, or at least their first `valueBytes` bytes.
     func effects(of entry: LogIndex, valueBytes: Int = .max) throws(StorageError) -> StoredValue? {
-        let key = withUnsafeBytes(of: entry.bigEndian) { Array($0) }
+        let key = withUnsafeBytes(of: entry.rawValue.bigEndian) { Array($0) }
         return try state.find(SearchKey(.effects, key, bound: index, valueBytes: valueBytes))
     }
 

@@ -104,7 +104,7 @@ package enum InternalKey {
 
     @inline(__always)
     package static func index(_ key: UnsafeRawBufferPointer) -> LogIndex {
-        key.loadUnaligned(fromByteOffset: key.count - trailerBytes, as: UInt64.self).bigEndian
+        LogIndex(rawValue: key.loadUnaligned(fromByteOffset: key.count - trailerBytes, as: UInt64.self).bigEndian)
     }
 
     static func ordinal(_ key: UnsafeRawBufferPointer) -> UInt32 {
@@ -155,7 +155,7 @@ package enum InternalKey {
     private static func writeTrailer(
         to trailer: UnsafeMutableRawPointer, index: LogIndex, ordinal: UInt32, kind: VersionKind
     ) {
-        trailer.storeBytes(of: index.bigEndian, as: UInt64.self)
+        trailer.storeBytes(of: index.rawValue.bigEndian, as: UInt64.self)
         trailer.storeBytes(of: ordinal.bigEndian, toByteOffset: 8, as: UInt32.self)
         trailer.storeBytes(of: kind.rawValue, toByteOffset: 12, as: UInt8.self)
     }

@@ -17,7 +17,7 @@ struct KeyGaps: Sendable {
 
     private static let maxCount = 250
     /// Gaps are dropped after this many entries without a range delete, so that plain writes stop paying for them.
-    private static let unusedEntries: LogIndex = 100_000
+    private static let unusedEntries: Int = 100_000
 
     /// After stepping over this many deleted keys, a scan checks whether it is inside a known gap.
     let minSteps: Int

@@ -46,11 +46,13 @@ struct ValueHead: Equatable {
         for field in stride(from: 1, to: 1 + length, by: Self.fieldBytes) {
             let number = stored.loadUnaligned(fromByteOffset: field + 1, as: UInt64.self).bigEndian
             switch Tag(rawValue: stored[field]) {
-            case .created: created = number
+            case .created: created = LogIndex(rawValue: number)
             case .writes: writes = number
-            case .deadline where expiration == nil && number <= 2 * WireLimits.maxTime: expiration = .at(number)
+            case .deadline where expiration == nil && number <= 2 * WireLimits.maxTime:
+                expiration = .at(ClusterTime(rawValue: number))
             case .lease where expiration == nil && number != 0: expiration = .withLease(number)
-            case .version where 1...WireLimits.maxIndex ~= number: version = number
+            case .version where 1...WireLimits.maxIndex ~= LogIndex(rawValue: number):
+                version = LogIndex(rawValue: number)
             case .deadline, .lease, .version, nil: return nil
             }
         }
@@ -65,7 +67,8 @@ struct ValueHead: Equatable {
         case ...2: TableFooter.versionWithHeads
         case 3:
             // No deadline is this large.
-            stored.loadUnaligned(fromByteOffset: 2 + 2 * fieldBytes, as: UInt64.self).bigEndian > WireLimits.maxIndex
+            stored.loadUnaligned(fromByteOffset: 2 + 2 * fieldBytes, as: UInt64.self).bigEndian
+                > WireLimits.maxIndex.rawValue
                 ? TableFooter.versionWithLeaseIDs : TableFooter.versionWithLifetimes
         default: TableFooter.versionWithCounters
         }
@@ -79,14 +82,14 @@ struct ValueHead: Equatable {
 
     /// Returns `value` prefixed with this head.
     func with(_ value: [UInt8]) -> [UInt8] {
-        var fields = [(Tag.created, created), (Tag.writes, writes)]
+        var fields = [(Tag.created, created.rawValue), (Tag.writes, writes)]
         switch expiration {
-        case .at(let time): fields.append((.deadline, time))
+        case .at(let time): fields.append((.deadline, time.rawValue))
         case .withLease(let lease): fields.append((.lease, lease))
         case .after: preconditionFailure("stored expiry times are absolute")
         case nil: break
         }
-        if let version { fields.append((.version, version)) }
+        if let version { fields.append((.version, version.rawValue)) }
         var stored: [UInt8] = [UInt8(fields.count * Self.fieldBytes)]
         stored.reserveCapacity(1 + fields.count * Self.fieldBytes + value.count)
         for (tag, number) in fields {

@@ -421,7 +421,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
 
     private func source(of slot: Int) -> SourceAddress {
         var source = slots[slot].seat?.source ?? SourceAddress(nil)
-        source.token = token(of: slot)
+        source.token = token(of: slot).rawValue
         return source
     }
 

@@ -97,7 +97,7 @@ package struct FileDump {
             let stem = InternalKey.stem(key)
             // The separator keys in an index may be truncated.
             if stem[0] == KeySpace.effects.rawValue, stem.count == 1 + MemoryLayout<LogIndex>.size {
-                let entry = stem.loadUnaligned(fromByteOffset: 1, as: LogIndex.self).bigEndian
+                let entry = stem.loadUnaligned(fromByteOffset: 1, as: UInt64.self).bigEndian
                 return "effects of entry \(entry)"
             }
             if stem[0] == KeySpace.system.rawValue, let record = ClusterRecord(key: InternalKey.userKey(key)),
@@ -170,7 +170,7 @@ extension FileDump {
             }
             out(
                 "backup, format \(BackupHeader.version), of cluster \(reader.header.clusterID), taken "
-                    + WallClock.text(ofSecond: reader.header.time))
+                    + WallClock.text(of: reader.header.time))
             out(
                 "the state at entry \(reader.offer.index) of term \(reader.offer.indexTerm)"
                     + (reader.header.isStale ? ", possibly stale" : ""))

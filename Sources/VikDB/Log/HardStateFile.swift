@@ -78,7 +78,8 @@ struct HardStateFile: Sendable {
     private static func write(_ copy: Copy, to file: any File) throws(StorageError) {
         var bytes = ByteBuffer()
         bytes.writeMultipleIntegers(
-            magic, version, UInt32(0), copy.sequence, copy.state.term, copy.state.vote.rawValue, copy.state.commit,
+            magic, version, UInt32(0), copy.sequence, copy.state.term.rawValue, copy.state.vote.rawValue,
+            copy.state.commit.rawValue,
             copy.logDurable.rawValue, UInt32(0))
         bytes.writeInteger(Checksum.crc32(bytes))
         var slot = bytes
@@ -141,7 +142,9 @@ struct HardStateFile: Sendable {
         // A misdirected write: this copy belongs to the other slot.
         guard sequence % 2 == slot else { return nil }
         return Copy(
-            sequence: sequence, state: HardState(term: term, vote: MemberID(rawValue: vote), commit: commit),
+            sequence: sequence,
+            state: HardState(
+                term: Term(rawValue: term), vote: MemberID(rawValue: vote), commit: LogIndex(rawValue: commit)),
             logDurable: LogPosition(rawValue: logDurable))
     }
 }

@@ -35,7 +35,7 @@ struct LogSegment: Equatable, Sendable {
         var buffer = ByteBuffer()
         buffer.reserveCapacity(Int(Self.headerBytes))
         buffer.writeMultipleIntegers(Self.magic, Self.version, number, size, oldest, predecessorEnd, UInt32(0))
-        buffer.writeMultipleIntegers(base.index, base.term, UInt64(0), UInt32(0))
+        buffer.writeMultipleIntegers(base.index.rawValue, base.term.rawValue, UInt64(0), UInt32(0))
         buffer.writeInteger(Checksum.crc32(buffer))
         return buffer
     }
@@ -66,14 +66,14 @@ struct LogSegment: Equatable, Sendable {
                 path: path, reason: "log format \(version) is not known, this build reads \(Self.version)")
         }
         guard number == nil || found == number else { throw corrupt("the header belongs to segment \(found)") }
-        guard oldest >= 1, oldest <= found, size >= Self.headerBytes, baseIndex <= WireLimits.maxIndex else {
+        guard oldest >= 1, oldest <= found, size >= Self.headerBytes, baseIndex <= WireLimits.maxIndex.rawValue else {
             throw corrupt("the segment's header contradicts itself")
         }
         let fileSize = try file.size()
         guard fileSize >= UInt64(size) else { throw corrupt("the file is shorter than its header says", at: fileSize) }
         self.init(
             number: found, size: size, oldest: oldest, predecessorEnd: predecessorEnd,
-            base: LogBase(index: baseIndex, term: baseTerm))
+            base: LogBase(index: LogIndex(rawValue: baseIndex), term: Term(rawValue: baseTerm)))
     }
 
     init(number: UInt32, size: UInt32, oldest: UInt32, predecessorEnd: UInt32, base: LogBase) {

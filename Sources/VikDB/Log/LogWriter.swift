@@ -213,7 +213,7 @@ struct LogWriter: Sendable {
         var count = 1
         while count < entries.count {
             let entry = entries[entries.startIndex + count]
-            precondition(entry.index == entries.first!.index + UInt64(count), "entries are consecutive")
+            precondition(entry.index == entries.first!.index + count, "entries are consecutive")
             guard bodyBytes + entry.bytes.readableBytes <= LogRecord.targetBodyBytes else { break }
             bodyBytes += entry.bytes.readableBytes
             count += 1

@@ -58,7 +58,7 @@ extension NodeShell {
         status.metrics.applyBehindMilliseconds = milliseconds(health.apply.delay)
         status.metrics.laneIdleMilliseconds = health.idleTime.map(milliseconds)
         status.metrics.waitingReads = reads.queue.count
-        status.metrics.unappliedEntries = core.commit - min(core.commit, applied)
+        status.metrics.unappliedEntries = UInt64(core.commit.entries(after: applied))
         status.metrics.logWrittenBytes = lanes.log.writtenBytes
         if lanes.engine.tokens.version > 0 {
             (status.metrics.tokens, status.metrics.tokenMode) = (
@@ -108,7 +108,7 @@ extension NodeShell {
                 role: member.role, isLeader: core.leader == member.id)
             if let peer = progress.first(where: { $0.member == member.id }) {
                 status.match = peer.match
-                status.lag = core.lastIndex - min(core.lastIndex, peer.match)
+                status.lag = UInt64(core.lastIndex.entries(after: peer.match))
                 status.silentMilliseconds = milliseconds(peer.silence)
                 if peer.wasHeard { status.lastContactMilliseconds = status.silentMilliseconds }
                 status.snapshotPercent = outgoing.percent(for: member.id)

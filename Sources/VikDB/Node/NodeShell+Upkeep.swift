@@ -62,7 +62,7 @@ extension NodeShell {
         let byTime = upkeep.noteHistory(core.lastIndex, at: now, length: options.watchHistory)
         let bytes = options.logRetentionMaxBytes / Self.historyPart
         let bySize = lanes.log.firstIndex(keepingBytes: Int(clamping: bytes))
-        return max(byTime, bySize - min(bySize, 1))
+        return max(byTime, bySize.rewound(by: 1))
     }
 
     private static let historyPart: UInt64 = 4

@@ -3,8 +3,7 @@ import VikWire
 
 /// The time of day, for log timestamps. No running node depends on it (invariant 37).
 package enum WallClock {
-    /// The current time in seconds since 1970.
-    package static var seconds: UInt64 { UInt64(max(0, time(nil))) }
+    package static var now: UnixTime { UnixTime(seconds: UInt64(max(0, time(nil)))) }
 
     /// The current time in RFC 3339 format, in UTC with milliseconds.
     package static var timestamp: String {
@@ -13,9 +12,9 @@ package enum WallClock {
         return text(ofSecond: now.tv_sec) + "." + String(now.tv_nsec / 1_000_000, width: 3) + "Z"
     }
 
-    /// Formats a time in seconds since 1970 as RFC 3339, in UTC.
-    package static func text(ofSecond second: UInt64) -> String {
-        text(ofSecond: Int(clamping: second)) + "Z"
+    /// Formats a time as RFC 3339, in UTC.
+    package static func text(of time: UnixTime) -> String {
+        text(ofSecond: Int(clamping: time.seconds)) + "Z"
     }
 
     private static func text(ofSecond second: Int) -> String {

@@ -101,7 +101,7 @@ struct Progress {
         return .fetch(
             FetchRequest(
                 member: member, from: next,
-                through: min(log.stable, next + UInt64(WireLimits.maxEntriesPerAppend) - 1),
+                through: min(log.stable, next + WireLimits.maxEntriesPerAppend - 1),
                 maxBytes: options.appendBytes))
     }
 

@@ -57,14 +57,14 @@ extension RaftCore {
         // Hold a pre-vote first, without changing the term. Otherwise a partitioned node would come back with a high
         // term and depose a leader that is still in contact with a majority.
         candidacy = Candidacy(isPreVote: true)
-        requestVotes(isPreVote: true, term: term + 1)
+        requestVotes(isPreVote: true, term: term.next)
         recordVote(from: id, isGranted: true)
     }
 
     /// - Parameter isTransfer: whether the leader requested this election.
     mutating func campaign(isTransfer: Bool = false) {
         leader = nil
-        start(term + 1, votingFor: id)
+        start(term.next, votingFor: id)
         resetElectionTimer()
         // This node's own vote counts, and the requests leave, only once term, vote and the claimed log are durable.
         candidacy = Candidacy(isPreVote: false, ownVoteSequence: sequenceOfEverything)
@@ -91,7 +91,7 @@ extension RaftCore {
     mutating func stepVoteReply(_ reply: VoteReply, from: MemberID) {
         guard let candidacy, candidacy.isPreVote == reply.isPreVote, recognizes(from) else { return }
         // A granted pre-vote carries the requested term. Any other term belongs to an earlier attempt.
-        if reply.isPreVote, reply.isGranted, reply.term != term + 1 { return }
+        if reply.isPreVote, reply.isGranted, reply.term != term.next { return }
         recordVote(from: from, isGranted: reply.isGranted)
     }
 

@@ -88,7 +88,7 @@ extension RaftCore {
     }
 
     private func isAdded(_ member: MemberID, after index: LogIndex) -> Bool {
-        member.rawValue > index && !member.isFounder
+        member.rawValue > index.rawValue && !member.isFounder
     }
 
     /// The newest configuration that is known to be committed.

@@ -102,7 +102,7 @@ extension RaftCore {
             // Its store is recorded when it presents one. Its id is the index of this entry, so it is unique.
             return current.adding(
                 Member(
-                    id: MemberID(rawValue: index), store: .zero, role: becomesVoter ? .voterToBe : .learner,
+                    id: MemberID(rawValue: index.rawValue), store: .zero, role: becomesVoter ? .voterToBe : .learner,
                     address: address, nodeName: nodeName))
         case .promote(let id):
             let member = try member(id, of: current)
@@ -197,7 +197,7 @@ extension RaftCore {
     }
 
     /// How many committed entries a learner lacks.
-    private func lag(of learner: Progress) -> UInt64 { commit - min(commit, learner.match) }
+    private func lag(of learner: Progress) -> Int { commit.entries(after: learner.match) }
 
     /// Whether a learner is close enough to become a voter, in entries or in time: over a slow link it may always be
     /// many entries behind a busy leader, but less than an election timeout (dissertation §4.2.1).

@@ -192,7 +192,7 @@ extension RaftCore {
             return
         }
         // Only a conflict truncates: a delayed append that carries a prefix of the log must not (openraft 9540c904).
-        let lastNew = previousIndex + UInt64(entries.count)
+        let lastNew = previousIndex + entries.count
         entries = entries.drop { log.term(at: $0.index) == $0.term }
         if let first = entries.first {
             if first.index <= log.lastIndex { truncateLog(from: first.index) }

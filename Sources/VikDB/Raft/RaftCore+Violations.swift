@@ -33,7 +33,8 @@ extension RaftCore {
     /// elections. Any jump up to ``WireLimits/maxElectedTerm`` is accepted, because this node may have missed elections
     /// while offline. A node in term 0 is new, and accepts any term from its cluster.
     func checkTermJump(to messageTerm: Term) -> PeerViolation? {
-        guard term > 0, messageTerm > max(term, WireLimits.maxElectedTerm) + WireLimits.maxTermLeap else { return nil }
+        guard term > 0, messageTerm.rawValue > max(term, WireLimits.maxElectedTerm).rawValue + WireLimits.maxTermLeap
+        else { return nil }
         return .leapsAhead(to: messageTerm, from: term)
     }
 

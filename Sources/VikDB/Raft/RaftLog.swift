@@ -169,14 +169,14 @@ struct RaftLog {
     mutating func trimCache(to budget: Int, notAfter pinned: LogIndex) {
         let limit = min(pinned, stable)
         var dropped = 0
-        while dropped < cache.count, cacheStart + UInt64(dropped) <= limit {
+        while dropped < cache.count, cacheStart + dropped <= limit {
             let startOffset = cache[dropped].endOffset - UInt64(cache[dropped].entry.bytes.readableBytes)
             if cachedEnd - startOffset <= UInt64(budget) { break }
             dropped += 1
         }
         guard dropped > 0 else { return }
         cache.removeFirst(dropped)
-        cacheStart += UInt64(dropped)
+        cacheStart += dropped
     }
 
     /// The first violated invariant, as a formula; nil if all hold.
@@ -187,7 +187,7 @@ struct RaftLog {
                 baseIndex <= stable && stable <= emitted && emitted <= lastIndex
             ),
             ("baseIndex < cacheStart <= stable + 1", baseIndex < cacheStart && cacheStart <= stable + 1),
-            ("the cache ends with the log", cacheStart + UInt64(cache.count) == lastIndex + 1),
+            ("the cache ends with the log", cacheStart + cache.count == lastIndex + 1),
             ("cachedEnd is the end of the cache", cache.last.map { $0.endOffset == cachedEnd } ?? true),
             ("the runs cover the log", (runs.first?.firstIndex ?? lastIndex + 1) == baseIndex + 1),
             ("runs begin in the log", runs.last?.firstIndex ?? 0 <= lastIndex),

@@ -40,7 +40,7 @@ package struct BackupReader: ~Copyable {
     private var ahead: [(start: UInt64, message: Message)] = []
     private var isOver = false
     /// The cluster's time when the backup was taken. The clock record precedes all user keys.
-    private var time: UInt64 = 0
+    private var time = ClusterTime.start
 
     /// - Throws: ``BackupError``, as do all methods.
     package init(_ source: @escaping Source) throws(BackupError) {
@@ -159,7 +159,7 @@ package struct BackupReader: ~Copyable {
                 try records.forEach(in: bytes) { key, value in
                     guard key[0] == KeySpace.user.rawValue else {
                         if ClusterRecord(key: InternalKey.userKey(key)) == .clock {
-                            time = ClusterClock(value)?.time ?? 0
+                            time = ClusterClock(value)?.time ?? .start
                         }
                         return
                     }

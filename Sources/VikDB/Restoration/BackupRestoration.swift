@@ -51,18 +51,18 @@ package struct BackupRestoration {
     /// If the restore is interrupted, nodes refuse to start on the stores, and it can be run again.
     ///
     /// - Parameters:
-    ///   - seconds: the current Unix time.
+    ///   - time: the current time.
     ///   - floor: the new cluster's log starts above this index.
     ///   - open: opens the backup from its beginning.
     /// - Throws: ``BackupError``. Damage is found before any directory is touched.
     package func run(
-        at seconds: UInt64, above floor: LogIndex = 0, using generator: inout some RandomNumberGenerator,
+        at time: UnixTime, above floor: LogIndex = 0, using generator: inout some RandomNumberGenerator,
         opening open: () throws(BackupError) -> BackupReader
     ) throws(BackupError) -> Outcome {
         var backup = try open()
         while try backup.next() != nil { report(0, backup.bytesRead) }
         guard let former = backup.configuration else { preconditionFailure("a whole backup has a configuration") }
-        guard let index = Succession.index(after: backup.offer.index, above: floor, at: seconds, using: &generator)
+        guard let index = Succession.index(after: backup.offer.index, above: floor, at: time, using: &generator)
         else {
             throw .damaged(offset: 0, "its index is too high for a new cluster")
         }

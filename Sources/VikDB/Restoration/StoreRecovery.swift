@@ -74,9 +74,9 @@ package final class StoreRecovery {
     /// - Returns: the index that the new cluster's log follows.
     /// - Throws: ``StorageError`` if an entry cannot be read or applied, or a file cannot be written.
     package func forceNewCluster(
-        at seconds: UInt64, above floor: LogIndex = 0, using generator: inout some RandomNumberGenerator
+        at time: UnixTime, above floor: LogIndex = 0, using generator: inout some RandomNumberGenerator
     ) throws(StorageError) -> LogIndex {
-        guard let index = Succession.index(after: last.index, above: floor, at: seconds, using: &generator) else {
+        guard let index = Succession.index(after: last.index, above: floor, at: time, using: &generator) else {
             throw .incompatible(path: logDirectory, reason: "its index is too high for a new cluster")
         }
         try checkRoom()
@@ -119,8 +119,8 @@ package final class StoreRecovery {
     /// the next log segment and for the entries that are not in the tables yet.
     private func checkRoom() throws(StorageError) {
         let state = recovered.state
-        let entries = max(1, state.lastIndex - state.baseIndex)
-        let missing = state.lastIndex - min(state.lastIndex, recovered.engine.flushed.index)
+        let entries = UInt64(max(1, state.lastIndex - state.baseIndex))
+        let missing = UInt64(state.lastIndex.entries(after: recovered.engine.flushed.index))
         let tableBytes = recovered.log.bytesOnDisk / entries * min(missing, entries)
         for (directory, needed) in [(logDirectory, UInt64(logOptions.segmentBytes)), (tableDirectory, tableBytes)] {
             guard try fileSystem.availableBytes(directory) >= needed else { throw .full(path: directory) }
@@ -156,7 +156,7 @@ package enum Succession {
     /// Indexes kept free for later successions, even if the clock is decades ahead.
     private static let reserve: UInt64 = 1 << 44
     /// The highest floor that an operator may request for new versions.
-    package static let maxFloor: LogIndex = MemberID.indexLimit - reserve
+    package static let maxFloor = LogIndex(rawValue: MemberID.indexLimit - reserve)
 
     /// The index that a new cluster's log follows.
     ///
@@ -166,21 +166,22 @@ package enum Succession {
     /// - Parameters:
     ///   - last: the old cluster's last known index.
     ///   - floor: the result is above this index regardless of the clock. At most ``maxFloor``.
-    ///   - seconds: the current Unix time.
+    ///   - time: the current time.
     /// - Returns: nil if there is no index left, which takes thousands of successions.
     package static func index(
-        after last: LogIndex, above floor: LogIndex = 0, at seconds: UInt64,
+        after last: LogIndex, above floor: LogIndex = 0, at time: UnixTime,
         using generator: inout some RandomNumberGenerator
     ) -> LogIndex? {
-        let (timed, isTooLate) = (max(seconds, epoch) - epoch).multipliedReportingOverflow(by: indexesPerSecond)
+        let last = last.rawValue
+        let (timed, isTooLate) = (max(time.seconds, epoch) - epoch).multipliedReportingOverflow(by: indexesPerSecond)
         // A clock within hours of the epoch was never set. No cluster writes fast enough to overtake the time-based
         // index, but a newly created one may be ahead because of its random offset.
         let isClockRight =
             !isTooLate && (minLeap..<MemberID.indexLimit - reserve).contains(timed) && last < timed + 2 * spread
         let start =
             isClockRight ? max(timed, last + spread) : last + minLeap + .random(in: 0..<minLeap, using: &generator)
-        let index = max(start, floor) + .random(in: 1...spread, using: &generator)
-        return index < MemberID.indexLimit ? index : nil
+        let index = max(start, floor.rawValue) + .random(in: 1...spread, using: &generator)
+        return index < MemberID.indexLimit ? LogIndex(rawValue: index) : nil
     }
 
     /// Hands a store to the cluster of `configuration`. Everything in the log must be applied and flushed.

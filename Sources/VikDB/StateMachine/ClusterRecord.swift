@@ -70,41 +70,43 @@ package enum ClusterRecord: Equatable {
         case .idempotencyMemory: [Tag.idempotencyMemory.rawValue]
         case .ownedFirstRun(let token, let key): Self.key(.ownedFirstRun, token) + key
         case .ownedIdempotencyKey(let token, let index):
-            Self.key(.ownedIdempotencyKey, token) + [UInt8](bigEndian: index)
+            Self.key(.ownedIdempotencyKey, token) + [UInt8](bigEndian: index.rawValue)
         case .idempotencyShare(let token): Self.key(.idempotencyShare, token)
         case .token(let name): [Tag.token.rawValue] + name.utf8
         case .tokenPolicy: [Tag.tokenPolicy.rawValue]
         }
     }
 
-    private static func key(_ tag: Tag, _ number: UInt64) -> [UInt8] {
+    private static func key(_ tag: Tag, _ number: some WireInteger<UInt64>) -> [UInt8] {
         var key = [UInt8](repeating: tag.rawValue, count: 1 + 8)
-        key.withUnsafeMutableBytes { $0.storeBytes(of: number.bigEndian, toByteOffset: 1, as: UInt64.self) }
+        key.withUnsafeMutableBytes { $0.storeBytes(of: number.rawValue.bigEndian, toByteOffset: 1, as: UInt64.self) }
         return key
     }
 
     /// Returns nil if this build knows no record with this key.
     package init?(key: UnsafeRawBufferPointer) {
         func bytes(from offset: Int) -> UnsafeRawBufferPointer { UnsafeRawBufferPointer(rebasing: key[offset...]) }
-        var number: UInt64 { key.loadUnaligned(fromByteOffset: 1, as: UInt64.self).bigEndian }
+        func index(at offset: Int) -> LogIndex {
+            LogIndex(rawValue: key.loadUnaligned(fromByteOffset: offset, as: UInt64.self).bigEndian)
+        }
         switch key.first.flatMap(Tag.init) {
         case .configuration where key.elementsEqual(Self.configurationKey): self = .configuration
         case .clock where key.count == 1: self = .clock
         case .deadline:
             guard let deadline = Deadline(bytes(from: 1)) else { return nil }
             self = .deadline(deadline)
-        case .lease where key.count == 9: self = .lease(number)
+        case .lease where key.count == 9: self = .lease(index(at: 1))
         case .leaseOffset where key.count == 1: self = .leaseOffset
         case .leasedKey where 10...9 + WireLimits.maxKeyBytes ~= key.count:
-            self = .leasedKey(number, [UInt8](bytes(from: 9)))
+            self = .leasedKey(index(at: 1), [UInt8](bytes(from: 9)))
         case .firstRun where 2...1 + IdempotencyKey.maxBytes ~= key.count: self = .firstRun([UInt8](bytes(from: 1)))
-        case .idempotencyKey where key.count == 9: self = .idempotencyKey(number)
+        case .idempotencyKey where key.count == 9: self = .idempotencyKey(index(at: 1))
         case .idempotencyMemory where key.count == 1: self = .idempotencyMemory
         case .ownedFirstRun where 10...9 + IdempotencyKey.maxBytes ~= key.count:
-            self = .ownedFirstRun(number, [UInt8](bytes(from: 9)))
+            self = .ownedFirstRun(index(at: 1), [UInt8](bytes(from: 9)))
         case .ownedIdempotencyKey where key.count == 17:
-            self = .ownedIdempotencyKey(number, key.loadUnaligned(fromByteOffset: 9, as: UInt64.self).bigEndian)
-        case .idempotencyShare where key.count == 9: self = .idempotencyShare(number)
+            self = .ownedIdempotencyKey(index(at: 1), index(at: 9))
+        case .idempotencyShare where key.count == 9: self = .idempotencyShare(index(at: 1))
         case .token where Token.isValid(name: bytes(from: 1)):
             self = .token(String(decoding: bytes(from: 1), as: UTF8.self))
         case .tokenPolicy where key.count == 1: self = .tokenPolicy
@@ -139,7 +141,7 @@ package enum ClusterRecord: Equatable {
         switch self {
         case .deadline(let deadline):
             if case .key(let key) = deadline.subject { (key, .at(deadline.time)) } else { nil }
-        case .leasedKey(let lease, let key): (key, .withLease(lease))
+        case .leasedKey(let lease, let key): (key, .withLease(lease.rawValue))
         case .configuration, .lease, .leaseOffset, .clock, .firstRun, .idempotencyKey, .idempotencyMemory,
             .ownedFirstRun,
             .ownedIdempotencyKey, .idempotencyShare, .token, .tokenPolicy:
@@ -164,7 +166,7 @@ package enum ClusterRecord: Equatable {
     }
 
     /// The lower bound of the keys of all deadlines at or after `time`.
-    static func deadlines(from time: UInt64 = 0) -> [UInt8] {
+    static func deadlines(from time: ClusterTime = .start) -> [UInt8] {
         key(.deadline, time)
     }
 
@@ -192,7 +194,7 @@ extension StorageError {
 /// The cluster's clock, which only log entries advance.
 package struct ClusterClock: Equatable, Sendable {
     /// Milliseconds during which leaders were able to serve, according to the log.
-    package private(set) var time: UInt64 = 0
+    package private(set) var time = ClusterTime.start
     /// The term and the serving time of the last entry that advanced the clock.
     private var term: Term = 0
     private var served: UInt64 = 0
@@ -200,9 +202,9 @@ package struct ClusterClock: Equatable, Sendable {
     init() {}
 
     /// The clock's value once the leader of `term` has logged a serving time of `served`.
-    package func time(after served: UInt64, in term: Term) -> UInt64 {
+    package func time(after served: UInt64, in term: Term) -> ClusterTime {
         let known = term == self.term ? min(served, self.served) : 0
-        return min(time + served - known, WireLimits.maxTime)
+        return min(time.adding(milliseconds: served - known), .latest)
     }
 
     mutating func advance(to served: UInt64, in term: Term) {
@@ -212,15 +214,16 @@ package struct ClusterClock: Equatable, Sendable {
     }
 
     var bytes: [UInt8] {
-        [UInt8](bigEndian: time, term, served)
+        [UInt8](bigEndian: time.rawValue, term.rawValue, served)
     }
 
     /// Returns nil if the encoding is invalid.
     package init?(_ bytes: some Collection<UInt8>) {
         var buffer = ByteBuffer(bytes: bytes)
         guard buffer.readableBytes == 24,
-            let (time, term, served) = buffer.readMultipleIntegers(as: (UInt64, Term, UInt64).self),
-            max(time, served) <= WireLimits.maxTime
+            let time: ClusterTime = buffer.readInteger(), let term: Term = buffer.readInteger(),
+            let served: UInt64 = buffer.readInteger(),
+            time <= .latest, served <= WireLimits.maxTime
         else { return nil }
         (self.time, self.term, self.served) = (time, term, served)
     }

@@ -36,7 +36,7 @@ package struct Principal: Equatable, Sendable {
     package func marking(_ write: ByteBuffer) -> ByteBuffer {
         var payload = ByteBufferAllocator().buffer(capacity: Self.encodedBytes + write.readableBytes)
         let flags = (isEnforced ? Self.enforcedFlag : 0) | (isAdmin ? Self.adminFlag : 0)
-        payload.writeMultipleIntegers(Self.layout, flags, token)
+        payload.writeMultipleIntegers(Self.layout, flags, token.rawValue)
         payload.writeImmutableBuffer(write)
         return payload
     }
@@ -46,7 +46,9 @@ package struct Principal: Equatable, Sendable {
     /// Removes and returns the principal at the front of a payload, if there is one.
     package static func remove(from payload: inout ByteBuffer) throws(WireError) -> Principal? {
         guard precedes(payload) else { return nil }
-        guard let (_, flags, token) = payload.readMultipleIntegers(as: (UInt8, UInt8, TokenID).self) else {
+        guard let (_, flags) = payload.readMultipleIntegers(as: (UInt8, UInt8).self),
+            let token: TokenID = payload.readInteger()
+        else {
             throw .truncated("principal")
         }
         guard flags <= enforcedFlag | adminFlag else { throw .unknown(field: "principal flags", value: UInt64(flags)) }
@@ -82,14 +84,14 @@ package struct AuthorizationStamp: Equatable, Sendable {
         if version == 0 {
             buffer.writeInteger(kind)
         } else {
-            buffer.writeMultipleIntegers(kind | Self.flag, token, version)
+            buffer.writeMultipleIntegers(kind | Self.flag, token.rawValue, version.rawValue)
         }
     }
 
     static func read(from body: inout ByteBuffer) throws(WireError) -> (kind: UInt8, stamp: AuthorizationStamp) {
         guard let kind: UInt8 = body.readInteger() else { throw .truncated("kind of a request") }
         guard kind & flag != 0 else { return (kind, .none) }
-        guard let (token, version) = body.readMultipleIntegers(as: (TokenID, LogIndex).self) else {
+        guard let token: TokenID = body.readInteger(), let version: LogIndex = body.readInteger() else {
             throw .truncated("authorization stamp")
         }
         guard version > 0 else { throw .invalid("an authorization stamp has no version") }

@@ -39,7 +39,7 @@ package struct Token: Equatable, Sendable {
     /// Without the name, which is the key of the record.
     package var bytes: [UInt8] {
         var buffer = ByteBuffer()
-        buffer.writeMultipleIntegers(id, changedAt, UInt8(secrets.count))
+        buffer.writeMultipleIntegers(id.rawValue, changedAt.rawValue, UInt8(secrets.count))
         for secret in secrets { secret.write(into: &buffer) }
         rights.write(into: &buffer)
         return Array(buffer.readableBytesView)
@@ -48,7 +48,8 @@ package struct Token: Equatable, Sendable {
     /// Returns nil if `bytes` is not a valid encoding.
     package init?(name: String, _ bytes: some Collection<UInt8>) {
         var buffer = ByteBuffer(bytes: bytes)
-        guard let (id, changedAt, count) = buffer.readMultipleIntegers(as: (TokenID, LogIndex, UInt8).self),
+        guard let id: TokenID = buffer.readInteger(), let changedAt: LogIndex = buffer.readInteger(),
+            let count: UInt8 = buffer.readInteger(),
             id > Self.rootID, id <= changedAt, changedAt <= WireLimits.maxIndex, 1...2 ~= count,
             let secrets = try? (0..<count).map({ _ in try SecretHashes(from: &buffer) }),
             let rights = try? Rights(from: &buffer), buffer.readableBytes == 0
@@ -110,14 +111,15 @@ package struct TokenPolicy: Equatable, Sendable {
 
     package var bytes: [UInt8] {
         var buffer = ByteBuffer()
-        buffer.writeMultipleIntegers(mode.rawValue, version, enforcementChangedAt)
+        buffer.writeMultipleIntegers(mode.rawValue, version.rawValue, enforcementChangedAt.rawValue)
         return Array(buffer.readableBytesView)
     }
 
     /// Returns nil if `bytes` is not a valid encoding.
     package init?(_ bytes: some Collection<UInt8>) {
         var buffer = ByteBuffer(bytes: bytes)
-        guard let (raw, version, changedAt) = buffer.readMultipleIntegers(as: (UInt8, LogIndex, LogIndex).self),
+        guard let raw: UInt8 = buffer.readInteger(), let version: LogIndex = buffer.readInteger(),
+            let changedAt: LogIndex = buffer.readInteger(),
             let mode = TokenMode(rawValue: raw), 1...WireLimits.maxIndex ~= version, changedAt <= version,
             buffer.readableBytes == 0
         else { return nil }

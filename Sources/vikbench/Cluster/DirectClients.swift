@@ -44,7 +44,7 @@ final class DirectClients: SystemUnderTest {
         guard let versions else { return Proposal(.command, command) }
         keys[token] = write.key
         let condition = Transaction.Condition(
-            key: workload.key(write.key), .number(.version, .equal, [versions[write.key] ?? 0]))
+            key: workload.key(write.key), .number(.version, .equal, [versions[write.key]?.rawValue ?? 0]))
         return Proposal(.transaction, Transaction.encoded(if: [condition], command))
     }
 

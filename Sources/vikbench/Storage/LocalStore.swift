@@ -132,7 +132,7 @@ final class LocalStore: Sendable {
         try log.append(entries)
         if isSynced { try log.sync() }
         _ = try engine.apply(entries)
-        writer.lastIndex += UInt64(entries.count)
+        writer.lastIndex += entries.count
         writer.written += entries.count
         try startBackgroundJob()
     }

@@ -166,7 +166,7 @@ struct TokenCommands: RemoteCommand {
 
     private func show(_ token: VikClient.TokenInfo, lastUsed: [Date?]? = nil, since: Date? = nil) throws {
         func text(of date: Date) -> String {
-            WallClock.text(ofSecond: UInt64(exactly: date.timeIntervalSince1970) ?? 0)
+            WallClock.text(of: UnixTime(seconds: UInt64(exactly: date.timeIntervalSince1970) ?? 0))
         }
         let (times, since) = (lastUsed?.map { $0.map(text) }, since.map(text))
         guard !json else {

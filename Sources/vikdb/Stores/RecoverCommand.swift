@@ -63,7 +63,7 @@ struct RecoverCommand: Subcommand {
             try confirm(best)
             var system = SystemRandomNumberGenerator()
             do throws(StorageError) {
-                let index = try best.forceNewCluster(at: WallClock.seconds, above: succession.floor, using: &system)
+                let index = try best.forceNewCluster(at: WallClock.now, above: succession.floor, using: &system)
                 print(
                     "\(best.member.nodeName) is the only member of a new cluster, which continues after index "
                         + "\(index). Start it with its previous flags.")

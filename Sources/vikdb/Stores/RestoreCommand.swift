@@ -60,7 +60,7 @@ struct RestoreCommand: Subcommand {
             }
             var system = SystemRandomNumberGenerator()
             do throws(BackupError) {
-                let outcome = try restoration.run(at: WallClock.seconds, above: succession.floor, using: &system) {
+                let outcome = try restoration.run(at: WallClock.now, above: succession.floor, using: &system) {
                     () throws(BackupError) in
                     let input: InputStream
                     do throws(CommandFailure) {

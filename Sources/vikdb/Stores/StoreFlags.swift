@@ -64,8 +64,8 @@ struct SuccessionFlags: ParsableArguments {
             "version",
             "Start the new cluster's versions above this one. Pass the highest version a client may have seen if this "
                 + "machine's clock may be behind, or if another cluster was created from the same data seconds ago."),
-        transform: FlagValues.number(0...Int(Succession.maxFloor)))
+        transform: FlagValues.number(0...Int(Succession.maxFloor.rawValue)))
     var aboveVersion = 0
 
-    var floor: LogIndex { LogIndex(aboveVersion) }
+    var floor: LogIndex { LogIndex(rawValue: UInt64(aboveVersion)) }
 }

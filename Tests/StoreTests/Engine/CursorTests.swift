@@ -16,7 +16,7 @@ struct CursorTests {
         var entry: WalkedEntry {
             var key = ByteBuffer(integer: UInt8(1))
             key.writeBytes(self.key)
-            key.writeMultipleIntegers(index, ordinal, UInt8(value == nil ? 2 : 1))
+            key.writeMultipleIntegers(index.rawValue, ordinal, UInt8(value == nil ? 2 : 1))
             return WalkedEntry(key: Array(key.readableBytesView), value: value ?? [])
         }
     }
@@ -205,7 +205,7 @@ struct CursorTests {
                     Command.writeDelete(key: version.key, into: &command)
                 }
             }
-            return Entry(index: start + index, term: 1, kind: .command, payload: command)
+            return Entry(index: start + Int(index), term: 1, kind: .command, payload: command)
         }
         _ = try engine.apply(entries)
     }
@@ -229,10 +229,10 @@ struct CursorTests {
                 $0.maxTableBytes = [1, 400, 4_000].randomElement(using: &random)!
             }
             let versions = Self.versions([10, 100, 300].randomElement(using: &random)!, &random)
-            let half = LogIndex(versions.last!.index / 2)
+            let half = LogIndex(versions.last!.index.rawValue / 2)
             for part in [versions.filter { $0.index <= half }, versions.filter { $0.index > half }] {
                 var part = part
-                for position in part.indices { part[position].index -= engine.appliedIndex }
+                for position in part.indices { part[position].index -= Int(engine.appliedIndex) }
                 try apply(part, to: engine)
                 engine.requestFlush()
             }
@@ -277,7 +277,7 @@ struct CursorTests {
         var trailer = ByteBuffer(bytes: entry.key.suffix(13))
         return trailer.readMultipleIntegers(as: (UInt64, UInt32, UInt8).self).map { index, ordinal, kind in
             Version(
-                key: Array(entry.key.dropFirst().dropLast(13)), index: index, ordinal: ordinal,
+                key: Array(entry.key.dropFirst().dropLast(13)), index: LogIndex(index), ordinal: ordinal,
                 value: kind == 2 ? nil : entry.value)
         }
     }

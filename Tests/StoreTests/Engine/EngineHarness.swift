@@ -60,7 +60,7 @@ struct TestLog {
 
     private var nextIndex: LogIndex { LogIndex(entries.count + 1) }
     /// The term of the next entry.
-    var term: Term { 1 + nextIndex / 10 }
+    var term: Term { Term(1 + nextIndex.rawValue / 10) }
 
     mutating func append(_ payload: ByteBuffer, kind: EntryKind = .command) throws {
         let entry = Entry(index: nextIndex, term: term, kind: kind, payload: payload)

@@ -31,7 +31,7 @@ struct MemtableTests {
                 let length = Int.random(in: 0...3, using: &random)
                 let key = (0..<length).map { _ in UInt8.random(in: 0...3, using: &random) }
                 let ordinal = UInt32.random(in: 0...2, using: &random)
-                insert(memtable, key, [UInt8(index & 255)], index: index, ordinal: ordinal)
+                insert(memtable, key, [UInt8(index % 256)], index: index, ordinal: ordinal)
                 expected.append((key, index, ordinal))
             }
             expected.sort {
@@ -46,7 +46,7 @@ struct MemtableTests {
                 let stem = [UInt8](InternalKey.stem(cursor.key))
                 try #require(stem == [1] + version.key, "seed \(seed)")
                 try #require(InternalKey.index(cursor.key) == version.index, "seed \(seed)")
-                try #require([UInt8](cursor.value) == [UInt8(version.index & 255)])
+                try #require([UInt8](cursor.value) == [UInt8(version.index % 256)])
                 try cursor.next()
             }
             #expect(!cursor.isValid)
@@ -141,7 +141,7 @@ struct MemtableTests {
             var word = (random.next() & 0xffff, index)
             withUnsafeBytes(of: &word) { bytes in
                 let key = UnsafeRawBufferPointer(rebasing: bytes[0..<8])
-                memtable.insert(.user, key, bytes, index: index, ordinal: 0)
+                memtable.insert(.user, key, bytes, index: LogIndex(index), ordinal: 0)
             }
             shared.published.store(index, ordering: .releasing)
         }
@@ -169,7 +169,7 @@ struct MemtableTests {
                 let key = [UInt8](cursor.key)
                 let order = last.isEmpty ? nil : last.withUnsafeBytes { InternalKey.compare($0, cursor.key) }
                 let isOrdered = order.map { isReversed ? $0 > 0 : $0 < 0 } ?? true
-                let index = InternalKey.index(cursor.key)
+                let index = InternalKey.index(cursor.key).rawValue
                 let isWhole =
                     cursor.value.count == 16
                     && cursor.value.loadUnaligned(fromByteOffset: 8, as: UInt64.self) == index

@@ -77,7 +77,7 @@ struct SnapshotModelTests {
             #expect(reader.index == position.index)
             let before = source.engine.statistics
             #expect(reader.estimatedBytes == before.tableBytes + UInt64(before.memtableBytes))
-            while target.log.entries.count < position.index, Int.random(in: 0..<80, using: &random) > 0 {
+            while target.log.entries.count < Int(position.index), Int.random(in: 0..<80, using: &random) > 0 {
                 try work(target, limit: Int(position.index))
             }
             let oldModel = target.log.model
@@ -118,7 +118,7 @@ struct SnapshotModelTests {
                 covered["record", default: 0] += read.count
                 covered["chunk", default: 0] += 1
                 try work(source)
-                if target.log.entries.count < position.index { try work(target, limit: Int(position.index)) }
+                if target.log.entries.count < Int(position.index) { try work(target, limit: Int(position.index)) }
             }
             #expect(try reader.next(targetBytes: 1) == nil)
             #expect(TestRecord.isSnapshot(records, of: position.index))

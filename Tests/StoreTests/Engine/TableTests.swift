@@ -8,7 +8,7 @@ import VikWire
 struct TableTests {
     private func internalKey(_ stem: [UInt8], index: LogIndex, ordinal: UInt32) -> [UInt8] {
         var key = ByteBuffer(bytes: stem)
-        key.writeMultipleIntegers(index, ordinal, UInt8(1))
+        key.writeMultipleIntegers(index.rawValue, ordinal, UInt8(1))
         return Array(key.readableBytesView)
     }
 

@@ -1,6 +1,7 @@
 import Foundation
 import NIOCore
 import VikDB
+import VikTestSupport
 import VikWire
 
 /// The expected contents of a fixture's store, from its `expected.json`. It is read without any of VikDB's codecs.
@@ -121,8 +122,8 @@ extension [ExpectedStore.Value] {
                 key: FixtureText.text(key), value: FixtureText.text(stored.bytes), version: stored.version,
                 created: isPlain ? nil : stored.created, writes: isPlain ? nil : stored.writes)
             switch stored.expiration {
-            case .at(let time): value.deadline = time
-            case .withLease(let lease): value.lease = lease
+            case .at(let time): value.deadline = time.rawValue
+            case .withLease(let lease): value.lease = LogIndex(lease)
             case .after, nil: break
             }
             return value
@@ -134,7 +135,9 @@ extension [ExpectedStore.Value] {
         for item in self {
             result[FixtureText.bytes(item.key)] = StoredValue(
                 bytes: FixtureText.bytes(item.value), version: item.version, created: item.created,
-                writes: item.writes ?? 1, expiration: item.deadline.map { .at($0) } ?? item.lease.map { .withLease($0) }
+                writes: item.writes ?? 1,
+                expiration: item.deadline.map { .at(ClusterTime(rawValue: $0)) }
+                    ?? item.lease.map { .withLease($0.rawValue) }
             )
         }
         return result

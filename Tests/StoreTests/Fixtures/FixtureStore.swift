@@ -78,7 +78,7 @@ struct OpenFixture {
             let read = try log.read(from: next, through: node.state.lastIndex, maxBytes: 1_000)
             try #require(!read.isEmpty)
             entries += read
-            next += LogIndex(read.count)
+            next += read.count
         }
         return entries
     }

@@ -39,7 +39,7 @@ struct SmallStore {
             id: MemberID(rawValue: 9), store: StoreID(high: 1, low: 2), address: "localhost:8081", nodeName: "node1")
         let configuration = Configuration(clusterID: ClusterID(high: 3, low: 4), members: [member]).encoded()
         for index in LogIndex(1)...52 {
-            let key = Self.keys[Int(index * 5) % Self.keys.count]
+            let key = Self.keys[Int(index) * 5 % Self.keys.count]
             let (kind, payload): (EntryKind, ByteBuffer) =
                 switch index {
                 case 1: (.configuration, configuration)
@@ -95,7 +95,7 @@ struct SmallStore {
             let entries = try node.log.read(from: next, through: node.state.lastIndex, maxBytes: 1 << 20)
             guard !entries.isEmpty else { break }
             contents.log += entries
-            next += LogIndex(entries.count)
+            next += entries.count
         }
         _ = try node.engine.apply(contents.log.filter { $0.index > node.engine.appliedIndex })
         let view = node.engine.view()

@@ -125,7 +125,7 @@ struct StoreCheckTests {
         let fileSystem = MemoryFileSystem()
         let (log, _) = try LogStore.open(
             directory: SmallStore.log, fileSystem: fileSystem, options: LogOptions(segmentBytes: 4_096))
-        for index in UInt64(1)...100 {
+        for index in LogIndex(1)...100 {
             try log.append([logEntry(index)])
             try log.sync()
         }

@@ -99,7 +99,7 @@ import VikWire
                 try log.save(state)
                 model.save(state)
             case 11:
-                let index = UInt64.random(in: 0...model.lastIndex, using: &generator)
+                let index = LogIndex.random(in: 0...model.lastIndex, using: &generator)
                 model.allowDiscard(through: index)
                 log.allowDiscard(through: index)
             case 12:
@@ -198,7 +198,7 @@ import VikWire
             log.allowDiscard(through: index)
         }
         func save(_ term: Term) throws(StorageError) {
-            let state = HardState(term: term, vote: MemberID(rawValue: term), commit: term)
+            let state = HardState(term: term, vote: MemberID(rawValue: term.rawValue), commit: LogIndex(term.rawValue))
             model.pendingHardState = state
             try log.save(state)
             model.save(state)
@@ -207,9 +207,9 @@ import VikWire
         try append(1...5)
         try sync()
         try save(2)
-        for first in stride(from: UInt64(6), to: 40, by: 6) {
+        for first in stride(from: LogIndex(6), to: 40, by: 6) {
             try append(first...first + 5)
-            try save(first)
+            try save(Term(first.rawValue))
             try sync()
             allowDiscard(through: first - 1)
         }
@@ -293,7 +293,7 @@ import VikWire
     @Test func whatLayBehindATornRecordNeverComesBack() throws {
         let fileSystem = MemoryFileSystem()
         let (log, _) = try openLog(fileSystem)
-        for index in UInt64(1)...4 { try log.append([logEntry(index, bytes: 40)]) }
+        for index in LogIndex(1)...4 { try log.append([logEntry(index, bytes: 40)]) }
         var image = try DiskImage(of: fileSystem)
         image.files["00000001.log"]![64 + 96 + 50] ^= 1  // a byte of the second of four records
         let damaged = try image.restored()
@@ -333,7 +333,7 @@ import VikWire
                 let (log, _) = try openLog(fileSystem)
                 fileSystem.failCall(after: calls, code: code)
                 do throws(StorageError) {
-                    for index in UInt64(1)...30 {
+                    for index in LogIndex(1)...30 {
                         model.append([logEntry(index, bytes: 300)])
                         try log.append([logEntry(index, bytes: 300)])
                         try log.sync()

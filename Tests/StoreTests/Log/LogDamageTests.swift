@@ -11,7 +11,7 @@ import VikWire
         let fileSystem = MemoryFileSystem()
         let (log, _) = try openLog(fileSystem)
         try log.save(HardState(term: 1, vote: MemberID(rawValue: 5), commit: 2))
-        for first in stride(from: UInt64(1), to: 80, by: 4) {
+        for first in stride(from: LogIndex(1), to: 80, by: 4) {
             try log.append((first..<first + 4).map { logEntry($0, bytes: 60) })
             try log.sync()
         }
@@ -38,7 +38,7 @@ import VikWire
             do throws(StorageError) {
                 let (store, recovered) = try openLog(try damaged.restored())
                 if recovered.lastIndex < 84 { torn += 1 }
-                #expect(recovered.lastIndex >= UInt64(synced), "flip at \(offset)")
+                #expect(recovered.lastIndex >= LogIndex(synced), "flip at \(offset)")
                 try expect(store, recovered, Array(entries.prefix(Int(recovered.lastIndex))), "flip at \(offset)")
             } catch {
                 guard case .corrupt("/wal/\(name)", _, _) = error else {
@@ -54,7 +54,7 @@ import VikWire
     private func expect(
         _ store: LogStore, _ recovered: RecoveredLog, _ entries: [Entry], _ context: Comment
     ) throws(StorageError) {
-        #expect(recovered.lastIndex == UInt64(entries.count), context)
+        #expect(recovered.lastIndex == LogIndex(entries.count), context)
         for entry in entries.suffix(4) {
             #expect(try store.read(from: entry.index, through: entry.index, maxBytes: 1) == [entry], context)
         }
@@ -87,7 +87,7 @@ import VikWire
     @Test func aWholeRecordOfAnotherPlaceIsNotRead() throws {
         let fileSystem = MemoryFileSystem()
         let (log, _) = try openLog(fileSystem)
-        for index in UInt64(1)...3 {
+        for index in LogIndex(1)...3 {
             try log.append([logEntry(index)])
             try log.sync()
         }

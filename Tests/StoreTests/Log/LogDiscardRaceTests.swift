@@ -11,7 +11,7 @@ import VikWire
     /// Makes twenty segments of 41 entries, most of them not open. All but the last may be discarded.
     private func makeLog(_ fileSystem: InterruptedFileSystem) throws -> LogStore {
         let (log, _) = try openLog(fileSystem)
-        for index in UInt64(1)...20 * 41 { try log.append([logEntry(index)]) }
+        for index in LogIndex(1)...LogIndex(20 * 41) { try log.append([logEntry(index)]) }
         try log.sync()
         log.allowDiscard(through: 800)
         return log
@@ -75,7 +75,7 @@ import VikWire
                     try log.sync()
                     written.withLock { $0 = first + 2 }
                     // Discard many segments at once, so that a reader is in the middle of them.
-                    if first % 600 == 1 { log.allowDiscard(through: first - min(first, 600)) }
+                    if first % 600 == 1 { log.allowDiscard(through: first.rewound(by: 600)) }
                     first += 3
                 }
             }
@@ -97,10 +97,10 @@ import VikWire
                         let base = log.base.index
                         let last = written.withLock(\.self)
                         guard last > 0 else { continue }
-                        let range = max(1, base - min(base, 20))...min(last, base + 60)
-                        let first = UInt64.random(in: range, using: &generator)
+                        let range = max(1, base.rewound(by: 20))...min(last, base + 60)
+                        let first = LogIndex.random(in: range, using: &generator)
                         let found = try log.read(from: first, through: last, maxBytes: 30_000)
-                        let expected = (first..<first + UInt64(found.count)).map { logEntry($0) }
+                        let expected = (first..<first + found.count).map { logEntry($0) }
                         if found != expected { complaints.withLock { $0.append("wrong entries from \(first)") } }
                         if found.isEmpty, first > log.base.index {
                             complaints.withLock { $0.append("nothing at \(first)") }

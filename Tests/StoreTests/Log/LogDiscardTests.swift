@@ -281,7 +281,7 @@ import VikWire
         while appended < 100 * bound {
             // Sometimes supersede entries that the log must still have.
             let first = last + 1 - (Int.random(in: 0..<10, using: &generator) == 0 ? min(2, last - log.base.index) : 0)
-            let entries = (first...first + UInt64.random(in: 0..<4, using: &generator)).map {
+            let entries = (first...first + Int.random(in: 0..<4, using: &generator)).map {
                 logEntry($0, bytes: Int.random(in: 0..<1000, using: &generator))
             }
             try log.append(entries)

@@ -22,7 +22,7 @@ struct LogModel {
     private var term: Term = 1
 
     var entries: [Entry] { group.reduce(synced, superseded) }
-    var lastIndex: LogIndex { UInt64(entries.count) }
+    var lastIndex: LogIndex { LogIndex(entries.count) }
 
     private func superseded(_ log: [Entry], by append: [Entry]) -> [Entry] {
         log.prefix(Int(append[0].index - 1)) + append
@@ -34,7 +34,7 @@ struct LogModel {
     ) -> [Entry] {
         var first = lastIndex + 1
         if first > base.index + 1, Int.random(in: 0..<5, using: &generator) == 0 {
-            first -= UInt64.random(in: 1...min(8, first - base.index - 1), using: &generator)
+            first -= Int.random(in: 1...min(8, first - base.index - 1), using: &generator)
             term += 1
         }
         return (0..<UInt64(count)).map { offset in
@@ -44,7 +44,7 @@ struct LogModel {
             var payload = ByteBuffer(integer: counter)
             payload.writeRepeatingByte(UInt8(truncatingIfNeeded: counter), count: size)
             let kind: EntryKind = Int.random(in: 0..<12, using: &generator) == 0 ? .configuration : .command
-            return Entry(index: first + offset, term: term, kind: kind, payload: payload)
+            return Entry(index: first + Int(offset), term: term, kind: kind, payload: payload)
         }
     }
 
@@ -100,8 +100,8 @@ struct LogModel {
         #expect(
             match != nil,
             "\(context): found \(found.count) entries after \(discarded), \(synced.count) were synced")
-        #expect(recovered.lastIndex == UInt64(discarded + found.count), context)
-        #expect(UInt64(discarded) >= base.index && UInt64(discarded) <= discardable, context)
+        #expect(recovered.lastIndex == LogIndex(discarded + found.count), context)
+        #expect(LogIndex(discarded) >= base.index && LogIndex(discarded) <= discardable, context)
         #expect(store.base == LogBase(index: recovered.firstIndex - 1, term: recovered.baseTerm), context)
         #expect([hardState, pendingHardState].contains(recovered.hardState), context)
         #expect(recovered.termRuns == Self.termRuns(found), context)
@@ -121,11 +121,11 @@ struct LogModel {
 /// All entries of the log, read in batches.
 func everything(in store: LogStore, _ recovered: RecoveredLog) throws(StorageError) -> [Entry] {
     var entries: [Entry] = []
-    while recovered.firstIndex + UInt64(entries.count) <= recovered.lastIndex {
+    while recovered.firstIndex + entries.count <= recovered.lastIndex {
         let portion = try store.read(
-            from: recovered.firstIndex + UInt64(entries.count), through: recovered.lastIndex, maxBytes: 3000)
+            from: recovered.firstIndex + entries.count, through: recovered.lastIndex, maxBytes: 3000)
         guard !portion.isEmpty else {
-            Issue.record("entry \(recovered.firstIndex + UInt64(entries.count)) is not readable")
+            Issue.record("entry \(recovered.firstIndex + entries.count) is not readable")
             break
         }
         entries += portion
@@ -147,7 +147,7 @@ func openLog(
 func logEntry(_ index: LogIndex, term: Term = 1, bytes: Int = 40) -> Entry {
     Entry(
         index: index, term: term, kind: .command,
-        payload: ByteBuffer(repeating: UInt8(truncatingIfNeeded: index), count: bytes))
+        payload: ByteBuffer(repeating: UInt8(truncatingIfNeeded: index.rawValue), count: bytes))
 }
 
 /// The total size of all segment files in bytes.

@@ -48,14 +48,14 @@ import VikWire
             let (store, _) = try openLog(disk, segmentBytes: 32 << 20)
             var (fresh, end) = (0, 0)
             for group in 0..<100 {
-                try store.append((1...count).map { logEntry(UInt64(group * count + $0), bytes: 300) })
+                try store.append((1...count).map { logEntry(LogIndex(group * count + $0), bytes: 300) })
                 let written = try #require(disk.last.withLock { $0 })
                 try store.sync()
                 if written.end > end { fresh += 1 }
                 end = max(end, written.end)
             }
             #expect(expected.contains(fresh), "\(fresh) of 100 writes reached new blocks")
-            #expect(try openLog(disk.disk, segmentBytes: 32 << 20).recovered.lastIndex == UInt64(100 * count))
+            #expect(try openLog(disk.disk, segmentBytes: 32 << 20).recovered.lastIndex == LogIndex(100 * count))
         }
     }
 
@@ -65,7 +65,7 @@ import VikWire
         let sizes = [
             WireLimits.maxEntryPayloadBytes, 0, 1 << 20, 300, (1 << 20) + 1, WireLimits.maxEntryPayloadBytes, 1,
         ]
-        let entries = sizes.enumerated().map { logEntry(UInt64($0.offset) + 1, bytes: $0.element) }
+        let entries = sizes.enumerated().map { logEntry(LogIndex($0.offset) + 1, bytes: $0.element) }
         try store.append(entries)
         try store.append((8...4000).map { logEntry($0, bytes: 1000) })
         try store.sync()
@@ -113,7 +113,7 @@ import VikWire
 
     @Test func aCleanlyClosedLogGrowsNoSegmentsWhenReopened() throws {
         let fileSystem = MemoryFileSystem()
-        for round in UInt64(1)...20 {
+        for round in LogIndex(1)...20 {
             let (store, recovered) = try openLog(fileSystem)
             #expect(recovered.lastIndex == round - 1)
             try store.append([logEntry(round)])
@@ -127,7 +127,7 @@ import VikWire
         let fileSystem = MemoryFileSystem()
         var (store, recovered) = try openLog(fileSystem)
         for term in UInt64(1)...5 {
-            let state = HardState(term: term, vote: MemberID(rawValue: term * 7), commit: term + 1)
+            let state = HardState(term: Term(term), vote: MemberID(rawValue: term * 7), commit: LogIndex(term + 1))
             try store.save(state)
             (store, recovered) = try openLog(fileSystem)
             #expect(recovered.hardState == state)

@@ -188,7 +188,7 @@ import VikWire
         try withTemporaryDirectory { root in
             let options = LogOptions(segmentBytes: 64 << 10)
             let (store, _) = try LogStore.open(directory: root + "/wal", fileSystem: fileSystem, options: options)
-            for first in stride(from: UInt64(1), to: 20_000, by: 100) {
+            for first in stride(from: LogIndex(1), to: 20_000, by: 100) {
                 try store.append((first..<first + 100).map { logEntry($0, bytes: 100) })
                 store.allowDiscard(through: first)
                 if store.hasDiscarded { try store.removeDiscarded() }

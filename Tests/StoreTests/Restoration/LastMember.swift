@@ -105,9 +105,9 @@ struct LastMember {
             logDirectory: log, tableDirectory: tables, fileSystem: fileSystem, logOptions: logOptions,
             engineOptions: engineOptions)
         var entries: [Entry] = []
-        while node.state.baseIndex + LogIndex(entries.count) < node.state.lastIndex {
+        while node.state.baseIndex + entries.count < node.state.lastIndex {
             entries += try node.log.read(
-                from: node.state.baseIndex + LogIndex(entries.count) + 1, through: node.state.lastIndex,
+                from: node.state.baseIndex + entries.count + 1, through: node.state.lastIndex,
                 maxBytes: 1 << 20)
         }
         return Contents(identity: identity.id, state: node.state, entries: entries, engine: node.engine)

@@ -16,7 +16,7 @@ import VikWire
         let restoration = BackupRestoration(
             places, fileSystem: fileSystem, logOptions: LastMember.logOptions, engineOptions: LastMember.engineOptions
         ) { _, _ in }
-        return try restoration.run(at: time, using: &random) { () throws(BackupError) in
+        return try restoration.run(at: UnixTime(seconds: time), using: &random) { () throws(BackupError) in
             try LastMember.reader(backup)
         }
     }
@@ -40,7 +40,7 @@ import VikWire
         #expect(configuration.clusterID == outcome.clusterID && outcome.clusterID != LastMember.clusterID)
         #expect(configuration.members.map(\.store) == [new.identity] && new.identity != source.store)
         #expect(new.state.lastIndex == outcome.index && new.state.baseIndex == outcome.index)
-        #expect(outcome.index > 1 << 32 && outcome.index < 1 << 48)
+        #expect(outcome.index > LogIndex(1 << 32) && outcome.index < LogIndex(1 << 48))
         // The next entry follows.
         let entry = Entry(index: outcome.index + 1, term: 99, kind: .command, payload: Command.put(key: [1], value: []))
         _ = try new.engine.apply([entry])
@@ -74,30 +74,30 @@ import VikWire
         // The index jumps ahead even if the clock is wrong, without affecting later restores.
         for time in [0, .max] as [UInt64] {
             let leap = try restore(backup, into: MemoryFileSystem(), at: time)
-            #expect(leap.index > 1 << 32 && leap.index < 1 << 34)
+            #expect(leap.index > LogIndex(1 << 32) && leap.index < LogIndex(1 << 34))
             let other = try restore(backup, into: MemoryFileSystem(), at: time, seed: 6)
             #expect(other.index != leap.index)
         }
-        #expect(Self.succession(after: MemberID.indexLimit - 1) == nil)
+        #expect(Self.succession(after: LogIndex(MemberID.indexLimit - 1)) == nil)
     }
 
     // MARK: Where a new cluster's log begins
 
-    private static let second: LogIndex = 1 << 17
+    private static let second = 1 << 17
 
     private static func succession(
         after last: LogIndex, above floor: LogIndex = 0, at time: UInt64 = time, seed: UInt64 = 1
     ) -> LogIndex? {
         var random = SplitMix64(seed: seed)
-        return Succession.index(after: last, above: floor, at: time, using: &random)
+        return Succession.index(after: last, above: floor, at: UnixTime(seconds: time), using: &random)
     }
 
     /// Holds for any state of the former cluster and any clock reading.
-    @Test(arguments: [0, 1_000, 1 << 42, 1 << 47] as [LogIndex], [0, time, .max] as [UInt64])
+    @Test(arguments: [0, 1_000, LogIndex(1 << 42), LogIndex(1 << 47)] as [LogIndex], [0, time, .max] as [UInt64])
     func clustersOfOneMomentShareNoVersion(last: LogIndex, time: UInt64) throws {
         let indexes = try (1...20).map { try #require(Self.succession(after: last, at: time, seed: $0)) }.sorted()
         for (one, next) in zip(indexes, indexes.dropFirst()) { #expect(next - one > 100, "\(indexes)") }
-        #expect(indexes[0] > last && indexes[19] < MemberID.indexLimit)
+        #expect(indexes[0] > last && indexes[19].rawValue < MemberID.indexLimit)
     }
 
     /// Several restores and recoveries in one day: each gets higher versions than the last, although no backup knows of
@@ -109,7 +109,7 @@ import VikWire
         let again = try #require(Self.succession(after: 1_000, at: Self.time + 2 * hour, seed: 4))
         let last = try #require(Self.succession(after: first, at: Self.time + 3 * hour, seed: 5))
         #expect([first, recovered, again, last] == [first, recovered, again, last].sorted())
-        #expect(last - first < 4 * hour * Self.second, "no hours are lost")
+        #expect(last - first < 4 * Int(hour) * Self.second, "no hours are lost")
         // In a row, within one second.
         var newest = last
         for seed in 1...3 as ClosedRange<UInt64> {
@@ -121,16 +121,18 @@ import VikWire
 
     /// The machine's clock is behind, and the operator knows which versions clients have seen.
     @Test func versionsBeginAboveWhatTheOperatorNames() throws {
-        let seen: LogIndex = 5 << 40
+        let seen = LogIndex(5 << 40)
         #expect(try #require(Self.succession(after: 1_000)) < seen)
         for floor in [seen, Succession.maxFloor] {
             let index = try #require(Self.succession(after: 1_000, above: floor))
             #expect(index > floor && index < floor + 10 * Self.second)
         }
-        #expect(try #require(Self.succession(after: 1_000, above: 7)) > 1 << 40, "a low one changes nothing")
+        #expect(try #require(Self.succession(after: 1_000, above: 7)) > LogIndex(1 << 40), "a low one changes nothing")
         let source = try LastMember()
         var random = SplitMix64(seed: 1)
-        #expect(try survivor(source.fileSystem).forceNewCluster(at: Self.time, above: seen, using: &random) > seen)
+        #expect(
+            try survivor(source.fileSystem).forceNewCluster(
+                at: UnixTime(seconds: Self.time), above: seen, using: &random) > seen)
     }
 
     @Test func directoriesWithAnythingInThemAreRefused() throws {
@@ -232,7 +234,7 @@ import VikWire
 
     private func recover(_ fileSystem: MemoryFileSystem, seed: UInt64 = 5) throws(StorageError) -> LogIndex {
         var random = SplitMix64(seed: seed)
-        return try survivor(fileSystem).forceNewCluster(at: Self.time, using: &random)
+        return try survivor(fileSystem).forceNewCluster(at: UnixTime(seconds: Self.time), using: &random)
     }
 
     @Test func theLastMemberKeepsItsWholeLog() throws {

@@ -165,7 +165,7 @@ import VikWire
         for number in 0..<20 as Range<UInt8> {
             let key = [2, number]
             try log.append(Command.put(key: key, value: [UInt8](repeating: number, count: 200_000)))
-            conditions.append(.init(key: key, .number(.version, .equal, [LogIndex(number) + 1])))
+            conditions.append(.init(key: key, .number(.version, .equal, [UInt64(number) + 1])))
             conditions.append(.init(key: key, .value(.greater, [number, number])))
             conditions.append(.init(key: key, .value(.less, [number + 1])))
         }

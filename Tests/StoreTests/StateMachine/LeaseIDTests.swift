@@ -37,14 +37,14 @@ import VikWire
 
     @Test func clustersWithTheSameHistoryGrantDifferentIDs() throws {
         let ids = try (1...5).map { try #require(try Store(cluster: $0).grant()) }.sorted()
-        #expect(zip(ids, ids.dropFirst()).allSatisfy { $1 - $0 > 1_000_000 } && ids[4] < 1 << 53)
+        #expect(zip(ids, ids.dropFirst()).allSatisfy { $1 - $0 > 1_000_000 } && ids[4] < LogIndex(1 << 53))
     }
 
     @Test func leasesFromBeforeTheUpgradeKeepTheirIDs() throws {
         let store = try Store(level: .tokens)
         #expect(try store.grant() == 2)
         try store.configure(cluster: 1)
-        #expect(try #require(try store.grant()) > 1 << 40)
+        #expect(try #require(try store.grant()) > LogIndex(1 << 40))
         #expect(try store.apply(.lease, LeaseCommand.end(2).encoded()) == .leased(.ended(keys: 0)))
     }
 
@@ -59,16 +59,16 @@ import VikWire
     @Test func generatedIDSkipsOneThatAClientHasChosen() throws {
         let store = try Store()
         let first = try #require(try store.grant())
-        #expect(try store.grant(choosing: first + 2) == first + 2)
+        #expect(try store.grant(choosing: first.rawValue + 2) == first + 2)
         let next = try #require(try store.grant())
         #expect(next > first + 2)
         #expect(try store.grant() == next + 1)
-        #expect(try store.grant(choosing: next) == nil)
+        #expect(try store.grant(choosing: next.rawValue) == nil)
     }
 
     /// Stored ids depend on these functions.
     @Test func idsFollowTheSpecification() {
-        #expect(LeaseID.from(etcdID: (1 << 53) - 1) == (1 << 53) - 1)
+        #expect(LeaseID.from(etcdID: (1 << 53) - 1).rawValue == (1 << 53) - 1)
         #expect(LeaseID.from(etcdID: .max) == 4_598_144_520_928_635)
         #expect(LeaseID.firstOffset(in: ClusterID(high: 1, low: 2)) == 39_408_947_973_867)
     }

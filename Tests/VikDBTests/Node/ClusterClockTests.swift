@@ -1,5 +1,6 @@
 import Testing
 import VikDB
+import VikWire
 
 /// What the cluster's clock counts.
 @Suite struct ClusterClockTests {

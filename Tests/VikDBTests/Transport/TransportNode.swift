@@ -116,7 +116,7 @@ final class TransportNode: Sendable {
         }
 
         func acknowledgedLog(of member: MemberID) -> AcknowledgedLog? {
-            AcknowledgedLog(term: 1, store: node.store, index: member.rawValue)
+            AcknowledgedLog(term: 1, store: node.store, index: LogIndex(member.rawValue))
         }
 
         func joinReply(to request: JoinRequest, _ answer: @escaping (JoinReply?) -> Void) {

@@ -85,7 +85,7 @@ import VikWire
             for (node, peer) in zip(nodes, nodes.reversed()) {
                 #expect(
                     node.seen.withLock { $0.acknowledged }.allSatisfy {
-                        $0 == AcknowledgedLog(term: 1, store: node.store, index: peer.member.rawValue)
+                        $0 == AcknowledgedLog(term: 1, store: node.store, index: LogIndex(peer.member.rawValue))
                     })
             }
         }

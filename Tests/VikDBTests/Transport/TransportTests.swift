@@ -80,7 +80,7 @@ import VikWire
     @Test func manyMessagesComeInOrderAndInBatches() async throws {
         try await TransportNode.cluster(2) { nodes in
             let heartbeats = (0..<20_000).map { Message.heartbeat(round: $0) }
-            let appends = (0..<300).map { Message.append(after: $0 * 40, count: 40, bytes: 300) }
+            let appends = (0..<300).map { Message.append(after: LogIndex($0 * 40), count: 40, bytes: 300) }
             try await nodes[0].send(heartbeats + appends, to: nodes[1].member)
             try await eventually("all messages") { nodes[1].seen.withLock { $0.messages.count } == 20_300 }
             try await eventually("the end of the last read") { nodes[1].seen.withLock { $0.unfinished } == 0 }

@@ -62,7 +62,7 @@ struct SafetyOracle {
         }
     }
 
-    var committedIndex: LogIndex { base + LogIndex(committed.count) }
+    var committedIndex: LogIndex { base + committed.count }
 
     /// The committed entry at `index`, if it is known.
     func committedEntry(at index: LogIndex) -> Entry? {
@@ -239,7 +239,7 @@ struct TrueLifetimes {
     func earliestEnd(of key: [UInt8], in model: ClusterModel) -> UInt64? {
         switch model.values[key]?.expiration {
         case .at: keys[key]
-        case .withLease(let lease): earliestEnd(of: lease)
+        case .withLease(let lease): earliestEnd(of: LogIndex(lease))
         case .after, nil: nil
         }
     }

@@ -231,7 +231,7 @@ struct LogShadow {
         }
     }
 
-    var last: LogIndex { base + LogIndex(terms.count) }
+    var last: LogIndex { base + terms.count }
 
     func term(at index: LogIndex) -> Term? {
         if index == base { return baseTerm }

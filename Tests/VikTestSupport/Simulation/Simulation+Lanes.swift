@@ -1,4 +1,5 @@
 import VikDB
+import VikWire
 
 /// The threads of one lane of a process, and its jobs. A job takes effect at the end of its time.
 final class SimulatedLane {

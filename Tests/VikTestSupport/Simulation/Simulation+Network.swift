@@ -56,7 +56,7 @@ extension Simulation {
             network.carries(from: sender.position, to: receiver.position)
         else { return }
         trace.note(
-            9, UInt64(sender.position), UInt64(receiver.position), message.term,
+            9, UInt64(sender.position), UInt64(receiver.position), message.term.rawValue,
             text: "\(sender.nodeName) -> \(receiver.nodeName): \(brief(message))")
         var received = message
         if profile.usesCodec {

@@ -54,7 +54,7 @@ extension Simulation {
             node.process = process
             process.gateway = profile.http.map { SimulatedGateway(of: process, $0.gateway, in: self) }
             trace.note(
-                2, UInt64(node.position), process.shell.core.term, process.shell.core.lastIndex,
+                2, UInt64(node.position), process.shell.core.term.rawValue, process.shell.core.lastIndex.rawValue,
                 text:
                     "\(node.nodeName) starts: term \(process.shell.core.term), log to \(process.shell.core.lastIndex), "
                     + "engine to \(process.engine.appliedIndex)")
@@ -167,7 +167,8 @@ extension Simulation {
     private func takeOutput(of process: SimulatedProcess) {
         let core = process.shell.core
         trace.note(
-            3, UInt64(process.node.position), core.term, core.commit, core.lastIndex, process.shell.applied,
+            3, UInt64(process.node.position), core.term.rawValue, core.commit.rawValue, core.lastIndex.rawValue,
+            process.shell.applied.rawValue,
             core.isLeader ? 1 : 0,
             text: "\(process.node.nodeName) term \(core.term) commit \(core.commit) last \(core.lastIndex) applied "
                 + "\(process.shell.applied) \(core.role)")

@@ -3,7 +3,7 @@ import VikWire
 
 /// Recovery of a cluster from a single member, as with `vikdb recover`.
 extension Simulation {
-    private static let recoveryTime: UInt64 = 1_800_000_000
+    private static let recoveryTime: UnixTime = 1_800_000_000
 
     /// Occasionally, the disk of a node that has just crashed is copied and recovered as a separate cluster, as if the
     /// others never came back. The simulated cluster is unaffected.

@@ -16,8 +16,8 @@ extension Simulation {
         let condition: Transaction.Test =
             switch Int.random(in: 0..<4, using: &random) {
             case 0: .number(.writes, .equal, [found?.writes ?? 0])
-            case 1: .number(.created, .equal, [found?.created ?? 0])
-            default: .number(.version, .equal, [found?.version ?? 0])
+            case 1: .number(.created, .equal, [found?.created.rawValue ?? 0])
+            default: .number(.version, .equal, [found?.version.rawValue ?? 0])
             }
         func lifetime() -> Lifetime {
             switch Int.random(in: 0..<10, using: &random) {

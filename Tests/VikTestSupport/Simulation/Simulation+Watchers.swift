@@ -8,7 +8,7 @@ extension Simulation {
         var start: LogIndex = 0
         judging(node) {
             let committed = oracle.committedIndex
-            start = .random(in: committed - min(committed, 60)...committed + 2, using: &random)
+            start = .random(in: committed.rewound(by: 60)...committed + 2, using: &random)
         }
         issue(.changes(after: start, chance(50) ? .linearizable : .stale), client: client, at: node)
     }

@@ -22,7 +22,7 @@ struct StateModel {
     /// The keys that ended through entries other than transactions.
     private(set) var ends: [LogIndex: [(key: [UInt8], cause: Change.Cause)]] = [:]
     /// The cluster's clock as of each entry.
-    private var times: [(index: LogIndex, time: UInt64)] = []
+    private var times: [(index: LogIndex, time: ClusterTime)] = []
 
     private var accessHistory: [(index: LogIndex, state: TokenModel)] = [(0, TokenModel())]
 

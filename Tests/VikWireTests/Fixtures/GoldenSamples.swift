@@ -18,6 +18,7 @@ enum GoldenSamples {
     private static let longName = String(repeating: "ü", count: 64)
     /// The highest term, and the highest index.
     private static let most: UInt64 = 1 << 62
+    private static let (maxIndex, maxTerm) = (LogIndex(most), Term(most))
     private static let transfer: UInt64 = 0x1122_3344_5566_7788
 
     private static func hello(
@@ -144,7 +145,7 @@ enum GoldenSamples {
             ("entry-command", .entry(entries[1])),
             ("entry-configuration", .entry(entries[2])),
             ("entry-first", .entry(Entry(index: 1, term: 1, kind: .noOp, payload: ByteBuffer()))),
-            ("entry-last", .entry(Entry(index: most, term: most, kind: .noOp, payload: ByteBuffer()))),
+            ("entry-last", .entry(Entry(index: maxIndex, term: maxTerm, kind: .noOp, payload: ByteBuffer()))),
             ("command", .command(operations)),
             ("command-put", .command([.put(Array("key1".utf8), Array("value".utf8))])),
             ("command-delete", .command([.delete(Array("key1".utf8))])),
@@ -201,7 +202,7 @@ enum GoldenSamples {
                 "forwarded-reply-read",
                 reply(
                     .decided(
-                        most, Decision(.then),
+                        maxIndex, Decision(.then),
                         [
                             .omitted, .value(nil),
                             .value(StoredValue(bytes: key, version: 1_002, created: 7, writes: 9)),
@@ -470,9 +471,10 @@ enum GoldenSamples {
             .message(
                 .voteRequest(
                     VoteRequest(
-                        term: most, isPreVote: false, isLeadershipTransfer: true, lastIndex: most, lastTerm: most - 1)))
+                        term: maxTerm, isPreVote: false, isLeadershipTransfer: true, lastIndex: maxIndex,
+                        lastTerm: maxTerm - 1)))
         ),
-        ("vote-reply-granted", .message(.voteReply(VoteReply(term: most, isPreVote: false, isGranted: true)))),
+        ("vote-reply-granted", .message(.voteReply(VoteReply(term: maxTerm, isPreVote: false, isGranted: true)))),
         ("vote-reply-refused", .message(.voteReply(VoteReply(term: 0, isPreVote: false, isGranted: false)))),
         ("vote-reply-pre-vote", .message(.voteReply(VoteReply(term: 8, isPreVote: true, isGranted: true)))),
         (
@@ -489,8 +491,8 @@ enum GoldenSamples {
             .message(
                 .append(
                     AppendRequest(
-                        term: most, previousIndex: most - 1, previousTerm: 1, commit: most,
-                        entries: [Entry(index: most, term: most, kind: .noOp, payload: ByteBuffer())])))
+                        term: maxTerm, previousIndex: maxIndex - 1, previousTerm: 1, commit: maxIndex,
+                        entries: [Entry(index: maxIndex, term: maxTerm, kind: .noOp, payload: ByteBuffer())])))
         ),
         ("append-reply-matched", .message(.appendReply(AppendReply(term: 7, outcome: .matched(1002))))),
         ("append-reply-matched-nothing", .message(.appendReply(AppendReply(term: 1, outcome: .matched(0))))),
@@ -504,18 +506,18 @@ enum GoldenSamples {
             "append-reply-rejected-all",
             .message(
                 .appendReply(
-                    AppendReply(term: most, outcome: .rejected(previousIndex: most, hintIndex: 0, hintTerm: 0))))
+                    AppendReply(term: maxTerm, outcome: .rejected(previousIndex: maxIndex, hintIndex: 0, hintTerm: 0))))
         ),
         ("heartbeat", .message(.heartbeat(Heartbeat(term: 7, commit: 1002, round: 42)))),
-        ("heartbeat-last", .message(.heartbeat(Heartbeat(term: most, commit: most, round: .max)))),
+        ("heartbeat-last", .message(.heartbeat(Heartbeat(term: maxTerm, commit: maxIndex, round: .max)))),
         ("heartbeat-reply", .message(.heartbeatReply(HeartbeatReply(term: 7, round: 42, verified: 1002)))),
         ("heartbeat-reply-first", .message(.heartbeatReply(HeartbeatReply(term: 1, round: 0, verified: 0)))),
         ("read-index-request", .message(.readIndexRequest(ReadIndexRequest(term: 7, context: transfer)))),
-        ("read-index-request-last", .message(.readIndexRequest(ReadIndexRequest(term: most, context: .max)))),
+        ("read-index-request-last", .message(.readIndexRequest(ReadIndexRequest(term: maxTerm, context: .max)))),
         ("read-index-reply", .message(.readIndexReply(ReadIndexReply(term: 7, context: transfer, index: 1002)))),
         (
             "read-index-reply-last",
-            .message(.readIndexReply(ReadIndexReply(term: most, context: .max, index: 1 << 40)))
+            .message(.readIndexReply(ReadIndexReply(term: maxTerm, context: .max, index: LogIndex(1 << 40))))
         ),
         ("timeout-now", .message(.timeoutNow(TimeoutNow(term: 7)))),
         (
@@ -529,7 +531,8 @@ enum GoldenSamples {
             .message(
                 .snapshotOffer(
                     SnapshotOffer(
-                        term: most, transfer: .max, index: 1 << 40, indexTerm: most, estimatedBytes: 1 << 44)))
+                        term: maxTerm, transfer: .max, index: LogIndex(1 << 40), indexTerm: maxTerm,
+                        estimatedBytes: 1 << 44)))
         ),
         ("snapshot-chunk-stored", chunk(1, .stored, records)),
         ("snapshot-chunk-zlib", chunk(1 << 20, .zlib, compressedRecords)),

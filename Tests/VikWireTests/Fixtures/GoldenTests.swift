@@ -87,7 +87,7 @@ struct GoldenTests {
     }
 
     /// `scripts/new-fixture.sh` keeps the file, with those samples that no fixture has yet.
-    @Test func aWrittenFileReadsBack() throws {
+    @Test func goldenFileInTheCurrentFormatRoundTrips() throws {
         let known = Fixtures.newFolder == nil ? [] : Set(Self.golden.map(\.name))
         let samples = GoldenSamples.all.filter { !known.contains($0.name) }
         try #require(!samples.isEmpty, "add the new values to GoldenSamples first")

@@ -31,7 +31,9 @@ package final class StateHasher: @unchecked Sendable {
         while cursor.isValid {
             guard bytes < targetBytes else { return nil }
             let (stem, value) = (cursor.stem, cursor.storedValue)
-            for word in [Hash64.hash(stem), cursor.index, Hash64.hash(value)] { hash = Hash64.fold(hash ^ word) }
+            for word in [Hash64.hash(stem), cursor.index.rawValue, Hash64.hash(value)] {
+                hash = Hash64.fold(hash ^ word)
+            }
             // A plain put may have the same bytes as a head and a value.
             if InternalKey.hasHead(cursor.key) { hash = Hash64.fold(hash ^ UInt64(VersionKind.putWithHead.rawValue)) }
             bytes += stem.count + value.count

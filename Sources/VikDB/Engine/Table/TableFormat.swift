@@ -142,7 +142,7 @@ struct TableProperties: Equatable, Sendable {
     var newestIndex: LogIndex = 0
 
     func write(into buffer: inout ByteBuffer) {
-        buffer.writeMultipleIntegers(entries, tombstones, keyBytes, valueBytes, newestIndex)
+        buffer.writeMultipleIntegers(entries, tombstones, keyBytes, valueBytes, newestIndex.rawValue)
     }
 
     init() {}
@@ -176,7 +176,7 @@ struct TableProperties: Equatable, Sendable {
         self.tombstones = tombstones
         self.keyBytes = keyBytes
         self.valueBytes = valueBytes
-        self.newestIndex = newestIndex
+        self.newestIndex = LogIndex(rawValue: newestIndex)
     }
 }
 

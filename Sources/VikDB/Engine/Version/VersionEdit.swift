@@ -47,10 +47,10 @@ extension VersionEdit {
 
     func write(into buffer: inout ByteBuffer) {
         if let flushed {
-            buffer.writeMultipleIntegers(Tag.flushed.rawValue, flushed.index, flushed.term)
+            buffer.writeMultipleIntegers(Tag.flushed.rawValue, flushed.index.rawValue, flushed.term.rawValue)
         }
         if let installed {
-            buffer.writeMultipleIntegers(Tag.installed.rawValue, installed)
+            buffer.writeMultipleIntegers(Tag.installed.rawValue, installed.rawValue)
         }
         buffer.writeMultipleIntegers(Tag.nextFileNumber.rawValue, nextFileNumber)
         for number in removed {
@@ -78,8 +78,8 @@ extension VersionEdit {
             guard let tag = Tag(rawValue: code) else { throw .unknownTag(code) }
             switch tag {
             case .flushed:
-                let (index, term) = try EditError.unwrap(
-                    buffer.readMultipleIntegers(as: (LogIndex, Term).self))
+                let index: LogIndex = try EditError.unwrap(buffer.readInteger())
+                let term: Term = try EditError.unwrap(buffer.readInteger())
                 flushed = FlushedPosition(index: index, term: term)
             case .installed:
                 installed = try EditError.unwrap(buffer.readInteger())

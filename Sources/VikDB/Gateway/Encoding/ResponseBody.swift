@@ -60,6 +60,8 @@ extension Response {
         body.writeStaticString(text)
     }
 
+    mutating func write(_ number: some WireInteger<UInt64>) { write(number.rawValue) }
+
     mutating func write(_ number: UInt64) {
         body.writeString(String(number))
     }

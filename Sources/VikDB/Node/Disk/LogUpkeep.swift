@@ -107,7 +107,7 @@ package struct LogRetention {
 
     /// The last entry that may be discarded.
     package var discardable: LogIndex {
-        let tail = max(last - min(last, tailEntries), tailStart - min(tailStart, 1))
+        let tail = max(last.rewound(by: Int(clamping: tailEntries)), tailStart.rewound(by: 1))
         return min(flushed, tail, needed ?? .max, snapshotRetryLimit ?? .max, resumable ?? .max)
     }
 }

@@ -37,7 +37,7 @@ package struct Timekeeper {
     private var scan: DeadlineScan?
     private var start = DeadlineScan.Start()
     /// The earliest deadline added since the last scan.
-    private var firstNew = UInt64.max
+    private var firstNew = ClusterTime.never
     private var isScanning = false
     /// The earliest value of ``served`` at which to scan again.
     private var scanAt: UInt64 = 0
@@ -70,36 +70,37 @@ package struct Timekeeper {
     /// Whether this leader has counted time that a key or lease may be waiting for, and has not logged it.
     func hasUnloggedTime(in term: Term) -> Bool {
         guard term == self.term, served > proposedAt else { return false }
-        return scan.map { !$0.due.isEmpty || min($0.next, firstNew) < .max } ?? true
+        return scan.map { !$0.due.isEmpty || min($0.next, firstNew) < .never } ?? true
     }
 
     /// Whether a key or lease may be waiting for the clock.
-    var awaitsExpiry: Bool { isScanning || firstNew < .max || scan.map { $0.nextExpiry < .max } ?? (term > 0) }
+    var awaitsExpiry: Bool { isScanning || firstNew < .never || scan.map { $0.nextExpiry < .never } ?? (term > 0) }
 
     /// What to do next, if anything.
     ///
     /// - Parameters:
     ///   - applied: the last applied index.
     ///   - firstNew: the earliest deadline added since the last call.
-    mutating func step(applied: LogIndex, firstNew: UInt64) -> Step? {
+    mutating func step(applied: LogIndex, firstNew: ClusterTime) -> Step? {
         self.firstNew = min(self.firstNew, firstNew)
         guard applied >= pendingEntry, !isScanning else { return nil }
         pendingEntry = 0
         if let due = scan?.due, !due.isEmpty { return .propose(due) }
         guard served >= scanAt else { return nil }
         guard let scan, !scan.isCut, self.firstNew >= scan.nextExpiry else { return beginScan() }
-        guard scan.next < .max else { return nil }
+        guard scan.next < .never else { return nil }
         let time = scan.clock.time(after: served, in: term)
         guard scan.next >= time else { return beginScan() }
         // Forgetting idempotency keys late does no harm.
-        let wanted = scan.nextExpiry == .max ? .max : min((scan.nextExpiry - time) / 100, served / 10)
+        let wanted =
+            scan.nextExpiry == .never ? .max : min(scan.nextExpiry.milliseconds(since: time) / 100, served / 10)
         let interval = min(max(wanted, Self.intervals.lowerBound), Self.intervals.upperBound)
         return served >= proposedAt + interval ? .propose([]) : nil
     }
 
     private mutating func beginScan() -> Step {
-        if firstNew < .max { start.rewind(to: firstNew) }
-        (isScanning, firstNew) = (true, .max)
+        if firstNew < .never { start.rewind(to: firstNew) }
+        (isScanning, firstNew) = (true, .never)
         return .scan(from: start)
     }
 

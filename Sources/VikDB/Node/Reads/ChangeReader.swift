@@ -13,7 +13,7 @@ extension NodeLanes {
         guard index < view.index else { return index == view.index ? ChangeBatch(through: index) : nil }
         var batch = ChangeBatch(through: index)
         if maxBytes > 0 {
-            let last = min(view.index, index + LogIndex(maxBytes / Change.overhead) + 1)
+            let last = min(view.index, index + maxBytes / Change.overhead + 1)
             let entries = try log.read(from: index + 1, through: last, maxBytes: maxBytes)
             guard !entries.isEmpty else { return nil }
             var expanded = 0

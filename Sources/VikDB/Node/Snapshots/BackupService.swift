@@ -36,7 +36,7 @@ struct BackupService {
             return replies.append(.notServed(.notReady("it has no state yet")), to: caller)
         }
         let id = random.next()
-        let header = BackupHeader(clusterID: core.clusterID, time: WallClock.seconds, isStale: isStale)
+        let header = BackupHeader(clusterID: core.clusterID, time: WallClock.now, isStale: isStale)
         let stream = BackupStream(reader, header, term: term, transfer: id, chunkBytes: options.snapshotChunkBytes)
         current = Backup(id: id, stream: stream, usedAt: now)
         events.beginsBackup(at: stream.index)

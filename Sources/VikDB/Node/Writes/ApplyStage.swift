@@ -29,7 +29,7 @@ struct ApplyStage {
     mutating func begin(applicable: LogIndex, maxEntries: Int) -> ClosedRange<LogIndex>? {
         guard !isRunning, applied < applicable else { return nil }
         isRunning = true
-        return applied + 1...min(applicable, applied + UInt64(maxEntries))
+        return applied + 1...min(applicable, applied + maxEntries)
     }
 
     mutating func end(_ run: AppliedRun) {

@@ -64,16 +64,16 @@ struct WriteQueue {
         for offset in 0..<count {
             proposed.append(
                 PendingWrites.Pending(
-                    index: first + UInt64(offset), term: term, deadline: deadline,
+                    index: first + offset, term: term, deadline: deadline,
                     admitted: admitted[offset].write.since, since: since, caller: admitted[offset].write.caller),
                 reading: admitted[offset].write.proposal.reads)
             load.add(admitted[offset].write.cost)
         }
-        unapplied.append(Group(last: first + UInt64(count - 1), load: load, tick: now))
+        unapplied.append(Group(last: first + count - 1, load: load, tick: now))
         (admittedLoad, unappliedLoad) = (admittedLoad - load, unappliedLoad + load)
         admitted.removeFirst(count)
         if admitted.isEmpty { neededLevel = .first }
-        return revocation.map { first + UInt64($0) }
+        return revocation.map { first + $0 }
     }
 
     /// Rejects the admitted writes whose authorization may no longer hold.

@@ -10,12 +10,12 @@ package struct DeadlineScan: Sendable {
         var leases = ClusterRecord.deadlines()
 
         /// The time on the cluster's clock at the previous scan.
-        var time: UInt64 = 0
+        var time = ClusterTime.start
 
         package init() {}
 
         /// Allows for a new deadline at `time`.
-        mutating func rewind(to time: UInt64) {
+        mutating func rewind(to time: ClusterTime) {
             let key = ClusterRecord.deadlines(from: time)
             if key.precedes(all) { all = key }
             if key.precedes(leases) { leases = key }
@@ -37,8 +37,8 @@ package struct DeadlineScan: Sendable {
     /// How many milliseconds ago the oldest of ``due`` passed.
     package private(set) var lateness: UInt64 = 0
     /// Lower bounds for the first deadline that is not due, and for the first such of a key or a lease.
-    private(set) var next = UInt64.max
-    private(set) var nextExpiry = UInt64.max
+    private(set) var next = ClusterTime.never
+    private(set) var nextExpiry = ClusterTime.never
     /// The start of the next scan. It revisits ``due``, because an entry may leave some of them for later.
     package private(set) var start: Start
 
@@ -51,7 +51,7 @@ package struct DeadlineScan: Sendable {
         let now = clock.time(after: served, in: term)
         let stop = try findOldest(view, before: now, limit: limit)
         self.start.all = due.first.map { ClusterRecord.deadline($0).key } ?? stop
-        lateness = due.first.map { now - $0.time } ?? 0
+        lateness = due.first.map { now.milliseconds(since: $0.time) } ?? 0
         hasBacklog = isCut || due.first.map { $0.time < start.time } == true
         self.start.time = now
         guard hasBacklog else { return }
@@ -66,7 +66,8 @@ package struct DeadlineScan: Sendable {
     }
 
     /// - Returns: the key at which the due deadlines that it found end.
-    private mutating func findOldest(_ view: EngineView, before now: UInt64, limit: Int) throws(StorageError) -> [UInt8]
+    private mutating func findOldest(_ view: EngineView, before now: ClusterTime, limit: Int) throws(StorageError)
+        -> [UInt8]
     {
         var cursor = view.cursor(pausingAfter: Self.maxSkipped)
         try cursor.seek(.system, start.all)
@@ -94,7 +95,7 @@ package struct DeadlineScan: Sendable {
 
     /// Within one millisecond the leases follow the keys, so one seek skips any number of those.
     private mutating func findLeases(
-        _ view: EngineView, before now: UInt64, limit: Int
+        _ view: EngineView, before now: ClusterTime, limit: Int
     ) throws(StorageError) -> [Deadline] {
         var leases: [Deadline] = []
         var cursor = view.cursor(pausingAfter: 1)
@@ -104,7 +105,7 @@ package struct DeadlineScan: Sendable {
             guard let deadline = cursor.deadline, deadline.time < now else { break }
             switch deadline.subject {
             case .key: position = ClusterRecord.deadline(Deadline(deadline.time, .lease(0))).key
-            case .idempotencyKeys: position = ClusterRecord.deadlines(from: deadline.time + 1)
+            case .idempotencyKeys: position = ClusterRecord.deadlines(from: deadline.time.adding(milliseconds: 1))
             case .lease where cursor.isPaused: position = [UInt8](cursor.userKey)
             case .lease:
                 leases.append(deadline)

@@ -41,9 +41,9 @@ extension EngineView {
 }
 
 extension LeaseState {
-    fileprivate init(id: LogIndex, _ record: LeaseRecord, at time: UInt64, keys: [[UInt8]]? = nil) {
+    fileprivate init(id: LogIndex, _ record: LeaseRecord, at time: ClusterTime, keys: [[UInt8]]? = nil) {
         self.init(
-            id: id, milliseconds: record.milliseconds, left: record.deadline - min(record.deadline, time), keys: keys)
-        (owner, etcdID) = (record.owner, record.etcdID ?? id)
+            id: id, milliseconds: record.milliseconds, left: record.deadline.milliseconds(since: time), keys: keys)
+        (owner, etcdID) = (record.owner, record.etcdID ?? id.rawValue)
     }
 }

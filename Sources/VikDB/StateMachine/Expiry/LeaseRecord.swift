@@ -8,7 +8,7 @@ package struct LeaseRecord: Equatable {
     static let maxBytes = ownerlessBytes + 16
     /// Counting the keys costs reads, so a recount happens only after this many added keys or this many entries.
     private static let addedBetweenCounts: UInt64 = 100
-    private static let entriesBetweenCounts: LogIndex = 1_000
+    private static let entriesBetweenCounts: Int = 1_000
 
     /// Its time to live, in milliseconds.
     package let milliseconds: UInt64
@@ -16,19 +16,19 @@ package struct LeaseRecord: Equatable {
     package let owner: TokenID?
     /// Nil if it equals the id; see ``/VikWire/LeaseID``.
     package let etcdID: UInt64?
-    package internal(set) var deadline: UInt64
-    package internal(set) var listedDeadline: UInt64
+    package internal(set) var deadline: ClusterTime
+    package internal(set) var listedDeadline: ClusterTime
     /// An upper bound on the number of attached keys.
     var keys: UInt64 = 0
     /// The result of the last count, and the entry that made it; 0 if there was none.
     private var countedKeys: UInt64 = 0
     private var countedAt: LogIndex = 0
 
-    init(_ milliseconds: UInt64, from time: UInt64, owner: TokenID?, etcdID: UInt64? = nil) {
+    init(_ milliseconds: UInt64, from time: ClusterTime, owner: TokenID?, etcdID: UInt64? = nil) {
         self.milliseconds = milliseconds
         self.etcdID = etcdID
         self.owner = owner
-        deadline = time + milliseconds
+        deadline = time.adding(milliseconds: milliseconds)
         listedDeadline = deadline
     }
 
@@ -43,9 +43,10 @@ package struct LeaseRecord: Equatable {
     }
 
     var bytes: [UInt8] {
-        let fields = [UInt8](bigEndian: milliseconds, deadline, listedDeadline, keys, countedKeys, countedAt)
-        if let etcdID { return fields + [UInt8](bigEndian: owner ?? 0, etcdID) }
-        return owner.map { fields + [UInt8](bigEndian: $0) } ?? fields
+        let fields = [UInt8](
+            bigEndian: milliseconds, deadline.rawValue, listedDeadline.rawValue, keys, countedKeys, countedAt.rawValue)
+        if let etcdID { return fields + [UInt8](bigEndian: owner?.rawValue ?? 0, etcdID) }
+        return owner.map { fields + [UInt8](bigEndian: $0.rawValue) } ?? fields
     }
 
     /// Returns nil if the encoding is invalid.
@@ -53,14 +54,15 @@ package struct LeaseRecord: Equatable {
         guard Self.ownerlessBytes...Self.maxBytes ~= bytes.count, bytes.count % 8 == 0 else { return nil }
         func number(_ place: Int) -> UInt64 { bytes.dropFirst(8 * place).prefix(8).reduce(0) { $0 << 8 | UInt64($1) } }
         milliseconds = number(0)
-        deadline = number(1)
-        listedDeadline = number(2)
+        deadline = ClusterTime(rawValue: number(1))
+        listedDeadline = ClusterTime(rawValue: number(2))
         keys = number(3)
         countedKeys = number(4)
-        countedAt = number(5)
+        countedAt = LogIndex(rawValue: number(5))
         etcdID = bytes.count == Self.maxBytes ? number(7) : nil
-        owner = bytes.count == Self.ownerlessBytes || etcdID != nil && number(6) == 0 ? nil : number(6)
-        guard WireLimits.lifetimes.contains(milliseconds), max(deadline, listedDeadline) <= 2 * WireLimits.maxTime,
+        owner =
+            bytes.count == Self.ownerlessBytes || etcdID != nil && number(6) == 0 ? nil : TokenID(rawValue: number(6))
+        guard WireLimits.lifetimes.contains(milliseconds), max(deadline, listedDeadline) <= .latestDeadline,
             max(keys, countedKeys) <= Self.maxKeys, countedAt <= WireLimits.maxIndex,
             1...WireLimits.maxIndex ~= owner ?? 1, etcdID != 0
         else { return nil }
@@ -69,6 +71,6 @@ package struct LeaseRecord: Equatable {
     /// Decodes a ``ClusterRecord/leaseOffset``. Returns nil if the encoding is invalid.
     package static func offset(_ bytes: some Collection<UInt8>) -> UInt64? {
         let offset = bytes.reduce(0) { $0 << 8 | UInt64($1) }
-        return bytes.count == 8 && offset < WireLimits.maxIndex / 2 ? offset : nil
+        return bytes.count == 8 && offset < WireLimits.maxIndex.rawValue / 2 ? offset : nil
     }
 }

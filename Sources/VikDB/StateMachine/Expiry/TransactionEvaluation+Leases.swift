@@ -45,14 +45,14 @@ extension TransactionEvaluation {
         switch lifetime {
         case .kept: return .success(before)
         case .unlimited: expiration = nil
-        case .limited(let milliseconds): expiration = .at(time + milliseconds)
+        case .limited(let milliseconds): expiration = .at(time.adding(milliseconds: milliseconds))
         case .leased(let id):
             if let principal, let lease = try lease(id), !principal.mayUseLease(of: lease.owner) {
                 return .failure(LeaseRefusal(outcome: .leaseForbidden, lease: id))
             }
             if before?.lease == id { return .success(before) }
             if let refusal = try add(key, to: id) { return .failure(refusal) }
-            expiration = .withLease(try lease(id)?.etcdID ?? id)
+            expiration = .withLease(try lease(id)?.etcdID ?? id.rawValue)
         }
         try unlist(key, before)
         if case .at(let time) = expiration { list(Deadline(time, .key(key))) }
@@ -121,7 +121,7 @@ extension TransactionEvaluation {
         case .grantChosen(let etcdID, let milliseconds):
             let id = LeaseID.from(etcdID: etcdID)
             guard try lease(id) == nil else { return .exists }
-            grant(id, milliseconds, etcdID: etcdID == id ? nil : etcdID)
+            grant(id, milliseconds, etcdID: etcdID == id.rawValue ? nil : etcdID)
             return .granted(id: id)
         case .renew(let ids):
             var (shortest, gone): (UInt64?, [LogIndex]) = (nil, [])
@@ -135,7 +135,7 @@ extension TransactionEvaluation {
                     records = [:]
                     return .forbidden(id)
                 }
-                lease.deadline = time + lease.milliseconds
+                lease.deadline = time.adding(milliseconds: lease.milliseconds)
                 set(.lease(id), lease.bytes)
                 shortest = min(shortest ?? .max, lease.milliseconds)
             }
@@ -160,9 +160,9 @@ extension TransactionEvaluation {
         let stored = try record(.leaseOffset)
         let known: UInt64? = if let stored { try Self.leaseOffset(stored) } else { try firstLeaseOffset() }
         guard var offset = known else { return nil }
-        while try lease(index + offset) != nil { offset = LeaseID.offset(after: offset, at: index) }
+        while try lease(index + Int(offset)) != nil { offset = LeaseID.offset(after: offset, at: index) }
         if case let bytes = [UInt8](bigEndian: offset), bytes != stored { set(.leaseOffset, bytes) }
-        return index + offset
+        return index + Int(offset)
     }
 
     private static func leaseOffset(_ stored: [UInt8]) throws(StorageError) -> UInt64 {

@@ -34,7 +34,7 @@ package struct IdempotencyRecord: Equatable {
 
     var bytes: [UInt8] {
         var buffer = ByteBuffer()
-        buffer.writeMultipleIntegers(index, checksum)
+        buffer.writeMultipleIntegers(index.rawValue, checksum)
         decision.write(into: &buffer)
         buffer.writeBytes(digest ?? [])
         return Array(buffer.readableBytesView)
@@ -43,7 +43,7 @@ package struct IdempotencyRecord: Equatable {
     /// Returns nil if `bytes` is not a valid encoding.
     package init?(_ bytes: some Collection<UInt8>) {
         var buffer = ByteBuffer(bytes: bytes)
-        guard let (index, checksum) = buffer.readMultipleIntegers(as: (LogIndex, UInt64).self),
+        guard let index: LogIndex = buffer.readInteger(), let checksum: UInt64 = buffer.readInteger(),
             1...WireLimits.maxIndex ~= index, let decision = try? Decision(from: &buffer), decision.firstRun == 0
         else { return nil }
         digest = buffer.readBytes(length: IdempotencyKey.Fingerprint.digestBytes)
@@ -54,9 +54,9 @@ package struct IdempotencyRecord: Equatable {
 
 /// An item in the list of remembered idempotency keys.
 package struct RememberedKey: Equatable {
-    /// When the key was recorded and when it expires, in milliseconds on the cluster's clock.
-    package let time: UInt64
-    package let end: UInt64
+    /// When the key was recorded and when it expires.
+    package let time: ClusterTime
+    package let end: ClusterTime
     package let key: [UInt8]
     /// The token that the key belongs to, if any.
     package let owner: TokenID?
@@ -64,7 +64,7 @@ package struct RememberedKey: Equatable {
     /// Set in the encoded time if an owner precedes the key.
     private static let ownerFlag: UInt64 = 1 << 63
 
-    init(_ key: [UInt8], of owner: TokenID?, time: UInt64, end: UInt64) {
+    init(_ key: [UInt8], of owner: TokenID?, time: ClusterTime, end: ClusterTime) {
         self.key = key
         self.owner = owner
         self.time = time
@@ -72,7 +72,8 @@ package struct RememberedKey: Equatable {
     }
 
     var bytes: [UInt8] {
-        (owner.map { [UInt8](bigEndian: time | Self.ownerFlag, end, $0) } ?? [UInt8](bigEndian: time, end)) + key
+        guard let owner else { return [UInt8](bigEndian: time.rawValue, end.rawValue) + key }
+        return [UInt8](bigEndian: time.rawValue | Self.ownerFlag, end.rawValue, owner.rawValue) + key
     }
 
     static func hasOwner(_ bytes: some Collection<UInt8>) -> Bool { UInt64(bytes.first ?? 0) << 56 & ownerFlag != 0 }
@@ -80,10 +81,12 @@ package struct RememberedKey: Equatable {
     /// Returns nil if `bytes` is not a valid encoding.
     package init?(_ bytes: some Collection<UInt8>) {
         var buffer = ByteBuffer(bytes: bytes)
-        guard let (flagged, end) = buffer.readMultipleIntegers(as: (UInt64, UInt64).self) else { return nil }
-        let time = flagged & ~Self.ownerFlag
-        let owner: TokenID? = time == flagged ? nil : buffer.readInteger() ?? 0
-        guard time <= WireLimits.maxTime, time...2 * WireLimits.maxTime ~= end, 1...WireLimits.maxIndex ~= owner ?? 1,
+        guard let flagged: UInt64 = buffer.readInteger(), let end: ClusterTime = buffer.readInteger() else {
+            return nil
+        }
+        let time = ClusterTime(rawValue: flagged & ~Self.ownerFlag)
+        let owner: TokenID? = time.rawValue == flagged ? nil : buffer.readInteger() ?? 0
+        guard time <= .latest, time <= end, end <= .latestDeadline, 1...WireLimits.maxIndex ~= owner ?? 1,
             1...IdempotencyKey.maxBytes ~= buffer.readableBytes
         else { return nil }
         self.init(Array(buffer.readableBytesView), of: owner, time: time, end: end)
@@ -98,14 +101,14 @@ package struct IdempotencyShare: Equatable {
 
     init() {}
 
-    var bytes: [UInt8] { [UInt8](bigEndian: count, forgotten) }
+    var bytes: [UInt8] { [UInt8](bigEndian: count, forgotten.rawValue) }
 
     /// Returns nil if `bytes` is not a valid encoding.
     package init?(_ bytes: some Collection<UInt8>) {
         var buffer = ByteBuffer(bytes: bytes)
         guard buffer.readableBytes == 16,
-            let (count, forgotten) = buffer.readMultipleIntegers(as: (UInt64, LogIndex).self),
-            max(count, forgotten) <= WireLimits.maxIndex
+            let count: UInt64 = buffer.readInteger(), let forgotten: LogIndex = buffer.readInteger(),
+            count <= WireLimits.maxIndex.rawValue, forgotten <= WireLimits.maxIndex
         else { return nil }
         (self.count, self.forgotten) = (count, forgotten)
     }
@@ -117,26 +120,28 @@ package struct IdempotencyMemory: Equatable, Sendable {
     /// The keys of all entries up to this index have been forgotten.
     package internal(set) var forgotten: LogIndex = 0
     /// When the oldest key was recorded and when it expires.
-    var oldest: UInt64 = 0
-    var end: UInt64 = 0
+    var oldest = ClusterTime.start
+    var end = ClusterTime.start
 
     /// When to remove expired keys. Waiting an extra thousandth of their lifetime lets them be removed in batches.
-    var deadline: Deadline { Deadline(end + (end - oldest) / 1_000, .idempotencyKeys) }
+    var deadline: Deadline {
+        Deadline(end.adding(milliseconds: end.milliseconds(since: oldest) / 1_000), .idempotencyKeys)
+    }
 
     init() {}
 
     var bytes: [UInt8] {
-        [UInt8](bigEndian: count, forgotten, oldest, end)
+        [UInt8](bigEndian: count, forgotten.rawValue, oldest.rawValue, end.rawValue)
     }
 
     /// Returns nil if `bytes` is not a valid encoding.
     package init?(_ bytes: some Collection<UInt8>) {
         var buffer = ByteBuffer(bytes: bytes)
         guard buffer.readableBytes == 32,
-            let (count, forgotten, oldest, end) = buffer.readMultipleIntegers(
-                as: (UInt64, LogIndex, UInt64, UInt64).self),
-            max(count, forgotten) <= WireLimits.maxIndex, oldest <= WireLimits.maxTime,
-            oldest...2 * WireLimits.maxTime ~= end
+            let count: UInt64 = buffer.readInteger(), let forgotten: LogIndex = buffer.readInteger(),
+            let oldest: ClusterTime = buffer.readInteger(), let end: ClusterTime = buffer.readInteger(),
+            count <= WireLimits.maxIndex.rawValue, forgotten <= WireLimits.maxIndex, oldest <= .latest,
+            oldest <= end, end <= .latestDeadline
         else { return nil }
         (self.count, self.forgotten, self.oldest, self.end) = (count, forgotten, oldest, end)
     }

@@ -39,7 +39,8 @@ extension TransactionEvaluation {
         let decision = try write(&self)
         for item in evicted.keys { try forget(item, &memory) }
         if !evicted.areOfOneToken { memory.continueAfter(evicted) }
-        let remembered = RememberedKey(key.bytes, of: owner, time: time, end: time + UInt64(key.memory.milliseconds))
+        let remembered = RememberedKey(
+            key.bytes, of: owner, time: time, end: time.adding(milliseconds: UInt64(key.memory.milliseconds)))
         set(remembered.firstRun, IdempotencyRecord(index: index, key, decision).bytes)
         set(.idempotencyKey(index), remembered.bytes)
         if let owner {
@@ -78,7 +79,7 @@ extension TransactionEvaluation {
         let limit = UInt64(key.memory.maxKeys)
         let isWithinShare = owner != nil && share.count < max(1, limit / UInt64(max(1, tokenCount)))
         guard memory.count >= limit, !isWithinShare else { return OldestKeys() }
-        let least = time - min(time, UInt64(key.memory.leastMilliseconds))
+        let least = time.subtracting(milliseconds: UInt64(key.memory.leastMilliseconds))
         if let owner {
             let list = try oldestKeys(of: owner, after: max(memory.forgotten, share.forgotten))
             var own = OldestKeys(list, atMost: Self.forgottenForOne) { $0.time < least }

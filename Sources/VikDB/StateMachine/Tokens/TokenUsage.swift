@@ -11,13 +11,13 @@ package final class TokenUsage: Sendable {
         fileprivate let second = Atomic<UInt64>(0)
 
         package func noteUse() {
-            let now = WallClock.seconds
+            let now = WallClock.now.seconds
             if second.load(ordering: .relaxed) != now { second.store(now, ordering: .relaxed) }
         }
     }
 
     private let secrets = Mutex<[TokenID: [UInt64: Secret]]>([:])
-    private let start = WallClock.seconds
+    private let start = WallClock.now
 
     package func secret(_ hashes: SecretHashes, of token: TokenID) -> Secret {
         secrets.withLock { secrets in
@@ -39,7 +39,7 @@ package final class TokenUsage: Sendable {
         secrets.withLock { secrets in
             for token in tokens {
                 for (fingerprint, secret) in secrets[token] ?? [:] {
-                    report.add(token, fingerprint, secret.second.load(ordering: .relaxed))
+                    report.add(token, fingerprint, UnixTime(seconds: secret.second.load(ordering: .relaxed)))
                 }
             }
         }
@@ -49,26 +49,26 @@ package final class TokenUsage: Sendable {
 
 /// What one or more nodes know about the use of some tokens. The text form is in `proto-spec.md`.
 package struct TokenUsageReport: Sendable {
-    /// The Unix time from which all these nodes have been running.
-    package private(set) var since: UInt64
-    private var seconds: [TokenID: [UInt64: UInt64]] = [:]
+    /// The time from which all these nodes have been running.
+    package private(set) var since: UnixTime
+    private var uses: [TokenID: [UInt64: UnixTime]] = [:]
 
-    fileprivate init(since: UInt64) {
+    fileprivate init(since: UnixTime) {
         self.since = since
     }
 
-    fileprivate mutating func add(_ token: TokenID, _ fingerprint: UInt64, _ second: UInt64) {
-        guard second > seconds[token]?[fingerprint] ?? 0 else { return }
-        seconds[token, default: [:]][fingerprint] = second
+    fileprivate mutating func add(_ token: TokenID, _ fingerprint: UInt64, _ time: UnixTime) {
+        guard time.seconds > uses[token]?[fingerprint]?.seconds ?? 0 else { return }
+        uses[token, default: [:]][fingerprint] = time
     }
 
-    /// The Unix time at which each secret was last used, if it was.
-    package func lastUses(of token: Token) -> [UInt64?] { token.secrets.map { seconds[token.id]?[$0.fingerprint] } }
+    /// The time at which each secret was last used, if it was.
+    package func lastUses(of token: Token) -> [UnixTime?] { token.secrets.map { uses[token.id]?[$0.fingerprint] } }
 
     package var text: ByteBuffer {
-        var text = ByteBuffer(string: "\(since)\n")
-        for (token, secrets) in seconds {
-            for (fingerprint, second) in secrets { text.writeString("\(token) \(fingerprint) \(second)\n") }
+        var text = ByteBuffer(string: "\(since.seconds)\n")
+        for (token, secrets) in uses {
+            for (fingerprint, time) in secrets { text.writeString("\(token) \(fingerprint) \(time.seconds)\n") }
         }
         return text
     }
@@ -77,8 +77,8 @@ package struct TokenUsageReport: Sendable {
     package mutating func merge(_ text: ByteBuffer) {
         for line in String(buffer: text).split(separator: "\n") {
             let numbers = line.split(separator: " ").compactMap { UInt64($0) }
-            if numbers.count == 1 { since = max(since, numbers[0]) }
-            if numbers.count == 3 { add(numbers[0], numbers[1], numbers[2]) }
+            if numbers.count == 1 { since = max(since, UnixTime(seconds: numbers[0])) }
+            if numbers.count == 3 { add(TokenID(rawValue: numbers[0]), numbers[1], UnixTime(seconds: numbers[2])) }
         }
     }
 }

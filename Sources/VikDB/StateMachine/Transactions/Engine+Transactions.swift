@@ -125,7 +125,7 @@ extension Engine {
             }
         }
         if let effects {
-            withUnsafeBytes(of: index.bigEndian) { key in
+            withUnsafeBytes(of: index.rawValue.bigEndian) { key in
                 effects.withUnsafeBytes { writer.memtable.insert(.effects, key, $0, index: index, ordinal: 0) }
             }
         }
@@ -135,9 +135,9 @@ extension Engine {
     }
 
     /// The earliest deadline added since the last call, or `.max` if there was none. Thread-safe.
-    package func takeFirstNewDeadline() -> UInt64 {
+    package func takeFirstNewDeadline() -> ClusterTime {
         let deadline = firstNewDeadline.exchange(.max, ordering: .acquiring)
-        return deadline == .max ? .max : UInt64(deadline)
+        return deadline == .max ? .never : ClusterTime(rawValue: UInt64(deadline))
     }
 
     private func level(in state: ReadState, before index: LogIndex) throws(StorageError) -> Level {

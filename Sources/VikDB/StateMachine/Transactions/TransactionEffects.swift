@@ -83,9 +83,10 @@ struct TransactionEffects: Equatable {
     private mutating func readMetadata(_ bytes: inout ByteBuffer) -> Bool {
         guard let putCount: UInt16 = bytes.readInteger() else { return false }
         for _ in 0..<putCount {
-            guard let (created, writes, rawKind) = bytes.readMultipleIntegers(as: (UInt64, UInt64, UInt8).self),
+            guard let created: LogIndex = bytes.readInteger(),
+                let (writes, rawKind) = bytes.readMultipleIntegers(as: (UInt64, UInt8).self),
                 let kind = ExpiryKind(rawValue: rawKind), let number: UInt64 = kind == .never ? 0 : bytes.readInteger(),
-                kind == .lease || number <= WireLimits.maxIndex
+                kind == .lease || number <= WireLimits.maxIndex.rawValue
             else { return false }
             let expiration: Expiration? = kind == .never ? nil : kind == .ttl ? .after(number) : .withLease(number)
             puts.append(KeyMetadata(created: created, writes: writes, expiration: expiration))
@@ -142,7 +143,7 @@ struct TransactionEffects: Equatable {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(8 + 25 * puts.count + 8 * numbers.count)
         let hasLargeID = puts.contains {
-            if case .withLease(let id) = $0.expiration { id > WireLimits.maxIndex } else { false }
+            if case .withLease(let id) = $0.expiration { id > WireLimits.maxIndex.rawValue } else { false }
         }
         bytes.append(puts.isEmpty ? Self.layout : hasLargeID ? Self.layoutWithEtcdIDs : Self.layoutWithMetadata)
         bytes.append(outcome.rawValue)
@@ -162,7 +163,7 @@ struct TransactionEffects: Equatable {
         guard !puts.isEmpty else { return bytes }
         append(puts.count)
         for put in puts {
-            append(number: put.created)
+            append(number: put.created.rawValue)
             append(number: put.writes)
             let (kind, number): (ExpiryKind, UInt64?) =
                 switch put.expiration {

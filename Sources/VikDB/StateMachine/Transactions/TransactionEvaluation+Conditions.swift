@@ -56,8 +56,8 @@ extension Transaction.Test {
         case .number(let number, let comparison, let operands):
             let left =
                 switch number {
-                case .version: found?.version ?? 0
-                case .created: found?.created ?? 0
+                case .version: found?.version.rawValue ?? 0
+                case .created: found?.created.rawValue ?? 0
                 case .writes: found?.writes ?? 0
                 }
             return switch comparison {

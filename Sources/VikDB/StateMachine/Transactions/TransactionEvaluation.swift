@@ -18,7 +18,7 @@ struct TransactionEvaluation {
     let index: LogIndex
     let level: Level
     /// The cluster's clock, in milliseconds.
-    let time: UInt64
+    let time: ClusterTime
     /// The token behind the entry, if it names one, and how many tokens there are in that case.
     var principal: Principal?
     var tokenCount = 0
@@ -26,7 +26,7 @@ struct TransactionEvaluation {
     /// The cluster records that the entry writes, by key; nil deletes the record.
     var records: [[UInt8]: [UInt8]?] = [:]
     /// The earliest deadline that the entry adds.
-    var firstDeadline = UInt64.max
+    var firstDeadline = ClusterTime.never
     /// The results of recounting leases' keys, which are written even if the entry is rejected.
     var counted: [[UInt8]: [UInt8]?] = [:]
     /// For each key that was written, the position of its newest version in ``writes``. Empty while there are so few
@@ -56,7 +56,7 @@ struct TransactionEvaluation {
     private(set) var puts: [KeyMetadata] = []
 
     /// - Parameter level: the cluster's level before the entry, which determines what a transaction may do.
-    init(_ state: ReadState, at index: LogIndex, _ level: Level, time: UInt64 = 0) {
+    init(_ state: ReadState, at index: LogIndex, _ level: Level, time: ClusterTime = .start) {
         self.state = state
         self.index = index
         self.level = level
@@ -153,7 +153,7 @@ struct TransactionEvaluation {
 
     /// Rolls back a rejected entry, keeping only ``counted``.
     private mutating func reject(_ decision: Decision) -> Decision {
-        (writes, results, puts, records, firstDeadline) = ([], [], [], counted, .max)
+        (writes, results, puts, records, firstDeadline) = ([], [], [], counted, .never)
         return decision
     }
 

@@ -33,7 +33,7 @@ final class CounterClient {
     private func send(_ call: HTTPCall, times: Int, key: String) {
         workload.call(call, at: workload.anyNode()) { [self] response in
             if let response, response.status == 200 {
-                let version = response.number("version") ?? 0
+                let version = response.index("version") ?? 0
                 let stored = workload.model.get(key, at: version)
                 if stored?.version != version || stored?.bytes != Array("\(response.number("number") ?? 0)".utf8) {
                     workload.fail(call, response, "but the counter is \(String(describing: stored))")
@@ -51,7 +51,7 @@ final class CounterClient {
         workload.call(call, at: workload.anyNode()) { [self] response in
             defer { next() }
             guard let response, response.status == 200 else { return }
-            let stored = workload.model.get(key, at: response.number("version") ?? 0)
+            let stored = workload.model.get(key, at: response.index("version") ?? 0)
             if stored?.version != version || stored?.expiration != .after(2_000) {
                 workload.fail(call, response, "but the key is \(String(describing: stored?.metadata))")
             }
@@ -64,7 +64,7 @@ final class CounterClient {
         let wasMissing = workload.model.newest.values[Array(key.utf8)] == nil
         workload.call(call, at: workload.anyNode()) { [self] response in
             defer { next() }
-            guard let response, response.status == 200, let index = response.number("index") else { return }
+            guard let response, response.status == 200, let index = response.index("index") else { return }
             if index < floor || workload.model.get(key, at: index)?.bytes.base64 != response.string("value") {
                 workload.fail(call, response, "after entry \(floor) was acknowledged")
             }

@@ -50,7 +50,7 @@ final class HTTPReader {
         workload.call(call, at: workload.anyNode()) { [self] response in
             guard let response, [200, 304, 404].contains(response.status) else { return next() }
             let committed = workload.simulation.oracle.committedIndex
-            let index = isRaw ? response.header("Vik-Index").flatMap { LogIndex($0) } : response.number("index")
+            let index = isRaw ? response.header("Vik-Index").flatMap { LogIndex($0) } : response.index("index")
             // Without an index, the response must be right for one at which the read may have been served.
             let indexes = index.map { $0 >= floor ? [$0] : [] } ?? Array(floor...max(floor, committed))
             let values = indexes.lazy.map { [self] in workload.model.get(key, at: $0) }
@@ -85,7 +85,7 @@ final class HTTPReader {
     private func page(_ target: String, of prefix: String, at node: SimulatedNode, _ before: (LogIndex, [String])?) {
         let (call, floor) = (HTTPCall("GET", target), workload.acknowledged)
         workload.call(call, at: node) { [self] response in
-            guard let response, response.status == 200, let index = response.number("index") else { return next() }
+            guard let response, response.status == 200, let index = response.index("index") else { return next() }
             workload.simulation.coverage[.httpPages] += 1
             let listed = response.body.text(after: #""items":["#, upTo: "]") ?? ""
             let items = (before?.1 ?? []) + listed.utf8.split(separator: UInt8(ascii: "}")).compactMap { String($0) }

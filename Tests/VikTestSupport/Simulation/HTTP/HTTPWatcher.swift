@@ -126,7 +126,7 @@ final class HTTPWatcher {
         let process = node.process
         workload.call(call, at: node) { [self] response in
             guard let response, let process, !isStopped else { return reconnect() }
-            guard response.status == 200, let id = response.number("id") else {
+            guard response.status == 200, let id = response.index("id") else {
                 check(response, to: call, from: process)
                 return reconnect()
             }
@@ -178,8 +178,9 @@ final class HTTPWatcher {
 
     private func receive(message: String, from process: SimulatedProcess) {
         let start = String(decoding: message.utf8.prefix(80), as: UTF8.self)
-        let (type, id) = (start.string("type"), start.number("id") ?? 0)
-        simulation.trace.note(22, id, UInt64(message.utf8.count), text: "a watcher gets \(message.prefix(200))")
+        let (type, id) = (start.string("type"), start.index("id") ?? 0)
+        simulation.trace.note(
+            22, id.rawValue, UInt64(message.utf8.count), text: "a watcher gets \(message.prefix(200))")
         switch type {
         case "created":
             cluster = start.string("cluster") ?? ""

@@ -109,10 +109,10 @@ final class HTTPWriter {
 
     private func check(_ response: SimulatedResponse, to write: Write, floor: LogIndex) {
         write.isAcknowledged = true
-        let grant = response.number("id").map { id in
+        let grant = response.index("id").map { id in
             workload.model.leaseOutcomes.first { $0.value == .granted(id: id) }?.key ?? id
         }
-        let version = response.number("version") ?? grant ?? 0
+        let version = response.index("version") ?? grant ?? 0
         workload.acknowledged = max(workload.acknowledged, version)
         let changes = workload.changes(at: version)
         if version <= floor, !response.body.contains("replayed") {
@@ -243,7 +243,7 @@ final class BulkWriter {
         case .leases:
             workload.call(HTTPCall("POST", "/lease", #"{"ttl":1}"#, level: .lifetimes), at: workload.anyNode()) {
                 [self] in
-                write(from: first, fate, $0?.number("id").map { #","lease":\#($0)"# } ?? "")
+                write(from: first, fate, $0?.index("id").map { #","lease":\#($0)"# } ?? "")
             }
         }
     }

@@ -1,6 +1,7 @@
 import NIOCore
 import NIOEmbedded
 import VikDB
+import VikWire
 
 /// A TCP connection between a simulated client and a gateway. It stands in for the socket at the head of an embedded
 /// channel: the kernel takes only so many bytes, and they arrive in pieces of any size. Bound to its simulation.
@@ -243,12 +244,14 @@ struct SimulatedResponse {
     var status: Int { Int(head.dropFirst(9).prefix(3)) ?? 0 }
 
     func header(_ name: String) -> String? { head.text(after: "\r\n\(name): ", upTo: "\r") }
+    func index(_ field: String) -> LogIndex? { body.index(field) }
     func number(_ field: String) -> UInt64? { body.number(field) }
     func string(_ field: String) -> String? { body.string(field) }
 }
 
 extension String {
     /// The first JSON field with this name.
+    func index(_ field: String) -> LogIndex? { number(field).map(LogIndex.init(rawValue:)) }
     func number(_ field: String) -> UInt64? { text(after: "\"\(field)\":", upTo: ",}").flatMap { UInt64($0) } }
     func string(_ field: String) -> String? { text(after: "\"\(field)\":\"", upTo: "\"") }
 

@@ -126,7 +126,7 @@ final class LeaseHolder {
         workload.after(0...300_000) { [self] in
             let grant = HTTPCall("POST", "/lease", #"{"ttl":2}"#, level: .lifetimes)
             workload.call(grant, at: workload.anyNode()) { [self] response in
-                guard response?.status == 200, let id = response?.number("id") else { return acquire() }
+                guard response?.status == 200, let id = response?.index("id") else { return acquire() }
                 (lease, isUndisturbed) = (id, false)
                 let attach = HTTPCall("PUT", "/raw/lock/\(number)?lease=\(id)", "held", level: .lifetimes)
                 workload.call(attach, at: workload.anyNode()) { [self] _ in renew() }

@@ -54,7 +54,7 @@ final class TokenWorkload {
                 defer { operate() }
                 if response?.status == 401 || response?.status == 403 { workload.fail(call, response) }
                 guard let response, response.status == 200 else { return }
-                workload.acknowledged = max(workload.acknowledged, response.number("version") ?? 0)
+                workload.acknowledged = max(workload.acknowledged, response.index("version") ?? 0)
                 if let token = response.string("token") {
                     issued.append(token)
                 } else {
@@ -119,7 +119,7 @@ final class TokenWorkload {
         let (call, floor) = (HTTPCall("GET", target + consistency).withToken(token), workload.acknowledged)
         workload.call(call, at: workload.anyNode()) { [self] response in
             checkDenial(response, to: call, since: floor) { $0.allows(token, toWrite: false, prefix) }
-            if response?.status == 200, let index = response?.number("index") {
+            if response?.status == 200, let index = response?.index("index") {
                 checkRead(of: prefix, at: index, token)
             }
             request()
@@ -134,7 +134,7 @@ final class TokenWorkload {
             HTTPCall("DELETE", "/lease/\(lease)"))
         workload.call(call.withToken(token), at: workload.anyNode()) { [self] response in
             if response?.status == 403 { simulation.coverage[.forbiddenLeases] += 1 }
-            if response?.status == 200, let id = response?.number("id") { leases.append(id) }
+            if response?.status == 200, let id = response?.index("id") { leases.append(id) }
             request()
         }
     }
@@ -169,7 +169,7 @@ final class TokenWorkload {
 
     private func check(_ line: String, of watch: Watch) {
         if line.string("code") == "forbidden" { simulation.coverage[.forbiddenWatches] += 1 }
-        guard line.string("type") != "end", let index = line.number("id") else { return }
+        guard line.string("type") != "end", let index = line.index("id") else { return }
         checkRead(of: watch.prefix, at: index, watch.token)
     }
 

@@ -114,7 +114,7 @@ extension Response {
             write(#","leads":"#)
             write(member.isLeader ? "true" : "false")
             writeOptional(#","silent_ms":"#, member.silentMilliseconds)
-            writeOptional(#","match_index":"#, member.match)
+            writeOptional(#","match_index":"#, member.match?.rawValue)
             writeOptional(#","lag":"#, member.lag)
             writeOptional(#","last_contact_ms":"#, member.lastContactMilliseconds)
             writeOptional(#","snapshot_percent":"#, member.snapshotPercent.map { UInt64($0) })

@@ -38,6 +38,10 @@ extension ByteBuffer {
         writeStaticString("\"")
     }
 
+    mutating func writeProtoField(_ name: StaticString, _ number: some WireInteger<UInt64>) {
+        writeProtoField(name, number.rawValue)
+    }
+
     mutating func writeProtoField(_ name: StaticString, _ flag: Bool) {
         guard flag else { return }
         writeProtoName(name)

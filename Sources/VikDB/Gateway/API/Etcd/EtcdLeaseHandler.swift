@@ -58,7 +58,7 @@ struct EtcdLeaseHandler: RequestHandler {
             }
             return .respond(
                 try .etcd(at: written.version, context) { bytes in
-                    bytes.writeLeaseID(id == 0 ? Int64(granted) : id)
+                    bytes.writeLeaseID(id == 0 ? Int64(granted.rawValue) : id)
                     bytes.writeProtoField("TTL", seconds)
                 })
         }

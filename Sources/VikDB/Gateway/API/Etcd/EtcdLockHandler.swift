@@ -48,7 +48,7 @@ struct EtcdLockHandler: RequestHandler {
         let grant = LeaseCommand.grant(milliseconds: Self.defaultMilliseconds)
         return .write(context.forwarding(Proposal(grant))) { [ticket] written, _ throws(HTTPFailure) in
             guard let lease = written.grantedLease else { throw .unexpectedResult }
-            return EtcdLockWaiter(keys, etcdID: lease, ticket).inspect()
+            return EtcdLockWaiter(keys, etcdID: lease.rawValue, ticket).inspect()
         }
     }
 

@@ -137,7 +137,7 @@ final class EtcdLockWaiter {
         guard context.host.now >= stall.since + Self.stallTime else { return nil }
         // A machine may have died with many waiters.
         evictions = min(2 * evictions, Self.maxEvictions)
-        let isUnchanged = Transaction.Condition(key: head.key, .number(.version, .equal, [head.version]))
+        let isUnchanged = Transaction.Condition(key: head.key, .number(.version, .equal, [head.version.rawValue]))
         return write(
             Transaction(conditions: lockIsFree + [isUnchanged], then: first.map { .delete(key: $0.key) }), context)
     }
@@ -154,7 +154,7 @@ final class EtcdLockWaiter {
     private var lockIsFree: [Transaction.Condition] {
         [
             .init(key: keys.holder, .number(.version, .equal, [0])),
-            .init(key: keys.name, .number(.version, .equal, [nameVersion])),
+            .init(key: keys.name, .number(.version, .equal, [nameVersion.rawValue])),
         ]
     }
 

@@ -90,8 +90,8 @@ struct EtcdRangeRequest {
 
     /// - Throws: etcd's error if the request asks for another revision than the one that was read.
     func check(readAt index: LogIndex) throws(HTTPFailure) {
-        guard hasRevision, LogIndex(revision) != index else { return }
-        throw LogIndex(revision) < index ? .etcdCompacted : .etcdFutureRevision
+        guard hasRevision, LogIndex(rawValue: UInt64(revision)) != index else { return }
+        throw LogIndex(rawValue: UInt64(revision)) < index ? .etcdCompacted : .etcdFutureRevision
     }
 
     /// Filters, sorts and limits all items of the range, which must be in ascending order.
@@ -100,7 +100,8 @@ struct EtcdRangeRequest {
     func select(from all: [RangePage.Item]) -> (items: [RangePage.Item], hasMore: Bool) {
         guard !isCountOnly else { return ([], false) }
         func isWithin(_ bounds: (min: Int64, max: Int64), _ index: LogIndex) -> Bool {
-            Int64(index) >= bounds.min && (bounds.max == 0 || Int64(index) <= bounds.max)
+            let revision = Int64(index.rawValue)
+            return revision >= bounds.min && (bounds.max == 0 || revision <= bounds.max)
         }
         let items = all.filter { isWithin(modified, $0.version) && isWithin(created, $0.metadata.created) }
             .sorted { isDescending ? precedes($1, $0) : precedes($0, $1) }

@@ -102,7 +102,8 @@ struct EtcdTransactionPlan {
             let (key, range) = (comparison.keys.key, comparison.keys.range)
             let keys = comparison.keys.isSingle ? [key] : values.keys.filter(range.contains).sorted { $0.precedes($1) }
             let newest = keys.compactMap { values[$0]?.version }.max() ?? 0
-            let hasNoNewKeys = Transaction.Condition(key: key, end: range.end, .number(.version, .less, [newest + 1]))
+            let hasNoNewKeys = Transaction.Condition(
+                key: key, end: range.end, .number(.version, .less, [newest.rawValue + 1]))
             // An empty range counts as one missing key.
             if keys.isEmpty, !comparison.holds(for: nil) {
                 conditions.append(hasNoNewKeys)
@@ -254,7 +255,7 @@ extension TransactionReadResult {
 
 extension Transaction.Test {
     fileprivate static func unchanged(_ value: StoredValue?) -> Self {
-        .number(.version, .equal, [value?.version ?? 0])
+        .number(.version, .equal, [value?.version.rawValue ?? 0])
     }
 
     /// Nil for a value, since no comparison of one holds for a missing key.

@@ -50,7 +50,7 @@ struct EtcdWatchHandler: RequestHandler {
         var (keys, watch) = (EtcdKeys(), EtcdWatchOptions.Watch())
         try reader.object { name, reader throws(HTTPFailure) in
             switch name {
-            case "start_revision": watch.startRevision = LogIndex(clamping: try reader.integer(name))
+            case "start_revision": watch.startRevision = LogIndex(rawValue: UInt64(clamping: try reader.integer(name)))
             case "watch_id": watch.id = try reader.integer(name)
             case "progress_notify": watch.reportsProgress = try reader.boolean()
             case "prev_kv": if try reader.boolean() { throw .etcdUnsupported("prev_kv in a watch") }

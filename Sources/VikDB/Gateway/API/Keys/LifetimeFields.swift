@@ -24,7 +24,7 @@ struct LifetimeFields {
 
     mutating func readLease(_ reader: inout JSONReader, _ bytes: Span<UInt8>) throws(HTTPFailure) {
         guard case .number(let lease) = try reader.readScalar(bytes) else { throw Self.noLease }
-        lifetimes.append(.leased(try Self.checked(lease)))
+        lifetimes.append(.leased(try Self.checked(LogIndex(rawValue: lease))))
     }
 
     mutating func readKeepTTL(_ reader: inout JSONReader, _ bytes: Span<UInt8>) throws(HTTPFailure) {

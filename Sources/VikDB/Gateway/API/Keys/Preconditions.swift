@@ -162,7 +162,8 @@ struct Preconditions: Equatable {
         var conditions: [Transaction.Condition] = []
         switch match {
         case .any: conditions.append(.init(key: key, .number(.version, .notEqual, [0])))
-        case .versions(let versions): conditions.append(.init(key: key, .number(.version, .equal, versions)))
+        case .versions(let versions):
+            conditions.append(.init(key: key, .number(.version, .equal, versions.map(\.rawValue))))
         case nil: break
         }
         switch noneMatch {

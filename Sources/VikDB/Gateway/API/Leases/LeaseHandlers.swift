@@ -67,10 +67,11 @@ struct LeaseHandler: RequestHandler {
                 guard leases.count < GatewayLimits.renewals.value else {
                     throw .tooLarge("\"ids\" has more leases than one request may renew", GatewayLimits.renewals)
                 }
-                guard case .number(let lease) = try reader.readScalar(bytes), 1...WireLimits.maxIndex ~= lease else {
+                guard case .number(let lease) = try reader.readScalar(bytes), 1...WireLimits.maxIndex.rawValue ~= lease
+                else {
                     throw .malformed("\"ids\"[\(leases.count)] is not the \"id\" of a lease")
                 }
-                leases.append(lease)
+                leases.append(LogIndex(rawValue: lease))
             }
         }
         try reader.end(bytes)
@@ -169,10 +170,10 @@ struct LeaseListHandler: RequestHandler {
             let number = UInt64(String(decoding: parameter.value, as: UTF8.self))
             switch parameter.name {
             case "from":
-                guard let number, number <= WireLimits.maxIndex else {
+                guard let number, number <= WireLimits.maxIndex.rawValue else {
                     throw .malformed("parameter \"from\" is not the \"id\" of a lease")
                 }
-                first = number
+                first = LogIndex(rawValue: number)
             case "limit":
                 guard let number, 1...UInt64(Self.maxLimit) ~= number else {
                     throw .malformed("parameter \"limit\" is not a number from 1 to \(Self.maxLimit)")

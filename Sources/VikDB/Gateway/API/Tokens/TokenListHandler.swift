@@ -60,7 +60,7 @@ struct TokenListHandler: RequestHandler {
             response.write(position == 0 ? "{" : ",{")
             response.writeFields(of: token)
             response.body.writeString(#","created":\#(token.id),"rotating":\#(token.isRotating)"#)
-            if let times = usage?.report.lastUses(of: token).map({ $0.map(String.init) ?? "null" }) {
+            if let times = usage?.report.lastUses(of: token).map({ $0.map { String($0.seconds) } ?? "null" }) {
                 response.body.writeString(#","last_used":[\#(times.joined(separator: ","))]"#)
             }
             response.write("}")

@@ -250,7 +250,7 @@ private struct TransactionParser {
                 guard case .number(let version) = try reader.readScalar(bytes), version > 0 else {
                     throw .malformed("\(name).version is not the \"version\" of a key")
                 }
-                fields.version = version
+                fields.version = LogIndex(rawValue: version)
             case .anyVersion: fields.isAnyVersion = try reader.readBoolean(bytes)
             }
         }

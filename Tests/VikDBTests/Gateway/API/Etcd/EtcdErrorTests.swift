@@ -122,7 +122,7 @@ import VikWire
     @Test func serializableReadIsStaleUnlessAForwardedWriteIsStillUnapplied() throws {
         try withGateway { service, client in
             for lead in [0, 1] as [LogIndex] {
-                service.status.forwardedIndex = service.status.appliedIndex + lead
+                service.status.forwardedIndex = service.status.appliedIndex + Int(lead)
                 #expect(client.request("POST", "/v3/kv/range", #"{"key":"YQ==","serializable":true}"#)?.status == 200)
             }
             #expect(service.consistencies == [.stale, .linearizable])

@@ -26,6 +26,7 @@ test:
 	@scripts/prerequisites.sh lint
 	@scripts/lint.sh
 	@scripts/test.sh
+	@scripts/cli-reference.py --check
 
 # The edit loop: rebuilds in debug mode, and runs the tests that match. make suite NAME=GatewayRangeTests
 suite:
@@ -54,10 +55,10 @@ monitoring-check: build
 	@scripts/prerequisites.sh monitoring-check
 	@scripts/monitoring-check.sh
 
-# The web page in headless Chromium.
+# The web page in headless Chromium. Its screenshots replace those in docs/images, unless IMAGES names a directory.
 ui-check: build
 	@scripts/prerequisites.sh ui-check
-	@scripts/ui-check.sh
+	@scripts/ui-check.sh $(IMAGES)
 
 # Programs for other machines, in ./dist. VIKDB_BINARIES=DIR packs those in DIR instead of building.
 dist:

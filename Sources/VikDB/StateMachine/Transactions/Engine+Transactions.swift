@@ -134,7 +134,7 @@ extension Engine {
         if let memory = evaluation.memory { (writer.memory, writer.hasNews) = (memory, true) }
     }
 
-    /// The earliest deadline added since the last call, or `.max` if there was none. Thread-safe.
+    /// The earliest deadline added since the last call, or `.never` if there was none. Thread-safe.
     package func takeFirstNewDeadline() -> ClusterTime {
         let deadline = firstNewDeadline.exchange(.max, ordering: .acquiring)
         return deadline == .max ? .never : ClusterTime(rawValue: UInt64(deadline))

@@ -190,6 +190,7 @@ import VikWire
                 let json = try node.send("GET", "/auth/tokens?last_used=true&from=app", as: node.admin).json
                 let times = try #require((json["tokens"] as? [[String: Any]])?.first?["last_used"] as? [Any])
                 let now = Int(Date.now.timeIntervalSince1970)
+                #expect((json["tracked_since"] as? Int).map { abs($0 - now) < 3_600 } == true)
                 return (times.map { ($0 as? Int).map { abs($0 - now) < 60 } ?? false }, json["index"] as? Int)
             }
             _ = try node.create("app")

@@ -68,7 +68,7 @@ struct TokenListHandler: RequestHandler {
         response.write(#"],"index":"#)
         response.write(page.index)
         if let usage {
-            response.body.writeString(#","tracked_since":\#(usage.report.since),"unreachable":"#)
+            response.body.writeString(#","tracked_since":\#(usage.report.since.seconds),"unreachable":"#)
             response.writeStrings(usage.unreachable)
         }
         if let next = page.value.next {

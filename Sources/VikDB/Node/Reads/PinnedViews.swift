@@ -149,6 +149,8 @@ final class PinnedViews: Sendable {
         }
         state.withLock { state in
             for (id, pinned) in before.pinned where kept[id] == nil {
+                // A new listing may have joined a finished one meanwhile.
+                if pinned.readers <= 0, state.pinned[id]?.readers ?? 0 > 0 { continue }
                 state.pinned[id] = nil
                 // Otherwise each new listing would end an older one.
                 if !pinned.isScan, pinned.readers > 0 { state.limits.listings = 1 }

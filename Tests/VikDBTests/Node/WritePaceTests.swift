@@ -47,39 +47,21 @@ import VikWire
         #expect(Self.writeBulk(to: node, ticks: 100) { node.tick(running: Lane.allCases) } == 400)
     }
 
-    /// The followers allow 10 KiB per tick, so a write of a megabyte must save up for a second.
-    private static func tickWithSlowFollowers(_ node: ShellHarness, count: Int) {
-        for _ in 0..<count {
+    /// The followers allow 10 KiB per tick, so each large write must save up for a second.
+    @Test func smallWritesDoNotWaitForALargeOneThatLacksCredit() throws {
+        let node = try ShellHarness(members: 3, options: NodeOptions())
+        node.elect()
+        func tick() {
             let reply = HeartbeatReply(term: node.core.term, round: 0, verified: 0, health: HealthReport(pace: 0))
             for number in [2, 3] { node.step(.heartbeatReply(reply), from: number) }
             node.tick()
             node.acknowledge(from: 2, 3)
         }
-    }
-
-    @Test func smallWritesGetMostOfAPaceThatIsTooLowForALargeOne() throws {
-        var options = NodeOptions()
-        options.requestWait = .seconds(1)
-        let node = try ShellHarness(members: 3, options: options)
-        node.elect()
-        Self.tickWithSlowFollowers(node, count: 1)
-        _ = node.put("large", bytes: 1_000_000)
-        Self.tickWithSlowFollowers(node, count: 3)
-        for _ in 0..<15 {
-            let small = node.put("small", bytes: 12_000)
-            Self.tickWithSlowFollowers(node, count: 2)
-            try #require(node.isWritten(small))
-        }
-    }
-
-    @Test func smallWritesDoNotWaitForALargeOneThatLacksCredit() throws {
-        let node = try ShellHarness(members: 3, options: NodeOptions())
-        node.elect()
-        Self.tickWithSlowFollowers(node, count: 1)
+        tick()
         let large = (0..<8).map { node.put("large\($0)", bytes: 1_000_000) }
         for _ in 0..<110 {
             let small = node.put("small", bytes: 2_000)
-            Self.tickWithSlowFollowers(node, count: 2)
+            for _ in 0..<2 { tick() }
             try #require(node.isWritten(small))
         }
         #expect(node.isWritten(large[0]))

@@ -17,8 +17,7 @@ struct WriteAdmission {
     /// The cost of the write that is waiting for credit. It pays in advance, so that no debt holds up small writes.
     private var awaitedCredit = 0
     /// How much of the credit small writes may take from that write. They get up to a quarter of the pace, or they
-    /// would wait for seconds whenever it is the turn of a large write and the pace is low. If the pace is too low for
-    /// that write to be released in time, they get three quarters.
+    /// would wait for seconds whenever it is the turn of a large write and the pace is low.
     private var overtakingCredit = 0
     /// How many keys may be given a TTL now; nil unless expiry is overdue. They are limited to half as many as expire,
     /// so the backlog shrinks however fast clients write. Below 0 after a large write.
@@ -48,8 +47,7 @@ struct WriteAdmission {
     mutating func tick(pace: Int?) {
         window.tick()
         credit = pace.map { min((credit ?? Self.burstTicks * $0) + $0, max(Self.burstTicks * $0, awaitedCredit)) }
-        let quarters = awaitedCredit / max(1, options.maxQueueTime.ticks) > pace ?? .max ? 3 : 1
-        overtakingCredit = pace.map { min(overtakingCredit + $0 * quarters / 4, Self.burstTicks * $0) } ?? 0
+        overtakingCredit = pace.map { min(overtakingCredit + $0 / 4, Self.burstTicks * $0) } ?? 0
     }
 
     /// The backlog has been worked off since the last tick.

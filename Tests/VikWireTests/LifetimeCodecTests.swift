@@ -36,7 +36,7 @@ import VikWire
     @Test(arguments: [
         ClockEntry(served: 0),
         ClockEntry(
-            served: 70_000, due: [Deadline(60_000, .key(key)), Deadline(ClusterTime(rawValue: .max >> 4), .lease(812))]),
+            served: 70_000, due: [Deadline(60_000, .key(key)), Deadline(.init(rawValue: .max >> 4), .lease(812))]),
     ])
     func whatTheClockSays(_ entry: ClockEntry) throws {
         let encoded = entry.encoded()

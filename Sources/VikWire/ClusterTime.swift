@@ -25,13 +25,3 @@ public struct ClusterTime: Comparable, Hashable, Sendable, WireInteger, CustomSt
     @inlinable public static func == (left: Self, right: Self) -> Bool { left.rawValue == right.rawValue }
     @inlinable public static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
 }
-
-/// A time on a machine's wall clock.
-package struct UnixTime: Comparable, Hashable, Sendable {
-    /// Since 1970.
-    package let seconds: UInt64
-
-    package init(seconds: UInt64) { self.seconds = seconds }
-
-    package static func < (left: Self, right: Self) -> Bool { left.seconds < right.seconds }
-}

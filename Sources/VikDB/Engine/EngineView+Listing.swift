@@ -36,7 +36,7 @@ extension EngineView {
                 let key = [UInt8](cursor.userKey)
                 guard end.isEmpty || key.precedes(end) else { break }
                 guard room > 0, steps > 0 else {
-                    return page.expiration(ListingPosition(index: index, range: range, key: key))
+                    return page.ending(ListingPosition(index: index, range: range, key: key))
                 }
                 if cursor.isPaused {
                     steps -= 1
@@ -48,14 +48,14 @@ extension EngineView {
                 let piece = rest.prefix((max(room, 0) / 3 + 1) * 3)
                 page.items.append(cursor.item(value: [UInt8](piece)))
                 guard piece.count == rest.count else {
-                    return page.expiration(
+                    return page.ending(
                         ListingPosition(index: index, range: range, key: key, valueOffset: offset + piece.count))
                 }
                 (room, offset) = (room - piece.count, 0)
                 try cursor.next()
             }
             if steps <= 0, range + 1 < query.ranges.count {
-                return page.expiration(
+                return page.ending(
                     ListingPosition(index: index, range: range + 1, key: query.ranges[range + 1].start))
             }
         }
@@ -64,7 +64,7 @@ extension EngineView {
 }
 
 extension ListingPage {
-    fileprivate func expiration(_ next: ListingPosition) -> ListingPage {
+    fileprivate func ending(_ next: ListingPosition) -> ListingPage {
         var page = self
         page.next = next
         return page

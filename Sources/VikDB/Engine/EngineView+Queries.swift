@@ -37,16 +37,16 @@ extension EngineView {
             guard pastLast.span.withUnsafeBytes({ InternalKey.compareStems(stem, $0) < 0 }) else { break }
             if cursor.isPaused {
                 left -= skippedAtOnce
-                guard left > 0 else { return page.expiration(before: [UInt8](cursor.userKey)) }
+                guard left > 0 else { return page.ending(before: [UInt8](cursor.userKey)) }
                 try cursor.resume(over: gaps)
             } else if let subfolder = query.folder?.subfolder(of: cursor.userKey) {
-                guard left > 0, page.add(subfolder) else { return page.expiration(before: [UInt8](cursor.userKey)) }
+                guard left > 0, page.add(subfolder) else { return page.ending(before: [UInt8](cursor.userKey)) }
                 let next = KeyRange(prefix: subfolder).end
                 guard !next.isEmpty else { break }
                 left -= cursor.skipped
                 try cursor.seek(.user, next)
             } else {
-                guard page.add(cursor) else { return page.expiration(before: [UInt8](cursor.userKey)) }
+                guard page.add(cursor) else { return page.ending(before: [UInt8](cursor.userKey)) }
                 try cursor.next()
             }
         }
@@ -67,16 +67,16 @@ extension EngineView {
         while cursor.isValid || cursor.isPaused {
             let stem = cursor.stem
             guard first.span.withUnsafeBytes({ InternalKey.compareStems($0, stem) <= 0 }) else { break }
-            guard !cursor.isPaused else { return page.expiration(before: [UInt8](cursor.userKey)) }
+            guard !cursor.isPaused else { return page.ending(before: [UInt8](cursor.userKey)) }
             if let subfolder = query.folder?.subfolder(of: cursor.userKey) {
-                guard page.add(subfolder) else { return page.expiration(before: last) }
+                guard page.add(subfolder) else { return page.ending(before: last) }
                 last = subfolder
                 // Otherwise the cursor could pause before it has left the subfolder.
-                guard cursor.skipped < Self.maxSkipped else { return page.expiration(before: last) }
+                guard cursor.skipped < Self.maxSkipped else { return page.ending(before: last) }
                 try subfolder.span.withUnsafeBytes { key throws(StorageError) in try cursor.seek(.user, before: key) }
                 continue
             }
-            guard page.add(cursor) else { return page.expiration(before: last) }
+            guard page.add(cursor) else { return page.ending(before: last) }
             last = [UInt8](cursor.userKey)
             try cursor.previous()
         }
@@ -123,7 +123,7 @@ private struct PageBuilder {
         return true
     }
 
-    func expiration(before next: [UInt8]) -> RangePage {
+    func ending(before next: [UInt8]) -> RangePage {
         var page = page
         page.next = next
         return page

@@ -9,6 +9,7 @@ import argparse
 import contextlib
 import os
 import re
+import shutil
 import signal
 import subprocess
 import sys
@@ -24,7 +25,7 @@ SUITE_BY_SUITE_MODULES = ("ProcessTests", "VikClientTests")
 # Suites that assert how long something takes, or that no election happens.
 TIMING_SUITES = re.compile(r"(GatewaySocket|GatewayForwarding|HungLoop|Transport\w*|JoinClient|Watch)Tests")
 # The slowest suites start first, so that none is left running alone.
-SLOW_SUITES = re.compile(r"SwiftClient|Membership|SnapshotCatchUp|Coordination|Recipe|LockCommand")
+SLOW_SUITES = re.compile(r"SwiftClient|Membership|SnapshotCatchUp|Recipe|LockCommand|Storage|Deployment")
 SUMMARY = re.compile(r"^.{0,4}Test run with ([1-9]\d*) test", re.MULTILINE)
 SKIPPED = re.compile(r"^.{0,4}(?:Test|Suite) .* skipped[:.].*$", re.MULTILINE)
 
@@ -45,7 +46,9 @@ class Running:
     job: Job
     process: "subprocess.Popen[bytes]"
     output: IO[bytes]
+    directory: str
     started: float
+    cpu_seconds: float = 0
 
 
 def suite_of(test: str) -> str:
@@ -95,14 +98,30 @@ def start(job: Job, command: list[str]) -> Running:
     pattern = "^(" + "|".join(re.escape(suite) for suite in job.suites) + ")(/|$)"
     arguments = [*command, "--parallel" if job.is_parallel else "--no-parallel", "--filter", pattern]
     output = tempfile.TemporaryFile()
-    process = subprocess.Popen(arguments, stdin=subprocess.DEVNULL, stdout=output, stderr=output, preexec_fn=prepare)
-    return Running(job, process, output, time.monotonic())
+    # It is removed here, since a test that fails or is killed cannot clean up. Some nodes run as another user.
+    directory = tempfile.mkdtemp(prefix="vikdb-")
+    os.chmod(directory, 0o755)
+    environment = {**os.environ, "TMPDIR": directory}
+    process = subprocess.Popen(
+        arguments, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=environment, preexec_fn=prepare
+    )
+    return Running(job, process, output, directory, time.monotonic())
+
+
+def has_ended(run: Running) -> bool:
+    """Also records the CPU time of a job that has ended, with that of its nodes."""
+    pid, status, usage = os.wait4(run.process.pid, os.WNOHANG)
+    if pid:
+        run.process.returncode = os.waitstatus_to_exitcode(status)
+        run.cpu_seconds = usage.ru_utime + usage.ru_stime
+    return pid != 0
 
 
 def end(run: Running) -> None:
     with contextlib.suppress(ProcessLookupError):
         os.killpg(run.process.pid, signal.SIGKILL)
     run.process.wait()
+    shutil.rmtree(run.directory, ignore_errors=True)
 
 
 def report(run: Running, is_late: bool, is_verbose: bool) -> tuple[int, bool]:
@@ -126,7 +145,8 @@ def report(run: Running, is_late: bool, is_verbose: bool) -> tuple[int, bool]:
     for line in text.splitlines() if problem or is_verbose else skipped:
         print(line)
     outcome = f"FAILED, {problem}" if problem else "passed"
-    print(f"{time.monotonic() - run.started:6.1f} s  {run.job.name}: {count} tests, {outcome}", flush=True)
+    times = f"{time.monotonic() - run.started:6.1f} s {run.cpu_seconds:6.1f} s CPU"
+    print(f"{times}  {run.job.name}: {count} tests, {outcome}", flush=True)
     return count, not problem
 
 
@@ -141,7 +161,7 @@ def run_all(jobs: list[Job], command: list[str], limit: int, seconds: float, is_
             time.sleep(0.05)
             for run in list(running):
                 is_late = time.monotonic() - run.started > seconds
-                if run.process.poll() is None and not is_late:
+                if not has_ended(run) and not is_late:
                     continue
                 end(run)
                 running.remove(run)
@@ -164,7 +184,7 @@ def main() -> int:
     parser.add_argument("--skip", default="^$", metavar="REGEX", help="leave out the suites that match")
     parser.add_argument("--verbose", action="store_true", help="also print the output of jobs that pass")
     options = parser.parse_args()
-    limit = max(1, int(os.environ.get("VIK_TEST_JOBS", min(8, 2 * len(os.sched_getaffinity(0))))))
+    limit = max(1, int(os.environ.get("VIK_TEST_JOBS", min(8, 3 * len(os.sched_getaffinity(0))))))
     seconds = float(os.environ.get("VIK_TEST_SECONDS", 1800))
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(130))
     signal.signal(signal.SIGINT, lambda *_: sys.exit(130))

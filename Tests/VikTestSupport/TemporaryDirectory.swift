@@ -1,12 +1,13 @@
 import Glibc
 
-/// A fresh directory under /tmp, removed with its contents when the last reference is released.
+/// A fresh directory under `TMPDIR` or /tmp, removed with its contents when the last reference is released.
 package final class TemporaryDirectory: Sendable {
     package let path: String
 
     package init() {
-        var template = Array("/tmp/vikdb-test-XXXXXX".utf8CString)
-        precondition(mkdtemp(&template) != nil, "cannot make a directory under /tmp")
+        let parent = getenv("TMPDIR").map { String(cString: $0) } ?? "/tmp"
+        var template = Array("\(parent)/vikdb-test-XXXXXX".utf8CString)
+        precondition(mkdtemp(&template) != nil, "cannot make a directory under \(parent)")
         path = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
     }
 

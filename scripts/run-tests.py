@@ -25,7 +25,7 @@ SUITE_BY_SUITE_MODULES = ("ProcessTests", "VikClientTests")
 # Suites that assert how long something takes, or that no election happens.
 TIMING_SUITES = re.compile(r"(GatewaySocket|GatewayForwarding|HungLoop|Transport\w*|JoinClient|Watch)Tests")
 # The slowest suites start first, so that none is left running alone.
-SLOW_SUITES = re.compile(r"SwiftClient|Membership|SnapshotCatchUp|Recipe|LockCommand|Storage|Deployment")
+SLOW_SUITES = re.compile(r"SwiftClient|Membership|SnapshotCatchUp|Coordination|Recipe|LockCommand")
 SUMMARY = re.compile(r"^.{0,4}Test run with ([1-9]\d*) test", re.MULTILINE)
 SKIPPED = re.compile(r"^.{0,4}(?:Test|Suite) .* skipped[:.].*$", re.MULTILINE)
 
@@ -184,7 +184,7 @@ def main() -> int:
     parser.add_argument("--skip", default="^$", metavar="REGEX", help="leave out the suites that match")
     parser.add_argument("--verbose", action="store_true", help="also print the output of jobs that pass")
     options = parser.parse_args()
-    limit = max(1, int(os.environ.get("VIK_TEST_JOBS", min(8, 3 * len(os.sched_getaffinity(0))))))
+    limit = max(1, int(os.environ.get("VIK_TEST_JOBS", min(8, 2 * len(os.sched_getaffinity(0))))))
     seconds = float(os.environ.get("VIK_TEST_SECONDS", 1800))
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(130))
     signal.signal(signal.SIGINT, lambda *_: sys.exit(130))

@@ -123,6 +123,7 @@ paths:
       tags: [keys]
       summary: Read a key
       parameters: &readKeyParameters
+        - $ref: "#/components/parameters/At"
         - $ref: "#/components/parameters/Consistency"
         - $ref: "#/components/parameters/MinIndex"
         - name: wait
@@ -164,11 +165,13 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/KeyNotFound"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
+        "410": {$ref: "#/components/responses/BeforeHistory"}
         "412": {$ref: "#/components/responses/PreconditionFailed"}
         "413": {$ref: "#/components/responses/TooLarge"}
         "417": {$ref: "#/components/responses/ExpectationFailed"}
         "429": {$ref: "#/components/responses/Overloaded"}
         "431": {$ref: "#/components/responses/HeadTooLarge"}
+        "501": {$ref: "#/components/responses/NotEnabled"}
         "503": {$ref: "#/components/responses/Unavailable"}
     head:
       operationId: headKey
@@ -185,11 +188,13 @@ paths:
         "403": {$ref: "#/components/responses/NoBody"}
         "404": {$ref: "#/components/responses/NoBody"}
         "408": {$ref: "#/components/responses/NoBody"}
+        "410": {$ref: "#/components/responses/NoBody"}
         "412": {$ref: "#/components/responses/NoBodyPreconditionFailed"}
         "413": {$ref: "#/components/responses/NoBody"}
         "417": {$ref: "#/components/responses/NoBody"}
         "429": {$ref: "#/components/responses/NoBodyRetry"}
         "431": {$ref: "#/components/responses/NoBody"}
+        "501": {$ref: "#/components/responses/NoBody"}
         "503": {$ref: "#/components/responses/NoBodyRetry"}
     delete:
       operationId: deleteKey
@@ -405,6 +410,7 @@ paths:
       tags: [keys]
       summary: Read a range of keys, page by page
       parameters: &readRangeParameters
+        - $ref: "#/components/parameters/At"
         - $ref: "#/components/parameters/Start"
         - $ref: "#/components/parameters/End"
         - $ref: "#/components/parameters/Prefix"
@@ -460,7 +466,7 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
         "410":
-          description: "`gone`: the pinned state was released. Start over."
+          description: "`gone`: the pinned state was released, so start over; or `at` is before the node's history."
           content:
             application/json:
               schema:
@@ -470,6 +476,7 @@ paths:
         "417": {$ref: "#/components/responses/ExpectationFailed"}
         "429": {$ref: "#/components/responses/Overloaded"}
         "431": {$ref: "#/components/responses/HeadTooLarge"}
+        "501": {$ref: "#/components/responses/NotEnabled"}
         "503": {$ref: "#/components/responses/Unavailable"}
     head:
       operationId: headRange
@@ -488,6 +495,7 @@ paths:
         "417": {$ref: "#/components/responses/NoBody"}
         "429": {$ref: "#/components/responses/NoBodyRetry"}
         "431": {$ref: "#/components/responses/NoBody"}
+        "501": {$ref: "#/components/responses/NoBody"}
         "503": {$ref: "#/components/responses/NoBodyRetry"}
     post:
       operationId: postRange
@@ -521,6 +529,9 @@ paths:
                 keys_only: {type: boolean, default: false}
                 count_only: {type: boolean, default: false}
                 snapshot: {type: boolean, default: false}
+                at:
+                  description: An earlier state, as in the query of a `GET`.
+                  oneOf: [{$ref: "#/components/schemas/PastIndex"}, {$ref: "#/components/schemas/Point"}]
             example: {start_key: a2V5Mg==, end_key: a2V5NA==}
       responses:
         "200": {$ref: "#/components/responses/Range"}
@@ -528,11 +539,13 @@ paths:
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
+        "410": {$ref: "#/components/responses/BeforeHistory"}
         "413": {$ref: "#/components/responses/TooLarge"}
         "415": {$ref: "#/components/responses/UnsupportedMediaType"}
         "417": {$ref: "#/components/responses/ExpectationFailed"}
         "429": {$ref: "#/components/responses/Overloaded"}
         "431": {$ref: "#/components/responses/HeadTooLarge"}
+        "501": {$ref: "#/components/responses/NotEnabled"}
         "503": {$ref: "#/components/responses/Unavailable"}
     delete:
       operationId: deleteRange
@@ -660,6 +673,145 @@ paths:
         "501": {$ref: "#/components/responses/NotEnabled"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "507": {$ref: "#/components/responses/DiskFull"}
+
+  /history:
+    get:
+      operationId: getHistory
+      tags: [keys]
+      summary: List the changes to a key or a prefix
+      description: |
+        Needs either `key` or `prefix`, and the right `history`. Lists changes by key and newest first, without touches
+        and deletes of missing keys.
+      parameters: &historyParameters
+        - $ref: "#/components/parameters/HistoryKey"
+        - $ref: "#/components/parameters/Prefix"
+        - $ref: "#/components/parameters/Start"
+        - $ref: "#/components/parameters/At"
+        - $ref: "#/components/parameters/KeysOnly"
+        - $ref: "#/components/parameters/Limit"
+        - $ref: "#/components/parameters/Encoding"
+        - $ref: "#/components/parameters/Consistency"
+        - $ref: "#/components/parameters/MinIndex"
+        - name: since
+          in: query
+          description: Lists only later changes. Without it, the versions of the oldest state are listed too.
+          schema: {$ref: "#/components/schemas/Point"}
+        - name: deleted
+          in: query
+          description: Lists only the keys that are deleted, each with its deletion.
+          schema: {type: boolean, default: false}
+        - name: from
+          in: query
+          description: The version at which a page continues. Use it only as part of an unmodified `next_path`.
+          schema: {$ref: "#/components/schemas/PastIndex"}
+      responses:
+        "200": {$ref: "#/components/responses/Revisions"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "408": {$ref: "#/components/responses/BodyTooSlow"}
+        "410": {$ref: "#/components/responses/BeforeHistory"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "417": {$ref: "#/components/responses/ExpectationFailed"}
+        "429": {$ref: "#/components/responses/Overloaded"}
+        "431": {$ref: "#/components/responses/HeadTooLarge"}
+        "501": {$ref: "#/components/responses/NotEnabled"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+    head:
+      operationId: headHistory
+      tags: [keys]
+      summary: Same as `GET`, without the body
+      parameters: *historyParameters
+      responses:
+        "200": {$ref: "#/components/responses/NoBody"}
+        "400": {$ref: "#/components/responses/NoBody"}
+        "401": {$ref: "#/components/responses/NoBodyUnauthorized"}
+        "403": {$ref: "#/components/responses/NoBody"}
+        "408": {$ref: "#/components/responses/NoBody"}
+        "410": {$ref: "#/components/responses/NoBody"}
+        "413": {$ref: "#/components/responses/NoBody"}
+        "417": {$ref: "#/components/responses/NoBody"}
+        "429": {$ref: "#/components/responses/NoBodyRetry"}
+        "431": {$ref: "#/components/responses/NoBody"}
+        "501": {$ref: "#/components/responses/NoBody"}
+        "503": {$ref: "#/components/responses/NoBodyRetry"}
+    delete:
+      operationId: forgetHistory
+      tags: [cluster]
+      summary: Make every node forget earlier states
+      description: Admin request. It applies to all keys, and also ends older pinned states and watch positions.
+      parameters:
+        - name: through
+          in: query
+          required: true
+          description: The oldest state to keep; at most the current index.
+          schema: {$ref: "#/components/schemas/PastIndex"}
+      responses:
+        "200": {$ref: "#/components/responses/Changed"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "408": {$ref: "#/components/responses/BodyTooSlow"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "417": {$ref: "#/components/responses/ExpectationFailed"}
+        "429": {$ref: "#/components/responses/Overloaded"}
+        "431": {$ref: "#/components/responses/HeadTooLarge"}
+        "501": {$ref: "#/components/responses/NotEnabled"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "507": {$ref: "#/components/responses/DiskFull"}
+
+  /history/diff:
+    get:
+      operationId: getDifferences
+      tags: [keys]
+      summary: List the keys whose values differ between two points
+      description: Needs either `key` or `prefix`, and the right `history`. Each item is the key's last change.
+      parameters: &differenceParameters
+        - $ref: "#/components/parameters/HistoryKey"
+        - $ref: "#/components/parameters/Prefix"
+        - $ref: "#/components/parameters/Start"
+        - $ref: "#/components/parameters/At"
+        - $ref: "#/components/parameters/KeysOnly"
+        - $ref: "#/components/parameters/Limit"
+        - $ref: "#/components/parameters/Encoding"
+        - $ref: "#/components/parameters/Consistency"
+        - $ref: "#/components/parameters/MinIndex"
+        - name: since
+          in: query
+          required: true
+          description: The earlier state.
+          schema: {$ref: "#/components/schemas/Point"}
+      responses:
+        "200": {$ref: "#/components/responses/Revisions"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "408": {$ref: "#/components/responses/BodyTooSlow"}
+        "410": {$ref: "#/components/responses/BeforeHistory"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "417": {$ref: "#/components/responses/ExpectationFailed"}
+        "429": {$ref: "#/components/responses/Overloaded"}
+        "431": {$ref: "#/components/responses/HeadTooLarge"}
+        "501": {$ref: "#/components/responses/NotEnabled"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+    head:
+      operationId: headDifferences
+      tags: [keys]
+      summary: Same as `GET`, without the body
+      parameters: *differenceParameters
+      responses:
+        "200": {$ref: "#/components/responses/NoBody"}
+        "400": {$ref: "#/components/responses/NoBody"}
+        "401": {$ref: "#/components/responses/NoBodyUnauthorized"}
+        "403": {$ref: "#/components/responses/NoBody"}
+        "408": {$ref: "#/components/responses/NoBody"}
+        "410": {$ref: "#/components/responses/NoBody"}
+        "413": {$ref: "#/components/responses/NoBody"}
+        "417": {$ref: "#/components/responses/NoBody"}
+        "429": {$ref: "#/components/responses/NoBodyRetry"}
+        "431": {$ref: "#/components/responses/NoBody"}
+        "501": {$ref: "#/components/responses/NoBody"}
+        "503": {$ref: "#/components/responses/NoBodyRetry"}
 
   /lease:
     post:
@@ -1051,11 +1203,13 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/KeyNotFound"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
+        "410": {$ref: "#/components/responses/BeforeHistory"}
         "412": {$ref: "#/components/responses/PreconditionFailed"}
         "413": {$ref: "#/components/responses/TooLarge"}
         "417": {$ref: "#/components/responses/ExpectationFailed"}
         "429": {$ref: "#/components/responses/Overloaded"}
         "431": {$ref: "#/components/responses/HeadTooLarge"}
+        "501": {$ref: "#/components/responses/NotEnabled"}
         "503": {$ref: "#/components/responses/Unavailable"}
     head:
       operationId: headRaw
@@ -1072,11 +1226,13 @@ paths:
         "403": {$ref: "#/components/responses/NoBody"}
         "404": {$ref: "#/components/responses/NoBody"}
         "408": {$ref: "#/components/responses/NoBody"}
+        "410": {$ref: "#/components/responses/NoBody"}
         "412": {$ref: "#/components/responses/NoBodyPreconditionFailed"}
         "413": {$ref: "#/components/responses/NoBody"}
         "417": {$ref: "#/components/responses/NoBody"}
         "429": {$ref: "#/components/responses/NoBodyRetry"}
         "431": {$ref: "#/components/responses/NoBody"}
+        "501": {$ref: "#/components/responses/NoBody"}
         "503": {$ref: "#/components/responses/NoBodyRetry"}
     delete:
       operationId: deleteRaw
@@ -1618,7 +1774,7 @@ paths:
       tags: [cluster]
       summary: Download a backup of the state at one index
       description: |
-        Admin request. Returns a file for `vikdb restore`, which `vikdb backup -verify` can check. The read is
+        Admin request, which the right `backup` allows too. Returns a file for `vikdb restore`. The read is
         linearizable unless `consistency=stale`. A node serves one backup at a time; other clients get 503 `busy`. The
         response is chunked, and an aborted backup lacks the final chunk, which curl reports.
       parameters: *readParameters
@@ -1659,6 +1815,168 @@ paths:
         "429": {$ref: "#/components/responses/NoBodyRetry"}
         "431": {$ref: "#/components/responses/NoBody"}
         "503": {$ref: "#/components/responses/NoBodyRetry"}
+
+  /cluster/log:
+    get:
+      operationId: getLog
+      tags: [cluster]
+      summary: Read committed log entries, as an archiver does
+      description: |
+        Admin request, which the right `backup` allows too. Returns about 1 MiB of entries, or a single larger one, in
+        the format of an archive's runs (see storage-format.md).
+      parameters: &logParameters
+        - name: after
+          in: query
+          description: |
+            The index before the first entry. Without it, or if the node has not reached it, the run is empty and
+            follows the node's last entry.
+          schema: {$ref: "#/components/schemas/PastIndex"}
+        - $ref: "#/components/parameters/Consistency"
+        - $ref: "#/components/parameters/MinIndex"
+      responses:
+        "200":
+          description: The entries.
+          headers: *backupHeaders
+          content:
+            application/octet-stream:
+              schema: {type: string, format: binary}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "408": {$ref: "#/components/responses/BodyTooSlow"}
+        "410":
+          description: "`gone`: this node's log no longer has those entries."
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Failure"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "417": {$ref: "#/components/responses/ExpectationFailed"}
+        "429": {$ref: "#/components/responses/Overloaded"}
+        "431": {$ref: "#/components/responses/HeadTooLarge"}
+        "501": {$ref: "#/components/responses/NotEnabled"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+    head:
+      operationId: headLog
+      tags: [cluster]
+      summary: Same as `GET`, without the body
+      parameters: *logParameters
+      responses:
+        "200":
+          description: As for `GET`.
+          headers: *backupHeaders
+        "400": {$ref: "#/components/responses/NoBody"}
+        "401": {$ref: "#/components/responses/NoBodyUnauthorized"}
+        "403": {$ref: "#/components/responses/NoBody"}
+        "408": {$ref: "#/components/responses/NoBody"}
+        "410": {$ref: "#/components/responses/NoBody"}
+        "413": {$ref: "#/components/responses/NoBody"}
+        "417": {$ref: "#/components/responses/NoBody"}
+        "429": {$ref: "#/components/responses/NoBodyRetry"}
+        "431": {$ref: "#/components/responses/NoBody"}
+        "501": {$ref: "#/components/responses/NoBody"}
+        "503": {$ref: "#/components/responses/NoBodyRetry"}
+
+  /cluster/archive:
+    get:
+      operationId: getArchive
+      tags: [cluster]
+      summary: How far the archive is behind
+      description: As this node saw it within the last second.
+      responses:
+        "200":
+          description: The status.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [success, archive]
+                properties:
+                  success: {type: boolean}
+                  archive:
+                    description: Null unless an archiver has reported.
+                    type: [object, "null"]
+                    required: [index, lag_seconds]
+                    properties:
+                      index: {$ref: "#/components/schemas/Index"}
+                      lag_seconds:
+                        description: The age of the oldest write after `index`; 0 if there is none.
+                        type: integer
+                        minimum: 0
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "408": {$ref: "#/components/responses/BodyTooSlow"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "417": {$ref: "#/components/responses/ExpectationFailed"}
+        "429": {$ref: "#/components/responses/Overloaded"}
+        "431": {$ref: "#/components/responses/HeadTooLarge"}
+        "501": {$ref: "#/components/responses/NotEnabled"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+    head:
+      operationId: headArchive
+      tags: [cluster]
+      summary: Same as `GET`, without the body
+      responses:
+        "200":
+          description: As for `GET`.
+        "400": {$ref: "#/components/responses/NoBody"}
+        "401": {$ref: "#/components/responses/NoBodyUnauthorized"}
+        "403": {$ref: "#/components/responses/NoBody"}
+        "408": {$ref: "#/components/responses/NoBody"}
+        "413": {$ref: "#/components/responses/NoBody"}
+        "417": {$ref: "#/components/responses/NoBody"}
+        "429": {$ref: "#/components/responses/NoBodyRetry"}
+        "431": {$ref: "#/components/responses/NoBody"}
+        "501": {$ref: "#/components/responses/NoBody"}
+        "503": {$ref: "#/components/responses/NoBodyRetry"}
+    put:
+      operationId: reportArchive
+      tags: [cluster]
+      summary: Report how far an archive reaches
+      description: Admin request, which the right `backup` allows too. The cluster keeps the highest index.
+      parameters:
+        - name: cluster
+          in: query
+          required: true
+          description: The cluster id in the archive's files.
+          schema: {type: string, pattern: "^[0-9a-f]{32}$"}
+        - name: through
+          in: query
+          required: true
+          description: The newest state that can be restored.
+          schema: {$ref: "#/components/schemas/PastIndex"}
+      responses:
+        "200": {$ref: "#/components/responses/Changed"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "408": {$ref: "#/components/responses/BodyTooSlow"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "417": {$ref: "#/components/responses/ExpectationFailed"}
+        "429": {$ref: "#/components/responses/Overloaded"}
+        "431": {$ref: "#/components/responses/HeadTooLarge"}
+        "501": {$ref: "#/components/responses/NotEnabled"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "507": {$ref: "#/components/responses/DiskFull"}
+    delete:
+      operationId: stopMonitoringArchive
+      tags: [cluster]
+      summary: Stop expecting an archive to keep up
+      description: Admin request. The next report starts the monitoring again.
+      responses:
+        "200": {$ref: "#/components/responses/Changed"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "408": {$ref: "#/components/responses/BodyTooSlow"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "417": {$ref: "#/components/responses/ExpectationFailed"}
+        "429": {$ref: "#/components/responses/Overloaded"}
+        "431": {$ref: "#/components/responses/HeadTooLarge"}
+        "501": {$ref: "#/components/responses/NotEnabled"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "507": {$ref: "#/components/responses/DiskFull"}
 
   /maintenance/merge:
     post:
@@ -2052,6 +2370,28 @@ components:
 
         Both return 503 if the node has not joined its cluster or is installing a snapshot.
       schema: {type: string, enum: [linearizable, stale]}
+    At:
+      name: at
+      in: query
+      description: |
+        Reads the state at this point, without `expires_in`. Needs the right `history`, and cannot be combined with
+        `wait` or `pin`. An index that the node has not applied yet waits like `min_index`.
+      schema: {$ref: "#/components/schemas/Point"}
+    HistoryKey:
+      name: key
+      in: query
+      description: One key, encoded like `prefix`.
+      schema: {$ref: "#/components/schemas/Bound"}
+    KeysOnly:
+      name: keys_only
+      in: query
+      description: Omits values.
+      schema: {type: boolean, default: false}
+    Limit:
+      name: limit
+      in: query
+      description: Maximum number of items per page (`-max-range-limit`).
+      schema: {$ref: "#/components/schemas/PageLimit"}
     MinIndex:
       name: min_index
       in: query
@@ -2164,6 +2504,38 @@ components:
               next: {$ref: "#/components/schemas/Next"}
               next_path: {$ref: "#/components/schemas/NextPath"}
           example: {success: true, items: [{key: a2V5Mg==, value: dmFsdWUy, version: 4}], index: 4}
+    Revisions:
+      description: A page of changes. It may be empty although more follow.
+      content:
+        application/json:
+          schema:
+            allOf:
+              - $ref: "#/components/schemas/HistoryExtent"
+              - type: object
+                required: [success, items, index]
+                properties:
+                  success: {const: true}
+                  items:
+                    type: array
+                    items:
+                      allOf:
+                        - $ref: "#/components/schemas/Revision"
+                        - type: object
+                          required: [key]
+                          properties:
+                            key: {$ref: "#/components/schemas/Key"}
+                            before: {$ref: "#/components/schemas/Revision"}
+                  index: {$ref: "#/components/schemas/ReadIndex"}
+                  since: {$ref: "#/components/schemas/Index"}
+                  more: {$ref: "#/components/schemas/More"}
+                  next_path: {$ref: "#/components/schemas/NextPath"}
+    BeforeHistory:
+      description: "`gone`: the point is before this node's history. Another node's may reach further."
+      content:
+        application/json:
+          schema:
+            $ref: "#/components/schemas/Failure"
+            properties: {code: {const: gone}}
     Changed:
       description: Success. For a membership change, the entry at `version` is committed.
       content:
@@ -2290,7 +2662,8 @@ components:
     Conflict:
       description: |
         `conflict`: a value to increment is not a number or would overflow, a key to touch is leased, a change of
-        members is invalid or would leave too few reachable voters, or a change of tokens is not possible now.
+        members is invalid or would leave too few reachable voters, a change of tokens is not possible now, or an
+        archive is of another cluster.
       content:
         application/json:
           schema:
@@ -2378,7 +2751,7 @@ components:
     NotEnabled:
       description: |
         `not_enabled`: a member runs a build that does not support this feature (conditions, transactions, times to
-        live, leases, idempotency keys or tokens).
+        live, leases, idempotency keys, tokens, history or archives).
       content:
         application/json:
           schema:
@@ -2465,10 +2838,11 @@ components:
     Rights:
       type: array
       description: |
-        `read:PREFIX`, `write:PREFIX`, `metrics` or `admin`. Prefixes are percent-encoded; responses encode space, `,`,
-        `%`, `*` and everything outside printable ASCII. A prefix that ends in an unescaped `*` returns 400. A token may
-        have 64 prefixes, of 4,096 bytes in total.
-      items: {type: string, pattern: "^(read:|write:|metrics$|admin$)"}
+        `read:PREFIX`, `write:PREFIX`, `history:PREFIX`, `metrics`, `backup` or `admin`. Prefixes are percent-encoded;
+        responses
+        encode space, `,`, `%`, `*` and everything outside printable ASCII. A prefix that ends in an unescaped `*`
+        returns 400. A token may have 64 prefixes, of 4,096 bytes in total.
+      items: {type: string, pattern: "^(read:|write:|history:|metrics$|backup$|admin$)"}
     Token:
       type: object
       required: [name, allow, created, rotating]
@@ -2592,6 +2966,35 @@ components:
     Version:
       allOf: [{$ref: "#/components/schemas/Index"}]
       description: Index of the log entry that made the change.
+    PastIndex: {type: integer, format: int64, minimum: 0, maximum: 4611686018427387904}
+    Point:
+      type: string
+      description: A log index, or an RFC 3339 time, which stands for the start of that second.
+      pattern: '^(0|[1-9][0-9]*|[0-9]{4}-[0-9]{2}-[0-9]{2}[Tt ][0-9:.]+([Zz]|[-+][0-9]{2}:[0-9]{2}))$'
+    Revision:
+      type: object
+      required: [op, version]
+      properties:
+        op: {enum: [put, delete]}
+        value: {$ref: "#/components/schemas/Value"}
+        version: {$ref: "#/components/schemas/Version"}
+        expires: {type: boolean, description: Present if the key had a time to live.}
+        lease: {$ref: "#/components/schemas/LeaseID"}
+        time: {type: string, format: date-time, description: By the leader's clock; absent if it is not known.}
+        token: {type: string, description: "The name of the writer's token, if any; `(root)` for a root token."}
+    HistoryExtent:
+      type: object
+      required: [oldest]
+      properties:
+        oldest: {type: integer, format: int64, minimum: 0, description: The first index that can be read.}
+        oldest_time: {type: string, format: date-time, description: The first time that can be read.}
+    HistoryStatus:
+      description: Absent if the node keeps no history.
+      allOf:
+        - $ref: "#/components/schemas/HistoryExtent"
+        - type: object
+          properties:
+            max_size: {type: integer, minimum: 0, description: "`-history-max` in bytes, or less if the disk is short."}
     ReadIndex:
       allOf: [{$ref: "#/components/schemas/Index"}]
       description: Log index at which the read was served.
@@ -2827,6 +3230,7 @@ components:
         memtable_size: {type: integer, minimum: 0, description: Bytes.}
         wal_size: {type: integer, minimum: 0, description: Bytes.}
         sstable_count: {type: integer, minimum: 0}
+        history: {$ref: "#/components/schemas/HistoryStatus"}
         role:
           description: "`unknown` means that the node is hung."
           enum: [leader, follower, candidate, unknown, single-node]
@@ -2893,6 +3297,7 @@ components:
             members:
               type: array
               items: {$ref: "#/components/schemas/Member"}
+            history: {$ref: "#/components/schemas/HistoryStatus"}
             peer_security:
               description: The credentials that peers must present.
               enum: [none, secret, certificate, secret and certificate]
@@ -2955,6 +3360,8 @@ components:
         error: {type: string, description: "One sentence: the cause, and what would be accepted."}
         code: {$ref: "#/components/schemas/FailureCode"}
         hint: {$ref: "#/components/schemas/Hint"}
+        oldest: {type: integer, format: int64, minimum: 0, description: "With `gone`, where the node's history begins."}
+        oldest_time: {type: string, format: date-time}
         version:
           type: [integer, "null"]
           format: int64

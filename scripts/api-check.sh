@@ -95,9 +95,11 @@ import schemathesis
 @schemathesis.hook
 def before_call(context, case, kwargs):
     """No entry has the index that schemathesis generates, so the node would wait for it and return 503."""
-    index = str(case.query.get("min_index"))
-    if index.isascii() and index.isdigit() and 1 < int(index) <= 2**62:
-        case.query["min_index"] = 1
+    body = case.body if isinstance(case.body, dict) else {}
+    for fields, name in [(case.query, "min_index"), (case.query, "at"), (case.query, "since"), (body, "at")]:
+        index = str(fields.get(name))
+        if index.isascii() and index.isdigit() and 1 < int(index) <= 2**62:
+            fields[name] = 1
     # Nothing changes during a watch either, so a stream would never end and a long poll would run until its timeout.
     wait = str(case.query.get("wait", 300 if case.path == "/kv/watch" else None))
     if wait.isascii() and wait.isdigit() and 1 < int(wait) <= 300:
@@ -140,8 +142,13 @@ expected-statuses = ["2xx", "304", "404", "409", "410", "412", "413", "422"]
 
 # Rules that a schema cannot express: equal numbers of keys and values; either a prefix or another bound.
 [[operations]]
-include-path = ["/kv/batch", "/kv/range", "/kv/txn", "/kv/watch", "/raw/{key}"]
+include-path = ["/kv/batch", "/kv/range", "/kv/txn", "/kv/watch", "/raw/{key}", "/history", "/history/diff"]
 checks.positive_data_acceptance.enabled = false
+
+# Likewise: a time must exist in the calendar, and "at" excludes "wait".
+[[operations]]
+include-operation-id = ["getKey", "headKey"]
+checks.positive_data_acceptance.expected-statuses = ["2xx", "304", "400", "404", "410", "412", "413"]
 
 # Likewise: ports are below 65536, and names are limited to 128 bytes, not characters.
 [[operations]]

@@ -3,15 +3,17 @@
 #
 #     scripts/new-fixture.sh store-log1-tables9-manifest1      stores
 #     scripts/new-fixture.sh protocol-9                        the samples in GoldenSamples that no folder has yet
+#     scripts/new-fixture.sh archive-2                         an archive
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 readonly name=${1:-}
 case $name in
     store-*) writer=FixtureWritingTests ;;
+    archive-*) writer=ArchiveTests/anArchiveInTheCurrentFormatIsRestored ;;
     protocol-*) writer=GoldenTests/goldenFileInTheCurrentFormatRoundTrips ;;
     *)
-        echo "Name a folder that begins with store- or protocol-, as in $0 protocol-9" >&2
+        echo "Name a folder that begins with store-, archive- or protocol-, as in $0 protocol-9" >&2
         exit 2
         ;;
 esac

@@ -26,6 +26,7 @@ case $task in
         command -v python3 >/dev/null || packages+=(python3)
         command -v ip >/dev/null || packages+=(iproute2)
         PATH=$PATH:/usr/sbin command -v nginx >/dev/null || packages+=(nginx-light)
+        command -v rclone >/dev/null || packages+=(rclone)
         command -v openssl >/dev/null || packages+=(openssl)
         ;;
     api-check | monitoring-check)

@@ -23,7 +23,7 @@ COMPUTING_MODULES = ("RaftTests", "SimulationTests", "StoreTests", "VikWireTests
 # Each suite of these modules gets a process of its own.
 SUITE_BY_SUITE_MODULES = ("ProcessTests", "VikClientTests")
 # Suites that assert how long something takes, or that no election happens.
-TIMING_SUITES = re.compile(r"(GatewaySocket|GatewayForwarding|HungLoop|Transport\w*|JoinClient|Watch)Tests")
+TIMING_SUITES = re.compile(r"(Gateway(Socket|Forwarding)|HungLoop|Transport\w*|JoinClient|UnreadResponse|Watch)Tests")
 # The slowest suites start first, so that none is left running alone.
 SLOW_SUITES = re.compile(r"SwiftClient|Membership|SnapshotCatchUp|Coordination|Recipe|LockCommand")
 SUMMARY = re.compile(r"^.{0,4}Test run with ([1-9]\d*) test", re.MULTILINE)

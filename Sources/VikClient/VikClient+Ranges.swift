@@ -61,12 +61,14 @@ extension VikClient {
             public func makeAsyncIterator() -> AsyncIterator {
                 AsyncIterator(
                     client: scan.client, hasValues: scan.parameters["keys_only"] == nil,
+                    readsHistory: scan.parameters["at"] != nil,
                     path: "/kv/range?encoding=base64" + scan.parameters.map { "&\($0)=\($1)" }.joined())
             }
 
             public struct AsyncIterator: AsyncIteratorProtocol, Sendable {
                 fileprivate let client: VikClient
                 fileprivate let hasValues: Bool
+                fileprivate let readsHistory: Bool
                 fileprivate var path: String?
                 fileprivate var hasFailed = false
 
@@ -85,7 +87,8 @@ extension VikClient {
 
                 mutating func nextPage() async throws -> RangeResponse? {
                     guard let path else { return nil }
-                    let page = try RangeResponse.parse(await client.send(APIRequest(.get, path)))
+                    let page = try RangeResponse.parse(
+                        await client.send(readsHistory ? .history(path) : APIRequest(.get, path)))
                     self.path = page.nextPath
                     return page
                 }

@@ -16,7 +16,8 @@ extension VikClient {
     /// A token without its secret.
     public struct TokenInfo: Hashable, Sendable {
         public let name: String
-        /// Each is `read:PREFIX`, `write:PREFIX`, `metrics` or `admin`, with the prefix percent-encoded.
+        /// Each is `read:PREFIX`, `write:PREFIX`, `history:PREFIX`, `metrics`, `backup` or `admin`. Prefixes are
+        /// percent-encoded.
         public let rights: [String]
         /// Whether it has two secrets. Known only to ``tokens()``.
         public let isRotating: Bool

@@ -44,7 +44,7 @@ public struct VikError: Error, Hashable, CustomStringConvertible {
         public static let tooLarge = Code(rawValue: "too_large")
         /// The leader's disk is full. Deletes still work.
         public static let diskFull = Code(rawValue: "disk_full")
-        /// The cluster no longer has the changes that a watch needs, or the snapshot of a scan.
+        /// The cluster no longer has the changes that a watch needs, the snapshot of a scan, or an earlier state.
         public static let gone = Code(rawValue: "gone")
         /// The lease has expired or was revoked.
         public static let leaseNotFound = Code(rawValue: "lease_not_found")

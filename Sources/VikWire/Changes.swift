@@ -24,6 +24,17 @@ package struct Change: Equatable, Sendable {
     package var cause: Cause
     /// Nil for a delete, and for a transaction's put below ``Level/counters``, where it was not recorded.
     package var metadata: KeyMetadata?
+    /// The key before the entry, if it existed and the reader has asked for it.
+    package var previous: Previous?
+
+    /// A class, so that changes without one stay small.
+    package final class Previous: Equatable, Sendable {
+        package let stored: StoredValue
+
+        package init(_ stored: StoredValue) { self.stored = stored }
+
+        package static func == (left: Previous, right: Previous) -> Bool { left.stored == right.stored }
+    }
 
     package enum Cause: String, Sendable {
         /// A client deleted it.

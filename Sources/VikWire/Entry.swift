@@ -18,14 +18,21 @@ package enum EntryKind: UInt8, Sendable {
     case cleanup = 6
     /// A ``TokenCommand``.
     case token = 7
+    /// A ``HistoryCommand``.
+    case history = 8
+    /// An ``ArchiveCommand``.
+    case archive = 9
 
     /// Whether applying such an entry requires reading the state.
     package var readsState: Bool {
         switch self {
         case .noOp, .command, .configuration: false
-        case .transaction, .clock, .lease, .cleanup, .token: true
+        case .transaction, .clock, .lease, .cleanup, .token, .history, .archive: true
         }
     }
+
+    /// Whether a client can change keys with such an entry.
+    package var mayHaveAuthor: Bool { self == .command || self == .transaction || self == .lease }
 }
 
 /// The contents of an entry that has not been assigned a log position yet.
@@ -38,6 +45,8 @@ package struct Proposal: Sendable {
     package var mayBeForwarded = false
     /// Whether the gateway sends the write again if its outcome is unknown, because it cannot do harm twice.
     package var mayBeResent = false
+    /// Whether the entry names the stamp's token as its author. Set by the leader.
+    package var recordsAuthor = false
     package var stamp = AuthorizationStamp.none
 
     /// The memory that the proposal holds until its client gets a response.
@@ -54,6 +63,14 @@ package struct Proposal: Sendable {
 
     package init(_ command: TokenCommand) {
         self.init(.token, command.encoded())
+    }
+
+    package init(_ command: HistoryCommand) {
+        self.init(.history, command.encoded())
+    }
+
+    package init(_ command: ArchiveCommand) {
+        self.init(.archive, command.encoded())
     }
 
     package init(_ entry: ClockEntry) {
@@ -75,28 +92,39 @@ package struct Proposal: Sendable {
 /// `bytes` is a slice that usually shares its storage with the other entries of its batch.
 ///
 ///     offset size
-///     0      4    payload length N
+///     0      4    length N of author and payload
 ///     4      1    kind
-///     5      1    flags, 0 (none are defined)
+///     5      1    flags: 1 = has an author
 ///     6      2    reserved, 0
 ///     8      8    term
 ///     16     8    index
-///     24     N    payload
+///     24     N    the author's token id (8) if there is one, then the payload
 package struct Entry: Sendable, Equatable {
     package static let headerBytes = 24
+    package static let authorBytes = 8
+    private static let authorFlag: UInt8 = 1
 
     package let index: LogIndex
     package let term: Term
     package let kind: EntryKind
+    private let hasAuthor: Bool
     /// The whole encoding, header and payload, as its readable bytes.
     package let bytes: ByteBuffer
 
     /// The payload, sharing storage with ``bytes``.
     package var payload: ByteBuffer {
-        bytes.getSlice(at: bytes.readerIndex + Self.headerBytes, length: bytes.readableBytes - Self.headerBytes)!
+        bytes.getSlice(at: bytes.readerIndex + payloadOffset, length: bytes.readableBytes - payloadOffset)!
     }
 
-    private init(index: LogIndex, term: Term, kind: EntryKind, bytes: ByteBuffer) {
+    /// The token of the client that wrote the entry, if it is known.
+    package var author: TokenID? {
+        hasAuthor ? bytes.getInteger(at: bytes.readerIndex + Self.headerBytes).map(TokenID.init(rawValue:)) : nil
+    }
+
+    private var payloadOffset: Int { Self.headerBytes + (hasAuthor ? Self.authorBytes : 0) }
+
+    private init(index: LogIndex, term: Term, kind: EntryKind, hasAuthor: Bool, bytes: ByteBuffer) {
+        self.hasAuthor = hasAuthor
         self.index = index
         self.term = term
         self.kind = kind
@@ -112,36 +140,46 @@ package struct Entry: Sendable, Equatable {
     package static func batch(
         from first: LogIndex, term: Term, kind: EntryKind, payloads: [ByteBuffer]
     ) -> [Entry] {
-        batch(from: first, term: term, count: payloads.count) { (kind, payloads[$0]) }
+        batch(from: first, term: term, count: payloads.count) { (kind, payloads[$0], 0) }
     }
 
     /// Encodes consecutive entries into one allocation that they share.
     package static func batch(from first: LogIndex, term: Term, _ proposals: [Proposal]) -> [Entry] {
-        batch(from: first, term: term, count: proposals.count) { (proposals[$0].kind, proposals[$0].payload) }
+        batch(from: first, term: term, count: proposals.count) {
+            (proposals[$0].kind, proposals[$0].payload, proposals[$0].recordsAuthor ? proposals[$0].stamp.token : 0)
+        }
     }
 
     @inline(__always)
     private static func batch(
-        from first: LogIndex, term: Term, count: Int, _ content: (Int) -> (kind: EntryKind, payload: ByteBuffer)
+        from first: LogIndex, term: Term, count: Int,
+        _ content: (Int) -> (kind: EntryKind, payload: ByteBuffer, author: TokenID)
     ) -> [Entry] {
         var byteCount = count * headerBytes
-        for position in 0..<count { byteCount += content(position).payload.readableBytes }
+        for position in 0..<count {
+            let (_, payload, author) = content(position)
+            byteCount += payload.readableBytes + (author == 0 ? 0 : authorBytes)
+        }
         var storage = ByteBuffer()
         // One write for all: reserving space field by field costs more than copying a small payload.
         storage.writeWithUnsafeMutableBytes(minimumWritableBytes: byteCount) { space in
             var offset = 0
             for position in 0..<count {
-                let (kind, payload) = content(position)
-                let length = payload.readableBytes
-                precondition(length <= WireLimits.maxEntryPayloadBytes, "the gateway bounds a payload")
+                let (kind, payload, author) = content(position)
+                let length = payload.readableBytes + (author == 0 ? 0 : authorBytes)
+                precondition(payload.readableBytes <= WireLimits.maxEntryPayloadBytes, "the gateway bounds a payload")
                 let entry = UnsafeMutableRawBufferPointer(rebasing: space[offset..<offset + headerBytes + length])
                 entry.storeBytes(of: UInt32(length).bigEndian, as: UInt32.self)
                 // Kind, flags and reserved.
-                entry.storeBytes(of: (UInt32(kind.rawValue) << 24).bigEndian, toByteOffset: 4, as: UInt32.self)
+                let form = UInt32(kind.rawValue) << 24 | UInt32(author == 0 ? 0 : authorFlag) << 16
+                entry.storeBytes(of: form.bigEndian, toByteOffset: 4, as: UInt32.self)
                 entry.storeBytes(of: term.rawValue.bigEndian, toByteOffset: 8, as: UInt64.self)
                 entry.storeBytes(of: (first + position).rawValue.bigEndian, toByteOffset: 16, as: UInt64.self)
+                if author != 0 {
+                    entry.storeBytes(of: author.rawValue.bigEndian, toByteOffset: headerBytes, as: UInt64.self)
+                }
                 payload.withUnsafeReadableBytes {
-                    UnsafeMutableRawBufferPointer(rebasing: entry[headerBytes...]).copyMemory(from: $0)
+                    UnsafeMutableRawBufferPointer(rebasing: entry[(entry.count - $0.count)...]).copyMemory(from: $0)
                 }
                 offset += entry.count
             }
@@ -151,9 +189,10 @@ package struct Entry: Sendable, Equatable {
         var entries: [Entry] = []
         entries.reserveCapacity(count)
         for position in 0..<count {
-            let (kind, payload) = content(position)
-            let bytes = storage.readSlice(length: headerBytes + payload.readableBytes)!
-            entries.append(Entry(index: first + position, term: term, kind: kind, bytes: bytes))
+            let (kind, payload, author) = content(position)
+            let bytes = storage.readSlice(
+                length: headerBytes + payload.readableBytes + (author == 0 ? 0 : authorBytes))!
+            entries.append(Entry(index: first + position, term: term, kind: kind, hasAuthor: author != 0, bytes: bytes))
         }
         return entries
     }
@@ -168,16 +207,25 @@ package struct Entry: Sendable, Equatable {
             let (length, kind, flags, reserved, term, index) = buffer.getMultipleIntegers(
                 at: start, as: (UInt32, UInt8, UInt8, UInt16, UInt64, UInt64).self)
         else { throw .truncated("entry header") }
-        guard length <= WireLimits.maxEntryPayloadBytes else {
+        hasAuthor = flags == Self.authorFlag
+        guard length <= WireLimits.maxEntryPayloadBytes + (hasAuthor ? Self.authorBytes : 0) else {
             throw .tooLarge(
                 field: "entry payload", value: UInt64(length), limit: UInt64(WireLimits.maxEntryPayloadBytes))
         }
-        guard flags == 0 else { throw .unknown(field: "entry flags", value: UInt64(flags)) }
+        guard flags == 0 || hasAuthor else { throw .unknown(field: "entry flags", value: UInt64(flags)) }
         guard reserved == 0 else { throw .unknown(field: "entry reserved field", value: UInt64(reserved)) }
         guard let known = EntryKind(rawValue: kind) else {
             throw .unknown(field: "entry kind", value: UInt64(kind))
         }
         guard index > 0, term > 0 else { throw .invalid("entry index and term start at 1") }
+        if hasAuthor {
+            guard length >= Self.authorBytes,
+                let author = buffer.getInteger(at: start + Self.headerBytes).map(TokenID.init(rawValue:))
+            else {
+                throw .truncated("entry author")
+            }
+            guard known.mayHaveAuthor, 1...WireLimits.maxIndex ~= author else { throw .invalid("an impossible author") }
+        }
         guard let bytes = buffer.readSlice(length: Self.headerBytes + Int(length)) else {
             throw .truncated("entry payload")
         }
@@ -191,7 +239,7 @@ package struct Entry: Sendable, Equatable {
     /// counting that a slice would cost.
     func checkCommand() throws(WireError) {
         _ = try bytes.withUnsafeReadableBytes {
-            Command.check(UnsafeRawBufferPointer(rebasing: $0[Self.headerBytes...]))
+            Command.check(UnsafeRawBufferPointer(rebasing: $0[payloadOffset...]))
         }.get()
     }
 }

@@ -4,7 +4,7 @@ import NIOCore
 package struct ForwardedWrite: Equatable, Sendable {
     /// Chosen by the follower; a process never reuses one.
     package var id: UInt64
-    /// ``EntryKind/command``, ``EntryKind/transaction``, ``EntryKind/lease`` or ``EntryKind/token``.
+    /// Any kind that a client can write.
     package var kind: EntryKind
     package var payload: ByteBuffer
     /// The reads that accompany a transaction.
@@ -63,6 +63,12 @@ package struct ForwardedWrite: Equatable, Sendable {
         case .token:
             guard length == 0 else { throw .invalid("a token command must not have reads") }
             _ = try TokenCommand(from: payload)
+        case .history:
+            guard length == 0 else { throw .invalid("a history command must not have reads") }
+            if case .label = try HistoryCommand(from: payload) { throw .invalid("only a leader writes time labels") }
+        case .archive:
+            guard length == 0 else { throw .invalid("an archive command must not have reads") }
+            _ = try ArchiveCommand(from: payload)
         case .noOp, .configuration, .clock, .cleanup, nil:
             throw .unknown(field: "kind of a forwarded write", value: UInt64(rawKind))
         }

@@ -21,6 +21,10 @@ package enum Level: UInt16, Comparable, CaseIterable, CustomStringConvertible, S
     /// Lease ids that differ between clusters or are chosen by the client, conditions on counters and ranges, and
     /// ranges read in transactions.
     case leaseIDs = 8
+    /// History commands, the authors of entries, and the right to read history.
+    case history = 9
+    /// Archive commands, and the right to take backups.
+    case archive = 10
 
     package static let newest = Level.allCases.last!
 
@@ -54,7 +58,9 @@ extension Proposal {
         case .transaction: reads?.hasRanges == true ? .leaseIDs : Transaction.level(of: payload)
         case .lease where LeaseCommand.choosesID(payload): .leaseIDs
         case .lease: Principal.precedes(payload) ? .tokens : hasFingerprint ? .cleanup : .lifetimes
-        case .token: .tokens
+        case .token: (try? TokenCommand(from: payload))?.rights?.level ?? .tokens
+        case .history: .history
+        case .archive: .archive
         case .clock: .lifetimes
         case .cleanup: .cleanup
         }

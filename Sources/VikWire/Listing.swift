@@ -16,6 +16,12 @@ package struct KeyRange: Equatable, Sendable {
         while end.last == 0xFF { end.removeLast() }
         if !end.isEmpty { end[end.count - 1] += 1 }
     }
+
+    package var isEmpty: Bool { !end.isEmpty && !start.lexicographicallyPrecedes(end) }
+
+    package func contains(_ key: [UInt8]) -> Bool {
+        !key.lexicographicallyPrecedes(start) && (end.isEmpty || key.lexicographicallyPrecedes(end))
+    }
 }
 
 /// Asks for the next page of a listing: the keys of several ranges, all from one state.

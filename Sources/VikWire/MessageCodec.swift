@@ -227,6 +227,8 @@ extension AppendRequest {
             case .lease: _ = try LeaseCommand(from: entry.payload)
             case .cleanup: _ = try CleanupEntry(from: entry.payload)
             case .token: _ = try TokenCommand(from: entry.payload)
+            case .history: _ = try HistoryCommand(from: entry.payload)
+            case .archive: _ = try ArchiveCommand(from: entry.payload)
             }
             (lastIndex, lastTerm) = (entry.index, entry.term)
             entries.append(entry)

@@ -19,6 +19,12 @@ package enum Query: Equatable, Sendable {
     case leases(from: LogIndex, limit: Int)
     /// A page of tokens, starting at this name.
     case tokens(from: String, limit: Int)
+    indirect case history(HistoryQuery)
+    /// Like `changes`, but only for the keys in these ranges, and with each ``Change/previous``.
+    indirect case changesWithPrevious(after: LogIndex, [KeyRange], maxBytes: Int)
+    /// A page of the applied entries after this index. With nil, or an index that the node has not reached, the page is
+    /// empty and follows the last one.
+    case log(after: LogIndex?)
 }
 
 /// The state from which the pages of a range are read.
@@ -113,6 +119,9 @@ package enum QueryResult: Equatable, Sendable {
     /// With the id at which the next page begins, if there is one.
     case leases([LeaseState], next: LogIndex?)
     case tokens([Token], next: String?)
+    indirect case versions(VersionPage)
+    /// Nil if the log no longer has those entries.
+    indirect case log(EntryRun?)
 }
 
 package struct StoredValue: Equatable, Sendable {

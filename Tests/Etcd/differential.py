@@ -81,6 +81,7 @@ class Requests:
         request = {"key": self.key(), **self.fields(
             range_end=(30 if in_transaction else 75, self.end()), limit=(30, self.random.randrange(-1, 4)),
             keys_only=(15, True), count_only=(10, True), sort_order=(40, self.enum("NONE", "ASCEND", "DESCEND")),
+            revision=(0 if in_transaction else 30, self.revision()),
             min_mod_revision=(6, self.revision()), max_mod_revision=(6, self.revision()),
             min_create_revision=(6, self.revision()), max_create_revision=(6, self.revision()))}
         if self.chance(20) and not (in_transaction and "range_end" in request):
@@ -192,7 +193,8 @@ def events_until_last_key(watch):
 
 def compare(seed, count, etcd, nodes):
     requests, translation, outcomes = Requests(seed), Translation(), collections.Counter()
-    filters = [{"key": b64(b"\0"), "range_end": b64(b"\0")}, {"key": b64("a/"), "range_end": b64("a0")},
+    filters = [{"key": b64(b"\0"), "range_end": b64(b"\0"), "prev_kv": True},
+               {"key": b64("a/"), "range_end": b64("a0")},
                {"key": b64("a/2"), "range_end": b64("b0"), "filters": ["NODELETE"]}]
     watches = [(Watch(etcd.api, request, is_etcd=True), Watch(node.api, request))
                for request, node in zip(filters, nodes, strict=True)]
@@ -273,6 +275,27 @@ def compare_locks_and_maintenance(etcd, nodes):
     print("etcd and VikDB agree on locks and maintenance")
 
 
+def compare_compaction(etcd, node):
+    seen = []
+    for server in (etcd, node):
+        client, key = Client(server.api), b64("compacted")
+        revisions = [int(client.post("kv/put", {"key": key, "value": b64(value)})[1]["header"]["revision"])
+                     for value in "123"]
+        responses = [client.post("kv/compaction", {"revision": revision})
+                     for revision in (revisions[1], revisions[1], revisions[0], revisions[2] + 1000)]
+        responses += [client.post("kv/range", {"key": key, "revision": revision})
+                      for revision in revisions + [revisions[2] + 1000]]
+        watch = Watch(server.api, {"key": key, "start_revision": revisions[0]}, is_etcd=server is etcd)
+        created, cancelled = watch.next()["result"], watch.next()["result"]
+        watch.close()
+        seen.append([(status, body.get("message"), [item["value"] for item in body.get("kvs", [])])
+                     for status, body in responses]
+                    + [created["created"], cancelled["canceled"], int(cancelled["compact_revision"]) == revisions[1]])
+    if seen[0] != seen[1]:
+        sys.exit(f"compaction:\netcd:  {seen[0]}\nVikDB: {seen[1]}")
+    print("etcd and VikDB agree on compaction")
+
+
 def has_two_faults(request, expected, actual):
     """Of several faults in one request, each may report another. Either fault must be one that the request can have."""
     text = json.dumps(request)
@@ -290,3 +313,4 @@ if __name__ == "__main__":
         compare(int(sys.argv[1]), int(sys.argv[2]), etcd, cluster.nodes)
         compare_watches_in_one_request(etcd, cluster.nodes[0])
         compare_locks_and_maintenance(etcd, cluster.nodes)
+        compare_compaction(etcd, cluster.nodes[1])

@@ -73,15 +73,15 @@ extension ProcessTests {
 
         @Test func documentedBackupAndRestoreCommandsWork() throws {
             let world = try World()
-            let run = try world.run("Back up", "Restore")
+            let run = try world.run("Set it up", "Check it", "Restore")
             #expect(run.exit == .code(0), "\(run.errors)")
-            #expect(run.output.contains("10 keys"), "\(run.output)")
+            #expect(run.output.contains("restorable: versions"), "\(run.output)")
             #expect(run.output.contains("restored 10 keys"), "\(run.output)")
         }
 
         @Test func documentedExportAndImportCommandsWork() throws {
             let world = try World()
-            let run = try world.run("Back up", "Other stores")
+            let run = try world.run("A single backup", "Other stores")
             #expect(run.exit == .code(0), "\(run.errors)")
             #expect(run.output.contains(#"{"key":"a2V0","value":"eA=="}"#), "\(run.output)")
             #expect(run.output.contains("imported 10 keys"), "\(run.output)")
@@ -106,7 +106,7 @@ extension ProcessTests {
 
         @Test func documentedConversionFromStandaloneToClusterWorks() throws {
             let world = try World()
-            let run = try world.run("Back up", "Restore", "From one node to a cluster, and back")
+            let run = try world.run("Set it up", "Check it", "Restore", "From one node to a cluster, and back")
             #expect(run.exit == .code(0), "\(run.output)\(run.errors)")
         }
 

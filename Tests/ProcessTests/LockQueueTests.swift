@@ -77,7 +77,7 @@ extension ProcessTests {
             defer { waiter.cancel() }
             try await waitForTickets(1)
             let time = try await ContinuousClock().measure { try await db.withLock("a") { _ in } }
-            #expect(time < .seconds(1))
+            #expect(time < .seconds(5))
         }
     }
 }

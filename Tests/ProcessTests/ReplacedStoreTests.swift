@@ -30,6 +30,13 @@ extension ProcessTests {
             }
         }
 
+        private static func configurationEntries(of node: NodeProcess) throws -> Int {
+            let script = "for file in '\(node.directory)'/wal/*.log; do vikdb dump \"$file\"; done"
+            return try CommandShell().run(script).output.split(separator: "\n").count {
+                $0.contains("configuration of")
+            }
+        }
+
         private static func filledCluster() throws -> (cluster: ClusterProcess, filling: Filling) {
             let cluster = ClusterProcess()
             try cluster.start()
@@ -81,7 +88,7 @@ extension ProcessTests {
             Self.shelve(node, as: "old")
             try node.start()
             try node.waitUntilReady()
-            let (term, entries) = (try Self.term(of: leader), try #require(leader.status()?.lastIndex))
+            let (term, configurations) = (try Self.term(of: leader), try Self.configurationEntries(of: leader))
 
             var (good, refused) = (0, 0)
             for _ in 0..<2 {
@@ -104,8 +111,7 @@ extension ProcessTests {
                 good += more.good
             }
             #expect(try Self.term(of: leader) == term)
-            // The log gained only those writes, and no configuration entry.
-            #expect(leader.status()?.lastIndex == entries + UInt64(good))
+            #expect(try Self.configurationEntries(of: leader) == configurations && configurations > 0)
             print("\(good) writes, none failed, term \(term) throughout, refused \(refused) times")
             #expect(leader.log.contains("shows other directories than those on record for this member"))
             #expect(node.log.contains("refuses this node: other directories are on record for this member"))

@@ -60,7 +60,8 @@ extension ProcessTests {
 
         /// Commits reach a follower's watchers without waiting for its next heartbeat.
         @Test func followersNotifyWatchersBeforeTheNextHeartbeat() throws {
-            let cluster = ClusterProcess()
+            // Rare heartbeats keep the two cases far apart, also on a busy machine.
+            let cluster = ClusterProcess(flags: ["-heartbeat", "500ms", "-election-timeout", "2000-3000"])
             defer { extendLifetime(cluster) }
             try cluster.start()
             let leader = try cluster.waitForLeader()
@@ -79,8 +80,8 @@ extension ProcessTests {
             }
             times.sort()
             print("from a write to a follower's watcher: median \(times[25]), highest \(times[49])")
-            // The next heartbeat would come after 25 ms on average.
-            #expect(times[25] < .milliseconds(12))
+            // The next heartbeat would come after 480 ms, since each write follows the last notification.
+            #expect(times[25] < .milliseconds(150))
         }
 
         @Test func commandsRunForEachChange() throws {

@@ -58,6 +58,9 @@ package struct LayerRules {
         Layer(
             "Restoration", imports: ["NIOCore", "VikWire"], uses: ["Platform", "Log", "Engine", "Node"]),
         Layer(
+            "Archive", imports: ["NIOCore", "VikWire", "Synchronization"],
+            uses: ["Platform", "Engine", "Node", "Restoration"]),
+        Layer(
             "Inspection", imports: ["NIOCore", "VikWire"], uses: ["Platform", "Log", "Engine", "Node", "Restoration"]),
         Layer(
             "Gateway",

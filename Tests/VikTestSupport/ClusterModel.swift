@@ -45,7 +45,7 @@ package struct ClusterModel {
 
     /// How long each term's leader has served, in milliseconds.
     private(set) var served: [Term: UInt64] = [:]
-    /// The number of internal (non-client) records in the engine.
+    /// The number of internal (non-client) records in the engine, without those about its history.
     package private(set) var records = 0
     /// The clock's initial value, if the cluster started with existing data.
     private var firstTime: ClusterTime = 0
@@ -68,6 +68,7 @@ package struct ClusterModel {
                         }
                         self.records += 1
                         switch ClusterRecord(key: name) {
+                        case .timeLabel, .labelRange, .historyCutoffs, .archivedIndex: self.records -= 1
                         case .clock: firstTime = ClusterClock(value)!.time
                         case .lease(let id):
                             let lease = LeaseRecord(value)!

@@ -46,6 +46,9 @@ package enum ForgedMessages {
             case .cleanup: payload = [60, 62, 64].map { Field(offset: $0, width: 2) }
             // Length of the name.
             case .token: payload = [Field(offset: 61, width: 2)]
+            // A time or an index.
+            case .history: payload = wide(61)
+            case .archive: payload = [Field(offset: 60, width: 1)]
             }
             return fields + [Field(offset: 36, width: 4)] + wide(44, 52) + payload
         case .appendReply(let reply):

@@ -44,8 +44,8 @@ package struct TokenModel: Equatable {
         return holder.rights.contains { right in
             switch right {
             case .admin: true
-            case .metrics: false
-            case .read(let prefix): !isWrite && key.utf8.starts(with: prefix)
+            case .metrics, .backup: false
+            case .read(let prefix), .history(let prefix): !isWrite && key.utf8.starts(with: prefix)
             case .write(let prefix): isWrite && key.utf8.starts(with: prefix)
             }
         }

@@ -201,8 +201,8 @@ import VikWire
     }
 
     @Test func unknownEntryKindsAndFlagsAreRefused() {
-        #expect(Self.append(36 + 4, UInt8(8)) == .unknown(field: "entry kind", value: 8))
-        #expect(Self.append(36 + 5, UInt8(1)) == .unknown(field: "entry flags", value: 1))
+        #expect(Self.append(36 + 4, UInt8(10)) == .unknown(field: "entry kind", value: 10))
+        #expect(Self.append(36 + 5, UInt8(2)) == .unknown(field: "entry flags", value: 2))
         #expect(Self.append(36 + 6, UInt16(1)) == .unknown(field: "entry reserved field", value: 1))
     }
 

@@ -29,6 +29,8 @@ package struct APIRequest: Sendable {
     /// Whether to retry until the timeout. Otherwise each endpoint is tried once.
     package var isPatient = true
     var isWrite: Bool
+    /// Whether other nodes are asked after a 410, since each has its own history.
+    package var readsHistory = false
     /// How long the node is asked to hold back its response.
     var pollTime = Duration.zero
 
@@ -68,6 +70,9 @@ package struct APIResponse: Sendable {
 
     /// Nil for a success, and for an error that did not come from a node.
     package var refusal: Refusal? { status == 200 ? nil : body.decoded() }
+
+    /// The applied index at which a body that is not JSON was read.
+    package var index: UInt64? { headers.first(name: "Vik-Index").flatMap { UInt64($0) } }
 
     var endsConnection: Bool { headers.first(name: "Connection")?.lowercased() == "close" }
 

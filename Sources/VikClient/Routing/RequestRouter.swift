@@ -125,6 +125,7 @@ struct RequestRouter: Sendable {
             endpointCount: endpoints.count, first: route.position, deadline: deadline, triesEveryEndpoint: !isStrict)
         // A node's own explanation is more useful than the news that another node is down.
         var busy: APIResponse?
+        var gone: APIResponse?
         var reason = "timed out before the request was sent"
         let tokenDeadline = isStrict ? deadline : max(deadline, start + maxAttempt)
         var token = try await dialer.token?.obtain(until: tokenDeadline, on: dialer.group.any())
@@ -134,6 +135,7 @@ struct RequestRouter: Sendable {
             call.isLast = schedule.hasTriedOthers && !isStrict
             call.isLate = schedule.hasTriedOthers && now - start >= min((deadline - start) / 2, maxAttempt)
             switch try await attempt(request, &call) {
+            case .answered(let response) where response.status == 410 && request.readsHistory: gone = response
             case .answered(let response):
                 if response.status == 401, let rejected = token.take(),
                     await dialer.token?.replace(rejected: rejected, until: tokenDeadline, on: dialer.group.any())
@@ -163,6 +165,7 @@ struct RequestRouter: Sendable {
             guard !Task.isCancelled || .now - now >= Self.suspiciousSilence else { break }
             let step = schedule.fail(at: .now, isTemporary: request.isPatient)
             (route.position, route.shortcut) = (schedule.position, nil)
+            if gone != nil, schedule.hasTriedAll { break }
             switch step {
             case .retry: break
             case .giveUp: break attempts
@@ -172,8 +175,8 @@ struct RequestRouter: Sendable {
             }
         }
         if call.isLost { throw .lost(reason) }
-        guard let busy else { throw unavailable(reason) }
-        return busy
+        guard let response = gone ?? busy else { throw unavailable(reason) }
+        return response
     }
 
     private var endpoint: APITarget { endpoints[route.position] }

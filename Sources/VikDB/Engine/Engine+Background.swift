@@ -12,6 +12,8 @@ package struct BackgroundJob: Sendable {
         case sealTombstones
         case beginSweep(MergeCause)
         case merge
+        case trimHistory
+        case mergeHistory
         case removeFiles
         case probe
     }
@@ -23,7 +25,7 @@ package struct BackgroundJob: Sendable {
     package var writesFiles: Bool {
         switch kind {
         case .flush, .merge, .probe: true
-        case .beginSweep, .sealTombstones, .removeFiles: false
+        case .beginSweep, .sealTombstones, .trimHistory, .mergeHistory, .removeFiles: false
         }
     }
 
@@ -48,7 +50,8 @@ package struct BackgroundJob: Sendable {
 }
 
 extension Engine {
-    /// Returns the next job, or nil if there is none. Flushes come first, then merges, then file removal.
+    /// Returns the next job, or nil if there is none. Dropping history comes first, then flushes, merges and file
+    /// removal.
     ///
     /// - Parameters:
     ///   - probesDisk: true if a write has failed on a full disk. If there is nothing else to do, the job checks
@@ -61,7 +64,9 @@ extension Engine {
             // A sweep for space comes first, because a flush may need the space it frees. A sweep requested by an
             // operator waits until all the memtables it must cover are flushed and the previous sweep is done. It does
             // not wait for a flush that is blocked by a full disk.
-            if let cause = published.requestedSweep,
+            if needsHistoryTrim(&published) {
+                kind = .trimHistory
+            } else if let cause = published.requestedSweep,
                 cause == .space || probesDisk
                     || published.state.sealed.isEmpty && !published.maintenance.isSweeping
             {
@@ -71,6 +76,12 @@ extension Engine {
                 kind = .flush
             } else if reclaims, isWorthFlushing(published.state.active) {
                 kind = .sealTombstones
+            } else if published.maintenance.needsHistoryMerge,
+                // Writes wait for merges, so history goes first only if its tables pile up.
+                !published.maintenance.needsMerge
+                    || published.state.version.history.count > 2 * (options.history?.maxTables ?? 0)
+            {
+                kind = .mergeHistory
             } else if published.maintenance.needsMerge {
                 kind = .merge
             } else if !storage.obsolete.isEmpty {
@@ -124,7 +135,7 @@ extension Engine {
         case .beginSweep(let cause):
             try beginSweep(cause)
             return true
-        case .flush, .merge, .removeFiles, .probe: break
+        case .flush, .merge, .trimHistory, .mergeHistory, .removeFiles, .probe: break
         }
         return try maintenance.withLock { maintenance throws(StorageError) in
             // Publish even after an error: a failed merge is no longer in progress.
@@ -133,22 +144,36 @@ extension Engine {
             try storage.removeObsolete()
             maintenance.effectsFloor = effectsFloor.load(ordering: .relaxed)
             maintenance.trimEffects(trimsEffects.load(ordering: .relaxed))
-            switch kind {
-            case .flush:
-                guard let oldest = published.withLock({ $0.state.sealed.first }) else { break }
+            maintenance.setHistoryPolicy(published.withLock { historyPolicy($0) })
+            while true {
                 do throws(StorageError) {
-                    try maintenance.flush(oldest)
-                } catch {
+                    return try run(kind, &maintenance)
+                } catch .full where maintenance.giveUpHistory() {
+                    publish(maintenance)
+                    try storage.removeObsolete()
+                } catch .full(let path) {
                     // A merge may free the space that the flush needs.
-                    if case .full = error { try maintenance.mergeWhatFits() }
-                    throw error
+                    if case .flush = kind { try maintenance.mergeWhatFits() }
+                    throw .full(path: path)
                 }
-            case .merge: return try maintenance.runMergeSlice()
-            case .probe: try storage.probe()
-            case .beginSweep, .sealTombstones, .removeFiles: break
             }
-            return true
         }
+    }
+
+    private func run(_ kind: BackgroundJob.Kind, _ maintenance: inout TableMaintenance) throws(StorageError) -> Bool {
+        switch kind {
+        case .flush:
+            if let oldest = published.withLock({ $0.state.sealed.first }) { try maintenance.flush(oldest) }
+        case .merge: return try maintenance.runMergeSlice()
+        case .trimHistory:
+            published.withLock { $0.history.mayNeedTrim = false }
+            try maintenance.trimHistory()
+        case .mergeHistory:
+            if let damage = try maintenance.runHistoryMergeSlice() { published.withLock { $0.history.note(damage) } }
+        case .probe: try storage.probe()
+        case .beginSweep, .sealTombstones, .removeFiles: break
+        }
+        return true
     }
 
     /// If not, it must stay active: deletes can then shrink it until it fits.

@@ -61,6 +61,8 @@ package final class Engine: Sendable {
         var sweptChanges: UInt64?
         /// Likewise the applied index, if an operator requested that sweep.
         var operatorSweptIndex: LogIndex?
+        var history = HistoryState()
+        var archivedIndex: LogIndex?
     }
 
     let options: EngineOptions
@@ -69,6 +71,7 @@ package final class Engine: Sendable {
     let maintenance: Mutex<TableMaintenance>
     let published: Mutex<Published>
     package let tokens = TokenRegistry()
+    package let cutoffs = HistoryCutoffRegistry()
     let applied: Atomic<LogIndex>
     private let appliedBytes = Atomic<UInt64>(0)
     private let endedKeys = Atomic<UInt64>(0)
@@ -95,6 +98,8 @@ package final class Engine: Sendable {
         let engine = Engine(
             try TableMaintenance(directory: directory, fileSystem: fileSystem, options: options), options)
         engine.tokens.replace(with: try engine.view().tokenTable())
+        try engine.loadHistoryState(from: engine.view())
+        try engine.loadArchivedIndex(from: engine.view())
         engine.writer.withLock { engine.readRecords(&$0) }
         return engine
     }
@@ -130,7 +135,8 @@ package final class Engine: Sendable {
                 gaps: KeyGaps(minSteps: options.minGapSteps)))
         published = Mutex(
             Published(
-                state: ReadState(active: memtable, sealed: [], version: version), maintenance: maintenance.status))
+                state: ReadState(active: memtable, sealed: [], version: version), maintenance: maintenance.status,
+                history: HistoryState(damage: maintenance.damageAtStartup)))
         applied = Atomic(flushed.index)
         tombstoneLimit = Atomic(version.metadata.tombstonesWorthFlushing(options))
         self.maintenance = Mutex(maintenance)
@@ -157,7 +163,7 @@ package final class Engine: Sendable {
     ///   page that the kernel has not allocated yet.
     package func applyAtOnce(_ entries: [Entry], operations: Int) throws(StorageError) -> [CommandResult?]? {
         let bytes = entries.reduce(0) { $0 + $1.bytes.readableBytes }
-        let room = Memtable.roomNeeded(payloadBytes: bytes, operations: operations)
+        let room = Memtable.roomNeeded(payloadBytes: bytes + operations * ValueHead.maxBytes, operations: operations)
         let results = try writer.withLockIfAvailable { writer throws(StorageError) -> [CommandResult?]? in
             guard writer.memtable.hasMemory(for: room) else { return nil }
             return try apply(entries, [:], &writer)
@@ -211,11 +217,14 @@ package final class Engine: Sendable {
         }
     }
 
-    /// Seals the active memtable if it has a token entry, unless another is waiting to be flushed. A restarted node
-    /// goes by the tokens in its tables until it has replayed its log.
-    func requestFlushOfTokens() {
+    /// The last entry that changed the tokens or forgot history. Safe on any thread.
+    var lastAccessChange: LogIndex { max(tokens.version, published.withLock { $0.history.forgottenAt }) }
+
+    /// Seals the active memtable if it has the ``lastAccessChange``, unless another is waiting to be flushed. A
+    /// restarted node goes by its tables until it has replayed its log.
+    func requestFlushOfAccessChanges() {
         writer.withLock { writer in
-            guard tokens.version > writer.sealedIndex, writer.failure == nil,
+            guard lastAccessChange > writer.sealedIndex, writer.failure == nil,
                 published.withLock({ $0.state.sealed.isEmpty })
             else { return }
             seal(&writer, capacity: options.memtableMaxBytes)
@@ -314,6 +323,7 @@ package final class Engine: Sendable {
             },
             blockCache: storage.blockCache.usage, openTables: storage.tableCache.usage, counters: counters,
             isSweeping: maintenance.isSweeping || isSweepRequested, idempotencyKeys: memory.count,
-            idempotencyMilliseconds: memory.count == 0 ? 0 : time.milliseconds(since: memory.oldest))
+            idempotencyMilliseconds: memory.count == 0 ? 0 : time.milliseconds(since: memory.oldest),
+            historyTables: state.version.history.count, historyBytes: state.version.metadata.historyBytes)
     }
 }

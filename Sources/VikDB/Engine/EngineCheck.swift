@@ -27,6 +27,7 @@ package struct EngineCheck {
             let live = Array(metadata.levels.joined())
             checkNames(listing, metadata, live, manifest: number)
             checkTables(live.map { ($0.number, $0) }, newest: metadata.flushed.index, progress)
+            checkHistory(metadata, progress)
         } else {
             names.summary = "not checked without a manifest"
             checkTables(listing.tables.map { ($0, nil) }, newest: nil, progress)
@@ -82,8 +83,28 @@ package struct EngineCheck {
         let levels = metadata.levels.enumerated().filter { !$0.element.isEmpty }
             .map { "\($0.element.count) on level \($0.offset)" }
         names.summary = levels.isEmpty ? "no table" : "tables: " + levels.joined(separator: ", ")
-        for file in listing.leftovers(tables: Set(live.map(\.number)), manifest: manifest) {
+        for file in listing.leftovers(tables: Set(metadata.allTables.map(\.number)), manifest: manifest) {
             leftovers.note("\(file.path(in: path)): not in the manifest; the next start removes it")
+        }
+    }
+
+    /// Damage is only noted, because the node starts and serves the present in spite of it.
+    private mutating func checkHistory(_ metadata: VersionMetadata, _ progress: CheckProgress) {
+        guard !metadata.history.isEmpty else { return }
+        tables.summary += "; history tables: \(metadata.history.count)"
+        for history in metadata.history {
+            let path = EngineFile.table(history.table.number).path(in: path)
+            var findings = Findings("history")
+            let file = findings.attempt { [fileSystem] () throws(StorageError) in
+                guard fileSystem.exists(path) else { throw TableStorage.missing(path) }
+                return try TableFile(try fileSystem.open(path, .read), expecting: history.table)
+            }
+            if let file {
+                var check = TableCheck(file, metadata: history.table, newest: metadata.flushed.index, isHistory: true)
+                check.run(&findings, progress)
+            }
+            guard let problem = findings.problems.first else { continue }
+            tables.note("\(problem); this costs only the history before entry \(history.until)")
         }
     }
 
@@ -100,7 +121,8 @@ package struct EngineCheck {
                 try TableFile(try fileSystem.open(path, .read), expecting: metadata)
             }
             guard let file else { continue }
-            var check = TableCheck(file, metadata: metadata, newest: newest)
+            let mayBeHistory = metadata == nil && file.footer.version >= TableFooter.versionWithHistory
+            var check = TableCheck(file, metadata: metadata, newest: newest, isHistory: mayBeHistory)
             check.run(&tables, progress)
             entries += check.counted.entries
             blocks += check.blocks

@@ -9,12 +9,12 @@ package struct EngineOptions: Sendable {
     package var maxSealedMemtables = 2
     /// The capacity of the block cache in bytes. It holds data blocks, but not filters or indexes.
     package var blockCacheBytes = 128 << 20
-    /// Limits on the number of open tables and on the memory used by their filters and indexes. The most recently used
-    /// tables stay open, and always at least one. In a table of small values, the filter and index make up about a
-    /// sixtieth of the size.
+    /// The most recently used tables stay open.
     package var maxOpenTables = 256
-    package var maxOpenTableBytes = 128 << 20
-    /// A data block ends with the entry that takes it to this many bytes.
+    /// The memory for filters and indexes, which make up about a sixtieth of a table of small values. Beyond it, a
+    /// table costs about a hundredth of that; see ``TableIndex``.
+    package var indexCacheBytes = 128 << 20
+    /// A data block ends with the entry that takes it to this many bytes. So does a partition of a filter or index.
     package var blockBytes = 4 << 10
     /// How the data blocks of new tables are compressed, where that makes them smaller. All kinds can be read.
     package var compression = BlockCompression.none
@@ -36,6 +36,8 @@ package struct EngineOptions: Sendable {
     package var minGapSteps = 64
     /// Bytes that a merge reads in one slice. A pending flush can run between slices.
     package var mergeSliceBytes = 16 << 20
+    /// Nil keeps no history tables.
+    package var history: HistoryOptions?
 
     package init() {}
 
@@ -49,10 +51,11 @@ package struct EngineOptions: Sendable {
         precondition(memtableMaxBytes >= Self.minMemtableBytes && memtableMaxBytes <= Memtable.maxCapacity)
         precondition(maxUnflushedLogBytes >= 1)
         precondition(maxSealedMemtables >= 1 && blockCacheBytes >= 0 && maxTableBytes >= 1)
-        precondition(maxOpenTables >= 1 && maxOpenTableBytes >= 0)
+        precondition(maxOpenTables >= 1 && indexCacheBytes >= 0)
         precondition(blockBytes >= 64 && blockBytes <= Self.maxBlockBytes)
         precondition(level0MergeTables >= 1 && level0SlowdownTables >= level0MergeTables)
         precondition(level0StallTables >= level0SlowdownTables)
+        precondition(history?.maxTables ?? 1 >= 1)
         precondition(minReclaimedBytes >= 1 && minGapSteps >= 1)
         precondition(level1Bytes >= 1 && levelRatio >= 2 && mergeSliceBytes >= 1)
     }

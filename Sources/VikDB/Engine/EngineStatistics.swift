@@ -23,6 +23,8 @@ package struct EngineStatistics: Equatable, Sendable {
     /// The number of idempotency keys that the cluster remembers, and the age of the oldest.
     package var idempotencyKeys: UInt64
     package var idempotencyMilliseconds: UInt64
+    package var historyTables: Int
+    package var historyBytes: UInt64
 
     package var tableCount: Int { levels.reduce(0) { $0 + $1.tables } }
     package var tableBytes: UInt64 { levels.reduce(0) { $0 + $1.bytes } }
@@ -46,6 +48,7 @@ package struct EngineCounters: Equatable, Sendable {
     package var mergesByCause: [MergeCause: UInt64] = [:]
     /// The number of times tables were moved to another level without being rewritten.
     package var moves: UInt64 = 0
+    package var historyWrittenBytes: UInt64 = 0
 
     package init() {}
 }

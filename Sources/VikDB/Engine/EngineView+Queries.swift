@@ -8,9 +8,14 @@ extension EngineView {
     private static let skippedAtOnce = 1_000
 
     package func page(_ query: RangeQuery) throws(StorageError) -> RangePage {
-        var page = query.isDescending ? try descendingPage(query) : try ascendingPage(query)
+        var page = try page(query, from: state.cursor())
         try makeExpiriesRelative(&page.items)
         return page
+    }
+
+    /// A page from the versions in `runs`, with expiries as they are stored.
+    func page(_ query: RangeQuery, from runs: MergeCursor) throws(StorageError) -> RangePage {
+        query.isDescending ? try descendingPage(query, runs) : try ascendingPage(query, runs)
     }
 
     /// Clients do not know the cluster's clock.
@@ -24,12 +29,12 @@ extension EngineView {
         }
     }
 
-    private func ascendingPage(_ query: RangeQuery) throws(StorageError) -> RangePage {
+    private func ascendingPage(_ query: RangeQuery, _ runs: MergeCursor) throws(StorageError) -> RangePage {
         let pastLast = query.end.isEmpty ? [KeySpace.user.rawValue + 1] : [KeySpace.user.rawValue] + query.end
         var page = PageBuilder(query)
         guard let start = gaps.beginning(of: query.start, to: query.end) else { return page.page }
         let skippedAtOnce = min(gaps.isEmpty ? .max : gaps.minSteps, Self.skippedAtOnce)
-        var cursor = VisibleCursor(state.cursor(), bound: index, maxSkipped: skippedAtOnce)
+        var cursor = VisibleCursor(runs, bound: index, maxSkipped: skippedAtOnce)
         var left = Self.maxSkipped
         try cursor.seek(.user, start)
         while cursor.isValid || cursor.isPaused {
@@ -54,11 +59,11 @@ extension EngineView {
     }
 
     /// `next` is the `end` of the next page.
-    private func descendingPage(_ query: RangeQuery) throws(StorageError) -> RangePage {
+    private func descendingPage(_ query: RangeQuery, _ runs: MergeCursor) throws(StorageError) -> RangePage {
         let first = [KeySpace.user.rawValue] + query.start
         var page = PageBuilder(query)
         var last: [UInt8] = []
-        var cursor = VisibleCursor(state.cursor(), bound: index, maxSkipped: Self.maxSkipped)
+        var cursor = VisibleCursor(runs, bound: index, maxSkipped: Self.maxSkipped)
         if query.end.isEmpty {
             try cursor.seekToLast()
         } else {

@@ -31,7 +31,7 @@ package struct EngineView: Sendable {
             return .page(try page(range))
         case .stateHash:
             return .stateHash(try stateHash())
-        case .changes: preconditionFailure("the shell handles this query")
+        case .changes, .changesWithPrevious, .history, .log: preconditionFailure("the shell handles this query")
         case .listing(let listing): return .listing(try page(listing))
         case .pinned(_, let range): return .page(try page(range))
         case .decide(let transaction, let along):

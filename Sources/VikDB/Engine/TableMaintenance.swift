@@ -8,6 +8,7 @@ struct TableMaintenance {
     struct Status {
         /// Whether a merge is in progress or due, or a sweep is unfinished.
         var needsMerge = false
+        var needsHistoryMerge = false
         var isSweeping = false
         var counters = EngineCounters()
         var lastMerge: FinishedMerge?
@@ -18,6 +19,7 @@ struct TableMaintenance {
     private var versions: VersionSet
     private var scheduler: MergeScheduler
     private var merge: MergeJob?
+    private var history: HistoryKeeper
     private var counters = EngineCounters()
     private var lastMerge: FinishedMerge?
     /// See ``Engine/forgetEffects(through:)``.
@@ -28,6 +30,7 @@ struct TableMaintenance {
         self.options = options
         versions = try VersionSet(directory: directory, fileSystem: fileSystem, options: options)
         storage = versions.storage
+        history = HistoryKeeper(storage, options)
         scheduler = MergeScheduler(options)
         scheduler.update(for: versions.current)
     }
@@ -36,7 +39,8 @@ struct TableMaintenance {
 
     var status: Status {
         Status(
-            needsMerge: merge != nil || scheduler.isSweeping || scheduler.isDue, isSweeping: scheduler.isSweeping,
+            needsMerge: merge != nil || scheduler.isSweeping || scheduler.isDue,
+            needsHistoryMerge: history.needsMerge(version.metadata), isSweeping: scheduler.isSweeping,
             counters: counters, lastMerge: lastMerge)
     }
 
@@ -48,6 +52,47 @@ struct TableMaintenance {
         scheduler.update(for: version)
     }
 
+    /// Applies an edit that continues the current state, and with it the history.
+    private mutating func apply(_ edit: VersionEdit, discarded: HistoryWriter.Output?) throws(StorageError) {
+        var edit = edit
+        history.complete(&edit, of: version.metadata, discarded: discarded)
+        try apply(edit)
+        counters.historyWrittenBytes += edit.addedHistory.map(\.table).fileBytes
+    }
+
+    // MARK: History
+
+    var damageAtStartup: [StorageError] { versions.historyDamage }
+
+    /// - Parameter policy: nil to keep none.
+    mutating func setHistoryPolicy(_ policy: HistoryPolicy?) { history.policy = policy }
+
+    /// Drops the history that is beyond its limits.
+    mutating func trimHistory() throws(StorageError) {
+        try versions.renewManifestIfNeeded()
+        try apply(VersionEdit(nextFileNumber: storage.nextNumber), discarded: nil)
+    }
+
+    /// - Returns: why a history table could not be read, if so. It has been dropped.
+    mutating func runHistoryMergeSlice() throws(StorageError) -> StorageError? {
+        try versions.renewManifestIfNeeded()
+        let (edit, damage) = try history.runMergeSlice(of: version)
+        if let edit { try apply(edit, discarded: nil) }
+        return damage
+    }
+
+    /// Frees the space of all history after a write has failed for lack of it, and lets the next job run without.
+    ///
+    /// - Returns: false if history cannot have been the cause.
+    mutating func giveUpHistory() -> Bool {
+        guard !version.history.isEmpty || history.policy?.maxBytes ?? 0 > 0 && !history.isPaused else { return false }
+        history.isPaused = true
+        history.abandonMerge()
+        merge?.history?.abandon()
+        versions.dropHistory()
+        return true
+    }
+
     // MARK: Flushes
 
     /// Writes a sealed memtable as a level 0 table, or only moves the flushed position if it holds no operations.
@@ -56,13 +101,19 @@ struct TableMaintenance {
     ///   the manifest cannot be written.
     mutating func flush(_ sealed: SealedMemtable) throws(StorageError) {
         try versions.renewManifestIfNeeded()
-        let table = try FlushJob(memtable: sealed.memtable, storage: storage, trimsEffects: scheduler.trimsEffects)
-            .run()
+        let historyWriter = history.writer(for: version.metadata)
+        defer { historyWriter?.abandon() }
+        try history.limit(historyWriter, leaving: sealed.memtable.bytes)
+        let table = try FlushJob(
+            memtable: sealed.memtable, storage: storage, trimsEffects: scheduler.trimsEffects, history: historyWriter
+        ).run()
         try apply(
             VersionEdit(
                 flushed: sealed.last, nextFileNumber: storage.nextNumber,
                 removed: outdatedEffects(except: merge.map { $0.plan.upper + $0.plan.lower } ?? []),
-                added: table.map { [VersionEdit.AddedTable(level: 0, table: $0)] } ?? []))
+                added: table.map { [VersionEdit.AddedTable(level: 0, table: $0)] } ?? []),
+            discarded: historyWriter?.finish())
+        history.isPaused = false
         scheduler.noteFlush()
         counters.flushes += 1
         counters.flushWrittenBytes += table?.fileBytes ?? 0
@@ -82,7 +133,9 @@ struct TableMaintenance {
     ///   be read or written. The merge is abandoned.
     mutating func runMergeSlice() throws(StorageError) -> Bool {
         try versions.renewManifestIfNeeded()
-        let available = try storage.availableBytes()
+        // History makes way as the merge fills the disk.
+        let (sum, overflows) = try storage.availableBytes().addingReportingOverflow(version.metadata.historyBytes)
+        let available = overflows ? .max : sum
         if merge == nil {
             guard let plan = scheduler.next(available: available, effectsFloor: effectsFloor) else {
                 return !scheduler.isDue
@@ -100,13 +153,14 @@ struct TableMaintenance {
             return false
         }
         do throws(StorageError) {
+            try history.limit(merge.history, leaving: options.mergeSliceBytes)
             guard let outputs = try merge.runSlice(writingAtMost: spare) else { return true }
             self.merge = nil
             if !merge.isDryRun {
-                try finish(merge.plan, outputs)
+                try finish(merge, outputs)
             } else if scheduler.accepts(merge, available) {
                 // A table of nothing but garbage is dropped even if no space is left at all.
-                if merge.keptBytes == 0 { try finish(merge.plan, []) } else { begin(merge.plan, isDryRun: false) }
+                if merge.keptBytes == 0 { try finish(merge, []) } else { begin(merge.plan, isDryRun: false) }
             }
             return true
         } catch {
@@ -116,9 +170,11 @@ struct TableMaintenance {
     }
 
     private mutating func begin(_ plan: MergePlan, isDryRun: Bool) {
+        let historyWriter = history.writer(for: version.metadata)
+        if isDryRun { historyWriter?.abandon() }
         merge = MergeJob(
             plan, in: version, storage, options, effectsFloor: effectsFloor, trimsEffects: scheduler.trimsEffects,
-            isDryRun: isDryRun)
+            isDryRun: isDryRun, history: historyWriter)
     }
 
     /// Runs a whole merge, if there is one that fits on the disk.
@@ -128,13 +184,16 @@ struct TableMaintenance {
 
     private mutating func move(_ plan: MergePlan) throws(StorageError) {
         let tables = version.metadata.levels[plan.level].filter { plan.upper.contains($0.number) }
-        try replace(plan, by: tables)
+        try replace(plan, by: tables, discarded: nil)
         counters.moves += 1
     }
 
-    private mutating func finish(_ plan: MergePlan, _ outputs: [TableMetadata]) throws(StorageError) {
-        let inputBytes = scheduler.inputBytes(of: plan)
-        try replace(plan, by: outputs)
+    private mutating func finish(_ merge: MergeJob, _ outputs: [TableMetadata]) throws(StorageError) {
+        let (plan, inputBytes) = (merge.plan, scheduler.inputBytes(of: merge.plan))
+        // History may have been enabled since the merge began.
+        let unknown = HistoryWriter.Output(until: version.metadata.flushed.index)
+        try replace(plan, by: outputs, discarded: merge.history.map { $0.finish() } ?? unknown)
+        history.isPaused = false
         scheduler.noteFinished(plan)
         counters.merges += 1
         counters.mergesByCause[plan.cause, default: 0] += 1
@@ -145,12 +204,14 @@ struct TableMaintenance {
             writtenBytes: outputs.fileBytes)
     }
 
-    private mutating func replace(_ plan: MergePlan, by tables: [TableMetadata]) throws(StorageError) {
+    private mutating func replace(_ plan: MergePlan, by tables: [TableMetadata], discarded: HistoryWriter.Output?)
+        throws(StorageError)
+    {
         let merged = plan.upper + plan.lower
         try apply(
             VersionEdit(
                 nextFileNumber: storage.nextNumber, removed: merged + outdatedEffects(except: merged),
-                added: tables.map { VersionEdit.AddedTable(level: plan.outputLevel, table: $0) }))
+                added: tables.map { VersionEdit.AddedTable(level: plan.outputLevel, table: $0) }), discarded: discarded)
     }
 
     /// The tables that contain only the effects of transactions no longer in the log. On level 0, most effects share a
@@ -178,6 +239,7 @@ struct TableMaintenance {
         try versions.renewManifestIfNeeded()
         // If the merge continued, it would bring back the data that is about to be replaced.
         abandonMerge()
+        history.abandonMerge()
         scheduler.reset()
         let tables = try snapshot.finish()
         // On the lowest level, the tables never trigger a merge by size, and tombstones merged into them can be
@@ -190,18 +252,24 @@ struct TableMaintenance {
                 added: tables.map { VersionEdit.AddedTable(level: lowest, table: $0) }))
     }
 
-    /// Keeps all tables and continues after `position` with a new cluster configuration.
+    /// Keeps all tables and continues after `position` with a new cluster configuration, and without `records`.
     ///
     /// - Throws: ``StorageError`` if the table with the configuration, or the manifest, cannot be written.
-    mutating func beginAnew(after position: FlushedPosition, configuration: ByteBuffer) throws(StorageError) {
+    mutating func beginAnew(
+        after position: FlushedPosition, configuration: ByteBuffer, removing records: [ClusterRecord]
+    ) throws(StorageError) {
         try versions.renewManifestIfNeeded()
         let key = ClusterRecord.configuration.key
-        let room = Memtable.roomNeeded(payloadBytes: key.count + configuration.readableBytes, operations: 1)
+        let bytes = records.reduce(key.count + configuration.readableBytes) { $0 + $1.key.count }
+        let room = Memtable.roomNeeded(payloadBytes: bytes, operations: 1 + records.count)
         let memtable = Memtable(capacity: Memtable.capacity(forRoom: room))
         key.span.withUnsafeBytes { key in
             configuration.withUnsafeReadableBytes {
                 memtable.insert(.system, key, $0, index: position.index, ordinal: 0)
             }
+        }
+        for record in records {
+            record.key.withUnsafeBytes { memtable.insert(.system, $0, nil, index: position.index, ordinal: 0) }
         }
         guard let table = try FlushJob(memtable: memtable, storage: storage).run() else {
             preconditionFailure("the memtable has the configuration")

@@ -9,8 +9,8 @@ import VikWire
 ///
 /// Tags: 1 = index of the entry that created the key, 2 = number of writes since then, 3 = expiry time in milliseconds
 /// on the cluster's clock, 4 = the etcd id of the key's lease, 5 = the version, if a touch has kept that of
-/// an earlier entry. A plain put has no head because it does not read the previous version, so the key counts as newly
-/// created and never expires.
+/// an earlier entry, 6 = the author's token. A plain put does not read the previous version, so the key counts as newly
+/// created and never expires; it has a head only to name its author. A tombstone has its author's token as its value.
 struct ValueHead: Equatable {
     private enum Tag: UInt8 {
         case created = 1
@@ -18,6 +18,8 @@ struct ValueHead: Equatable {
         case deadline = 3
         case lease = 4
         case version = 5
+        /// Always the last field.
+        case author = 6
     }
 
     private static let fieldBytes = 9
@@ -29,8 +31,13 @@ struct ValueHead: Equatable {
     var expiration: Expiration?
     /// Nil if the version is the index of the entry that wrote this head.
     var version: LogIndex?
+    var author: TokenID?
 
-    init(created: LogIndex, writes: UInt64, expiration: Expiration? = nil, version: LogIndex? = nil) {
+    init(
+        created: LogIndex, writes: UInt64, expiration: Expiration? = nil, version: LogIndex? = nil,
+        author: TokenID? = nil
+    ) {
+        self.author = author
         self.version = version
         self.created = created
         self.writes = writes
@@ -43,6 +50,7 @@ struct ValueHead: Equatable {
             return nil
         }
         var (created, writes, expiration, version): (LogIndex?, UInt64?, Expiration?, LogIndex?)
+        var author: TokenID?
         for field in stride(from: 1, to: 1 + length, by: Self.fieldBytes) {
             let number = stored.loadUnaligned(fromByteOffset: field + 1, as: UInt64.self).bigEndian
             switch Tag(rawValue: stored[field]) {
@@ -53,11 +61,19 @@ struct ValueHead: Equatable {
             case .lease where expiration == nil && number != 0: expiration = .withLease(number)
             case .version where 1...WireLimits.maxIndex ~= LogIndex(rawValue: number):
                 version = LogIndex(rawValue: number)
-            case .deadline, .lease, .version, nil: return nil
+            case .author where field + Self.fieldBytes > length && 1...WireLimits.maxIndex.rawValue ~= number:
+                author = TokenID(rawValue: number)
+            case .deadline, .lease, .version, .author, nil: return nil
             }
         }
         guard let created, let writes else { return nil }
-        self.init(created: created, writes: writes, expiration: expiration, version: version)
+        self.init(created: created, writes: writes, expiration: expiration, version: version, author: author)
+    }
+
+    static func tombstone(by author: TokenID) -> [UInt8] { [UInt8](bigEndian: author.rawValue) }
+
+    static func author(ofTombstone value: UnsafeRawBufferPointer) -> TokenID? {
+        value.count == Entry.authorBytes ? TokenID(rawValue: value.loadUnaligned(as: UInt64.self).bigEndian) : nil
     }
 
     /// The oldest table format that can hold this value's head, judged by its number of fields and its lease.
@@ -65,6 +81,7 @@ struct ValueHead: Equatable {
     static func tableVersion(of stored: UnsafeRawBufferPointer) -> UInt32 {
         switch Int(stored[0]) / fieldBytes {
         case ...2: TableFooter.versionWithHeads
+        case let count where stored[1 + (count - 1) * fieldBytes] == Tag.author.rawValue: TableFooter.versionWithHistory
         case 3:
             // No deadline is this large.
             stored.loadUnaligned(fromByteOffset: 2 + 2 * fieldBytes, as: UInt64.self).bigEndian
@@ -90,6 +107,7 @@ struct ValueHead: Equatable {
         case nil: break
         }
         if let version { fields.append((.version, version.rawValue)) }
+        if let author { fields.append((.author, author.rawValue)) }
         var stored: [UInt8] = [UInt8(fields.count * Self.fieldBytes)]
         stored.reserveCapacity(1 + fields.count * Self.fieldBytes + value.count)
         for (tag, number) in fields {
@@ -98,6 +116,21 @@ struct ValueHead: Equatable {
         }
         stored.append(contentsOf: value)
         return stored
+    }
+}
+
+extension KeyVersion {
+    /// One version of a key, with a copy of the first `limit` bytes of its value. A touch has the version that it kept.
+    ///
+    /// - Returns: nil if its head is damaged.
+    init?(_ key: UnsafeRawBufferPointer, _ stored: UnsafeRawBufferPointer, atMost limit: Int) {
+        guard !InternalKey.isDelete(key) else {
+            self.init(version: InternalKey.index(key), value: nil, author: ValueHead.author(ofTombstone: stored))
+            return
+        }
+        guard let put = StoredValue(key, stored, atMost: limit) else { return nil }
+        let author = InternalKey.hasHead(key) ? ValueHead(of: stored)?.author : nil
+        self.init(version: put.version, value: put.bytes, expiration: put.expiration, author: author)
     }
 }
 

@@ -127,6 +127,11 @@ package struct FileDump {
         case .idempotencyShare(let token): "the idempotency keys of token \(token)"
         case .token(let name): "token \(name)"
         case .tokenPolicy: "the token mode"
+        case .deletedToken(let token): "the name of deleted token \(token)"
+        case .historyCutoffs: "the cutoffs of history"
+        case .timeLabel(let number): "time label \(number)"
+        case .labelRange: "the time labels"
+        case .archivedIndex: "the archived index"
         }
     }
 

@@ -54,7 +54,7 @@ extension FileDump {
     }
 
     private func show(_ entry: Entry) {
-        let start = "  entry \(entry.index), term \(entry.term): "
+        let start = "  entry \(entry.index), term \(entry.term)\(entry.author.map { ", by token \($0)" } ?? ""): "
         switch entry.kind {
         case .noOp:
             out(start + "no-op")
@@ -114,6 +114,25 @@ extension FileDump {
                 out(start + "\(try TokenCommand(from: entry.payload))")
             } catch {
                 out(start + "unreadable token command: \(error)")
+            }
+        case .history:
+            do throws(WireError) {
+                switch try HistoryCommand(from: entry.payload) {
+                case .label(let time, let limit): out(start + "time \(WallClock.text(of: time)), keep \(limit) labels")
+                case .forget(let index): out(start + "forget the states before entry \(index)")
+                case .compact(let index): out(start + "compact the revisions before \(index)")
+                }
+            } catch {
+                out(start + "unreadable history command: \(error)")
+            }
+        case .archive:
+            do throws(WireError) {
+                switch try ArchiveCommand(from: entry.payload) {
+                case .archived(let index): out(start + "archived through entry \(index)")
+                case .stopMonitoring: out(start + "stop monitoring the archive")
+                }
+            } catch {
+                out(start + "unreadable archive command: \(error)")
             }
         case .cleanup:
             do throws(WireError) {

@@ -92,7 +92,7 @@ extension FileDump {
     }
 
     private func version(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> String {
-        if InternalKey.isDelete(key) { return "delete" }
+        if InternalKey.isDelete(key) { return "delete" + Self.text(ofAuthor: ValueHead.author(ofTombstone: value)) }
         if key[0] == KeySpace.effects.rawValue, value.elementsEqual(TransactionEffects.trimmed) { return "trimmed" }
         if key[0] == KeySpace.effects.rawValue, let effects = TransactionEffects(value) {
             return text(of: effects)
@@ -107,7 +107,7 @@ extension FileDump {
             case .after, nil: ""
             }
         return "put \(quoted(ValueHead.value(of: value))), created by entry \(head.created), write \(head.writes)" + end
-            + (head.version.map { ", touched at version \($0)" } ?? "")
+            + (head.version.map { ", touched at version \($0)" } ?? "") + Self.text(ofAuthor: head.author)
     }
 
     /// Returns nil if the record's value adds no information to its key.
@@ -132,10 +132,18 @@ extension FileDump {
                 "put id \($0.id), \(count($0.secrets.count, "secret")), allows \($0.rights)"
             }
         case .tokenPolicy: TokenPolicy(value).map { "put \($0.mode.name)" }
-        case .configuration, .leasedKey, .deadline, .ownedIdempotencyKey, nil: nil
+        case .historyCutoffs:
+            HistoryCutoffs(value).map {
+                "put forgotten before entry \($0.forgotten), compacted before entry \($0.compacted)"
+            }
+        case .timeLabel: TimeLabel(value).map { "put \(WallClock.text(of: $0.time)) from entry \($0.index)" }
+        case .labelRange: TimeLabel.range(value).map { "put \($0.count) from number \($0.lowerBound)" }
+        case .archivedIndex: LogIndex(record: value).map { "put entry \($0)" }
+        case .configuration, .leasedKey, .deadline, .ownedIdempotencyKey, .deletedToken, nil: nil
         }
     }
 
+    private static func text(ofAuthor author: TokenID?) -> String { author.map { ", by token \($0)" } ?? "" }
     private static func text(ofOwner owner: TokenID?) -> String { owner.map { ", of token \($0)" } ?? "" }
 
     private func text(of effects: TransactionEffects) -> String {
@@ -173,6 +181,8 @@ extension FileDump {
         for (level, tables) in catalog.levels.enumerated() where !tables.isEmpty {
             out("level \(level): " + tables.map { "\($0.number)" }.joined(separator: ", "))
         }
+        guard let oldest = catalog.keptSince else { return }
+        out("history from entry \(oldest): " + catalog.history.map { "\($0.table.number)" }.joined(separator: ", "))
     }
 
     private func show(_ record: ManifestFormat.Record) {
@@ -187,6 +197,12 @@ extension FileDump {
             out(
                 "  adds table \(table.number) on level \(placed.level): \(count(table.fileBytes, "byte")), entries "
                     + "\(table.entries), \(internalKey(table.smallest)) to \(internalKey(table.largest))")
+        }
+        if let oldest = edit.oldest { out("  keeps the history from entry \(oldest)") }
+        for added in edit.addedHistory {
+            out(
+                "  adds history table \(added.table.number): \(count(added.table.fileBytes, "byte")), versions from entry "
+                    + "\(added.first), needed until entry \(added.until), written \(WallClock.text(of: added.time))")
         }
     }
 

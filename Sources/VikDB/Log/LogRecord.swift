@@ -11,7 +11,8 @@ struct LogRecord {
     static let alignment = 8
     /// Entries share a record up to this many bytes; a larger entry gets a record of its own.
     static let targetBodyBytes = 1 << 20
-    static let maxBodyBytes = max(targetBodyBytes, WireLimits.maxEntryPayloadBytes + Entry.headerBytes)
+    static let maxBodyBytes = max(
+        targetBodyBytes, WireLimits.maxEntryPayloadBytes + Entry.headerBytes + Entry.authorBytes)
 
     enum Kind: UInt8 {
         case entries = 1

@@ -41,6 +41,10 @@ package enum NodeInput: Sendable {
     case deadlines(DeadlineScan, in: Term)
     /// The fetch lane looked for stale records.
     case staleRecords(StaleRecordScan)
+    /// The fetch lane looked up how far back history reaches.
+    case historyExtent(HistoryExtent)
+    /// The fetch lane looked for a write that is not archived.
+    case archiveScan(ArchiveScan)
     /// The fetch lane fetched old entries for a follower.
     case fetched([Entry], for: MemberID)
     /// A job made progress with a snapshot that this node sends or receives.

@@ -46,6 +46,7 @@ extension NodeShell {
     /// Proposes a clock entry with the current time. Lifetimes in later entries count from that time.
     func proposeClockEntry(expiring due: [Deadline] = []) {
         countTime(isServing: nil)
+        labelTime(if: due.contains { $0.subject != .idempotencyKeys })
         guard let (index, _) = core.propose([Proposal(ClockEntry(served: time.served, due: due))]) else { return }
         time.proposed(at: index, expires: !due.isEmpty)
         if !due.isEmpty { admission.noteExpiry(of: due.count) }

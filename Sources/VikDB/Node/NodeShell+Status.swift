@@ -22,7 +22,7 @@ extension NodeShell {
             status.forwardedIndex = forwarded.newestVersion
             status.isCatchingUp = !catchingUp.isComplete
             if status.clusterToken == 0, core.clusterID != .zero {
-                status.clusterToken = Hash64.fold(core.clusterID.high ^ Hash64.fold(core.clusterID.low))
+                status.clusterToken = NodeStatus.token(of: core.clusterID)
             }
         }
     }
@@ -39,6 +39,9 @@ extension NodeShell {
             status.logBytes = logBytes
             status.members = members
             status.level = level
+            status.history = history.extent ?? provisionalHistoryExtent
+            status.maxHistoryBytes = min(lanes.engine.options.history?.maxBytes ?? 0, history.spareBytes)
+            status.archive = archive.status(at: now)
             status.firstLogIndex = core.baseIndex + 1
             status.incomingSnapshotPercent = installation.percent
             status.isDiskFull = disk.isFull

@@ -7,6 +7,8 @@ extension NodeShell {
     func runHousekeeping() {
         discardLog()
         raiseLevel()
+        keepHistory()
+        monitorArchive()
         relocate()
         noteNewAddresses()
         reads.dropUnusedViews(isDiskFull: disk.isFull, isRunning: phase == .running, now: now)
@@ -19,18 +21,18 @@ extension NodeShell {
             installation.logProgress()
             // A full disk stops merges, and is logged on its own.
             if !disk.isFull { events.pressure(status.metrics.pressure) }
-            flushTokens()
+            flushAccessChanges()
         }
         upkeep.run(saving: core.hardState, segmentLimit: disk.segmentLimit, on: lanes)
         catchingUp.needsReadIndex = core.leader != nil && !core.isLeader
     }
 
-    private func flushTokens() {
+    private func flushAccessChanges() {
         let engine = lanes.engine
-        guard phase == .running, !disk.isFull, !installation.isReplacing, engine.tokens.version > engine.flushed.index
+        guard phase == .running, !disk.isFull, !installation.isReplacing, engine.lastAccessChange > engine.flushed.index
         else { return }
         lanes.run(.apply) {
-            engine.requestFlushOfTokens()
+            engine.requestFlushOfAccessChanges()
             return nil
         }
     }
@@ -59,7 +61,7 @@ extension NodeShell {
     /// size limit.
     private var resumable: LogIndex? {
         guard options.watchHistory > .zero else { return nil }
-        let byTime = upkeep.noteHistory(core.lastIndex, at: now, length: options.watchHistory)
+        let byTime = upkeep.samples.note(core.lastIndex, at: now, length: options.watchHistory)
         let bytes = options.logRetentionMaxBytes / Self.historyPart
         let bySize = lanes.log.firstIndex(keepingBytes: Int(clamping: bytes))
         return max(byTime, bySize.rewound(by: 1))
@@ -143,6 +145,7 @@ extension NodeShell {
 
     func diskChanged() {
         core.isDiskFull = disk.isReportedFull
+        limitHistory()
         events.disk(disk)
     }
 

@@ -152,6 +152,8 @@ extension NodeShell {
         if tokens.version > 0, writes.rejectOutdated(unless: tokens.honors, &replies) { time.interrupt() }
         guard writes.hasAdmitted else { return }
         if writes.neededLevel >= .lifetimes { proposeClockEntry() }
+        labelTime(if: writes.mayChangeKeys)
+        if tokens.version > 0 { writes.recordAuthors(level >= .history) }
         let deadline = now + options.requestWait
         if let revocation = writes.propose(to: &core, now: now, deadline: deadline, &replies) {
             barrier.close(until: revocation)

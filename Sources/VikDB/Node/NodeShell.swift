@@ -52,6 +52,9 @@ package final class NodeShell {
     /// The tick at which the last scan for deadlines finished.
     var scannedAt: NodeInstant = .start
 
+    var history: HistoryUpkeep
+    var archive = ArchiveMonitor()
+
     // The cluster.
     var bootstrap: BootstrapAttempt
     var provisionalPeers = ProvisionalPeers()
@@ -89,11 +92,13 @@ package final class NodeShell {
     ///   - peers: must outlive the shell.
     ///   - seed: for election timeouts and read contexts. Must differ for every start of every node.
     ///   - clock: nanoseconds of a monotonic clock, for the ``Timekeeper``.
+    ///   - wallClock: the time of day for history; nil to log no times.
     package init(
         identity: NodeIdentity, options: NodeOptions, recovered: RecoveredNode, executor: any Executor,
         inbox: any NodeInbox, peers: any PeerSender, board: StatusBoard, logger: Logger, seed: UInt64,
-        clock: @escaping () -> UInt64 = { MonotonicClock.nanoseconds }
+        clock: @escaping () -> UInt64 = { MonotonicClock.nanoseconds }, wallClock: (() -> UnixTime)? = nil
     ) {
+        history = HistoryUpkeep(wallClock: wallClock)
         self.clock = clock
         var random = SplitMix64(seed: seed)
         self.identity = identity
@@ -123,6 +128,7 @@ package final class NodeShell {
         backups = BackupService(options: options, lanes: lanes, events: events, seed: random.next())
         reads = ReadService(
             options: options, lanes: lanes, board: board, firstContext: firstReadContext, seed: random.next())
+        limitHistory()
         bootstrapIfPossible()
         publish()
         publishSizes()
@@ -203,6 +209,8 @@ package final class NodeShell {
         case .applied(let run): finishApplying(run)
         case .deadlines(let scan, let term): finish(scan, in: term)
         case .staleRecords(let scan): finish(scan)
+        case .historyExtent(let extent): (history.extent, history.isLookingUp) = (extent, false)
+        case .archiveScan(let scan): archive.finish(scan, now: now, wallTime: history.wallClock?())
         case .fetched(let entries, let member):
             // The log no longer has them, so the member needs a snapshot.
             if entries.isEmpty { core.discard(through: lanes.log.base.index) }

@@ -1,7 +1,7 @@
 import Glibc
 import VikWire
 
-/// The time of day, for log timestamps. No running node depends on it (invariant 37).
+/// The time of day, for log timestamps and history. Neither safety nor expiry depends on it (invariant 37).
 package enum WallClock {
     package static var now: UnixTime { UnixTime(seconds: UInt64(max(0, time(nil)))) }
 

@@ -31,6 +31,14 @@ package enum StorageError: Error, Equatable, Sendable, CustomStringConvertible {
         if case .full(let path) = self { .io(operation: "write", path: path, code: ENOSPC) } else { self }
     }
 
+    var path: String {
+        switch self {
+        case .io(_, let path, _), .full(let path), .locked(let path), .corrupt(let path, _, _),
+            .incompatible(let path, _), .rolledBack(let path, _):
+            path
+        }
+    }
+
     /// Whether the process lacks permission to read or write the file.
     package var isDenial: Bool {
         if case .io(_, _, EACCES) = self { true } else { false }

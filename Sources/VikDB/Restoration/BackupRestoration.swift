@@ -53,17 +53,18 @@ package struct BackupRestoration {
     /// - Parameters:
     ///   - time: the current time.
     ///   - floor: the new cluster's log starts above this index.
+    ///   - newest: the highest index that the old cluster is known to have used, if that is beyond the backup.
     ///   - open: opens the backup from its beginning.
     /// - Throws: ``BackupError``. Damage is found before any directory is touched.
     package func run(
-        at time: UnixTime, above floor: LogIndex = 0, using generator: inout some RandomNumberGenerator,
-        opening open: () throws(BackupError) -> BackupReader
+        at time: UnixTime, above floor: LogIndex = 0, after newest: LogIndex = 0,
+        using generator: inout some RandomNumberGenerator, opening open: () throws(BackupError) -> BackupReader
     ) throws(BackupError) -> Outcome {
         var backup = try open()
         while try backup.next() != nil { report(0, backup.bytesRead) }
         guard let former = backup.configuration else { preconditionFailure("a whole backup has a configuration") }
-        guard let index = Succession.index(after: backup.offer.index, above: floor, at: time, using: &generator)
-        else {
+        let last = max(backup.offer.index, newest)
+        guard let index = Succession.index(after: last, above: floor, at: time, using: &generator) else {
             throw .damaged(offset: 0, "its index is too high for a new cluster")
         }
         do throws(StorageError) {
@@ -87,6 +88,23 @@ package struct BackupRestoration {
             return Outcome(keys: backup.keyCount, tokens: backup.tokenCount, clusterID: clusterID, index: index)
         } catch {
             throw .storage(error)
+        }
+    }
+
+    /// Fails as ``run(at:above:after:using:opening:)`` would on a directory that is in use, for callers that have much
+    /// to do before it. Changes nothing.
+    package func checkDirectories() throws(StorageError) {
+        let directories = places.flatMap { [$0.logDirectory, $0.tableDirectory] }
+        let existing = directories.filter(fileSystem.exists)
+        for directory in existing where try UnfinishedStore.restored(directory, fileSystem) != nil { return }
+        for directory in existing {
+            guard try StoreIdentity.stored(in: directory, fileSystem) == nil else {
+                throw .incompatible(path: directory, reason: "already holds a store")
+            }
+            guard let name = try StoreIdentity.contents(of: directory, besides: directories, fileSystem).first else {
+                continue
+            }
+            throw UnfinishedStore.notEmpty(directory, name)
         }
     }
 
@@ -126,23 +144,7 @@ package struct BackupRestoration {
         do throws(BackupError) {
             var backup = try open()
             term = backup.offer.indexTerm
-            let writer = engine.snapshotWriter(for: backup.offer.index)
-            while let records = try backup.next() {
-                report(pass, backup.bytesRead)
-                do throws(SnapshotError) {
-                    try writer.append(records)
-                } catch {
-                    switch error {
-                    case .storage(let error): throw .storage(error)
-                    case .malformed(let reason): throw .damaged(offset: backup.bytesRead, reason)
-                    }
-                }
-            }
-            do throws(StorageError) {
-                try engine.install(writer, at: FlushedPosition(index: backup.offer.index, term: term))
-            } catch {
-                throw .storage(error)
-            }
+            try engine.install(&backup) { report(pass, $0) }
         } catch {
             switch error {
             case .storage(let error): throw error
@@ -157,5 +159,30 @@ package struct BackupRestoration {
         guard try log.saveIfThereIsRoom(HardState(term: term)) else { throw .full(path: store.logDirectory) }
         try Succession.begin(configuration, after: FlushedPosition(index: index, term: term), engine, log)
         try log.close()
+    }
+}
+
+extension Engine {
+    /// Replaces the state with that of a backup of which no record has been read yet.
+    ///
+    /// - Parameter report: called with the bytes read so far.
+    func install(_ backup: inout BackupReader, report: (UInt64) -> Void) throws(BackupError) {
+        let writer = snapshotWriter(for: backup.offer.index)
+        while let records = try backup.next() {
+            report(backup.bytesRead)
+            do throws(SnapshotError) {
+                try writer.append(records)
+            } catch {
+                switch error {
+                case .storage(let error): throw .storage(error)
+                case .malformed(let reason): throw .damaged(offset: backup.bytesRead, reason)
+                }
+            }
+        }
+        do throws(StorageError) {
+            try install(writer, at: FlushedPosition(index: backup.offer.index, term: backup.offer.indexTerm))
+        } catch {
+            throw .storage(error)
+        }
     }
 }

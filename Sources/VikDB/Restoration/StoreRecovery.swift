@@ -128,17 +128,6 @@ package final class StoreRecovery {
     }
 }
 
-/// An entry's position, comparable across all logs of a cluster. Of two logs, the one that ends at the later position
-/// is more up to date (Raft §5.4.1).
-package struct LogPlace: Comparable, Sendable {
-    package var term: Term
-    package var index: LogIndex
-
-    package static func < (left: LogPlace, right: LogPlace) -> Bool {
-        (left.term, left.index) < (right.term, right.index)
-    }
-}
-
 /// How a new cluster takes over an old cluster's data: it has the same keys, a new cluster id, and a log that starts
 /// far beyond anything the old cluster wrote. As a result, no version, entity tag or entry index is ever reused
 /// ([reasons](../../../docs/decisions/0018-a-new-cluster-from-old-data.md)).

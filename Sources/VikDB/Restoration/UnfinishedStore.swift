@@ -70,12 +70,15 @@ package final class UnfinishedStore {
         let contents = try StoreIdentity.contents(of: directory, besides: directories, fileSystem)
             .filter { $0 != work.rawValue }
         if let other = contents.first(where: { !isMarked || !isStoreFile($0) }) {
-            throw .incompatible(
-                path: directory, reason: "is not empty (it has \(other)): a restore needs new directories")
+            throw notEmpty(directory, other)
         }
         for name in contents { try fileSystem.remove(directory + "/" + name) }
         try fileSystem.syncDirectory(directory)
         if isMarked { try fileSystem.remove(directory + "/" + work.rawValue) }
+    }
+
+    static func notEmpty(_ directory: String, _ name: String) -> StorageError {
+        .incompatible(path: directory, reason: "is not empty (it has \(name)): a restore needs new directories")
     }
 
     private static func isStoreFile(_ name: String) -> Bool {

@@ -174,6 +174,7 @@ package final class WaitingNode: KeyValueService {
 
     private let nodeName: String
     package let tokens: any TokenDirectory = TokenRegistry()
+    package let cutoffs: any HistoryCutoffSource = HistoryCutoffRegistry()
 
     /// - Parameter nodeName: `-node-id`.
     package init(nodeName: String) {

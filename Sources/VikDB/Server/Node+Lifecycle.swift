@@ -46,7 +46,8 @@ extension Node {
                 inbox: inbox, board: board, logger: logger, whenReplaced: whenReplaced)
             let loop = try wait(on: eventLoop, own) { parts.startLoop(on: eventLoop, ended) }
             let node = Node(
-                identity: identity, tokens: stores.recovered.engine.tokens, stores: stores.identity, inbox: inbox,
+                identity: identity, tokens: stores.recovered.engine.tokens, cutoffs: stores.recovered.engine.cutoffs,
+                stores: stores.identity, inbox: inbox,
                 board: board, executor: executor,
                 api: api, certificates: CertificatesInUse(api: settings.apiCredentials, peers: peerCredentials),
                 nodeGroup: nodeGroup, loop: loop, ended: ended.futureResult)
@@ -169,7 +170,8 @@ private struct LoopParts: Sendable {
         let sender = TransportSender()
         let shell = NodeShell(
             identity: identity, options: settings.node, recovered: recovered, executor: executor, inbox: inbox,
-            peers: sender, board: board, logger: logger, seed: seed, clock: settings.expiryClock)
+            peers: sender, board: board, logger: logger, seed: seed, clock: settings.expiryClock,
+            wallClock: settings.wallClock)
         var options = TransportOptions(seed: seed)
         options.startupGrace = .seconds(5)
         options.credentials = settings.replication?.credentials

@@ -9,6 +9,7 @@ import VikWire
 package final class Node: KeyValueService {
     package let identity: NodeIdentity
     package let tokens: any TokenDirectory
+    package let cutoffs: any HistoryCutoffSource
     let stores: StoreIdentity
     let inbox: LoopInbox
     private let board: StatusBoard
@@ -32,14 +33,15 @@ package final class Node: KeyValueService {
     static let transferContactMilliseconds: UInt64 = 1_000
 
     init(
-        identity: NodeIdentity, tokens: any TokenDirectory, stores: StoreIdentity, inbox: LoopInbox, board: StatusBoard,
-        executor: ThreadExecutor,
+        identity: NodeIdentity, tokens: any TokenDirectory, cutoffs: any HistoryCutoffSource, stores: StoreIdentity,
+        inbox: LoopInbox, board: StatusBoard, executor: ThreadExecutor,
         api: ClientAPI, certificates: CertificatesInUse, nodeGroup: MultiThreadedEventLoopGroup,
         loop: NIOLoopBound<NodeLoop>,
         ended: EventLoopFuture<StorageError?>
     ) {
         self.identity = identity
         self.tokens = tokens
+        self.cutoffs = cutoffs
         self.stores = stores
         self.inbox = inbox
         self.board = board

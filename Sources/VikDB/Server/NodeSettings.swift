@@ -29,6 +29,8 @@ package struct NodeSettings: Sendable {
     package var node = NodeOptions()
     /// Monotonic nanoseconds by which keys and leases expire. Tests replace it.
     package var expiryClock: @Sendable () -> UInt64 = { MonotonicClock.nanoseconds }
+    /// The time of day that history shows; nil to log no times.
+    package var wallClock: (@Sendable () -> UnixTime)? = { WallClock.now }
     /// Tests stretch it, to tell what happens at once from what waits for a tick.
     package var tickLength = TimeAmount.milliseconds(Int64(NodeClock.tickMilliseconds))
     package var gateway = GatewayOptions()
@@ -137,6 +139,7 @@ package struct NodeSettings: Sendable {
     package init(logDirectory: String, tableDirectory: String) {
         self.logDirectory = logDirectory
         self.tableDirectory = tableDirectory
+        engine.history = HistoryOptions()
     }
 }
 

@@ -121,6 +121,8 @@ package final class Listener: Sendable {
         eventLoop.scheduleTask(in: Self.pause) { [self] in
             let attempt = start()
             attempt.whenFailure { [self] error in
+                // The process is ending, for example after a failed start.
+                if error as? EventLoopError == .shutdown { return }
                 report(error)
                 startAgain(on: attempt.eventLoop)
             }

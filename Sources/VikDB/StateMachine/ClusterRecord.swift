@@ -32,14 +32,25 @@ package enum ClusterRecord: Equatable {
     case token(String)
     /// A ``/VikWire/TokenPolicy``.
     case tokenPolicy
+    /// The name of a deleted token, for the versions that it wrote.
+    case deletedToken(TokenID)
+    /// The ``HistoryCutoffs``.
+    case historyCutoffs
+    /// The ``TimeLabel`` with this number, and the numbers that are in use.
+    case timeLabel(UInt64)
+    case labelRange
+    /// The newest state that an archiver has reported as restorable.
+    case archivedIndex
 
     /// The first byte of a key.
     private enum Tag: UInt8 {
+        case archivedIndex = 0x61
         /// The first letter of the key "configuration".
         case configuration = 0x63
         case deadline = 0x64
         case firstRun = 0x66
         case ownedFirstRun = 0x67
+        case historyCutoffs = 0x68
         case idempotencyKey = 0x69
         case ownedIdempotencyKey = 0x6a
         case leasedKey = 0x6b
@@ -50,6 +61,9 @@ package enum ClusterRecord: Equatable {
         case idempotencyShare = 0x73
         case clock = 0x74
         case token = 0x75
+        case deletedToken = 0x76
+        case labelRange = 0x77
+        case timeLabel = 0x78
     }
 
     private static let configurationKey = Array("configuration".utf8)
@@ -74,6 +88,11 @@ package enum ClusterRecord: Equatable {
         case .idempotencyShare(let token): Self.key(.idempotencyShare, token)
         case .token(let name): [Tag.token.rawValue] + name.utf8
         case .tokenPolicy: [Tag.tokenPolicy.rawValue]
+        case .deletedToken(let token): Self.key(.deletedToken, token)
+        case .historyCutoffs: [Tag.historyCutoffs.rawValue]
+        case .timeLabel(let number): [Tag.timeLabel.rawValue] + [UInt8](bigEndian: number)
+        case .labelRange: [Tag.labelRange.rawValue]
+        case .archivedIndex: [Tag.archivedIndex.rawValue]
         }
     }
 
@@ -110,6 +129,11 @@ package enum ClusterRecord: Equatable {
         case .token where Token.isValid(name: bytes(from: 1)):
             self = .token(String(decoding: bytes(from: 1), as: UTF8.self))
         case .tokenPolicy where key.count == 1: self = .tokenPolicy
+        case .deletedToken where key.count == 9: self = .deletedToken(index(at: 1))
+        case .historyCutoffs where key.count == 1: self = .historyCutoffs
+        case .timeLabel where key.count == 9: self = .timeLabel(index(at: 1).rawValue)
+        case .labelRange where key.count == 1: self = .labelRange
+        case .archivedIndex where key.count == 1: self = .archivedIndex
         default: return nil
         }
     }
@@ -133,6 +157,11 @@ package enum ClusterRecord: Equatable {
         case .idempotencyShare: IdempotencyShare(value) != nil
         case .token(let name): Token(name: name, value) != nil
         case .tokenPolicy: TokenPolicy(value) != nil
+        case .deletedToken: Token.isValid(name: value)
+        case .historyCutoffs: HistoryCutoffs(value) != nil
+        case .timeLabel: TimeLabel(value) != nil
+        case .labelRange: TimeLabel.range(value) != nil
+        case .archivedIndex: LogIndex(record: value) != nil
         }
     }
 
@@ -143,8 +172,8 @@ package enum ClusterRecord: Equatable {
             if case .key(let key) = deadline.subject { (key, .at(deadline.time)) } else { nil }
         case .leasedKey(let lease, let key): (key, .withLease(lease.rawValue))
         case .configuration, .lease, .leaseOffset, .clock, .firstRun, .idempotencyKey, .idempotencyMemory,
-            .ownedFirstRun,
-            .ownedIdempotencyKey, .idempotencyShare, .token, .tokenPolicy:
+            .ownedFirstRun, .ownedIdempotencyKey, .idempotencyShare, .token, .tokenPolicy, .deletedToken,
+            .historyCutoffs, .timeLabel, .labelRange, .archivedIndex:
             nil
         }
     }
@@ -154,7 +183,10 @@ package enum ClusterRecord: Equatable {
         switch Tag(rawValue: key[1]) {
         case .firstRun: IdempotencyRecord(value)?.level ?? .idempotencyKeys
         case .configuration: .first
-        case .ownedFirstRun, .ownedIdempotencyKey, .idempotencyShare, .token, .tokenPolicy: .tokens
+        case .ownedFirstRun, .ownedIdempotencyKey, .idempotencyShare, .tokenPolicy: .tokens
+        case .token: Token(name: "", value)?.rights.level ?? .tokens
+        case .deletedToken, .historyCutoffs, .timeLabel, .labelRange: .history
+        case .archivedIndex: .archive
         case .leaseOffset: .leaseIDs
         case .lease where value.count == LeaseRecord.maxBytes: .leaseIDs
         case .lease where value.count > LeaseRecord.ownerlessBytes: .tokens

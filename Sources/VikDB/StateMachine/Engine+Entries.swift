@@ -13,6 +13,7 @@ extension Engine {
             return nil
         case .configuration:
             writer.level = nil
+            noteConfiguration(payload)
             let key = ClusterRecord.configuration.key
             makeRoom(payloadBytes: key.count + payload.readableBytes, operations: 1, &writer)
             key.span.withUnsafeBytes { key in
@@ -24,12 +25,19 @@ extension Engine {
         case .command:
             let announced: UInt32 = payload.getInteger(at: payload.readerIndex) ?? 0
             let operations = min(Int(announced), WireLimits.maxOperationsPerCommand)
-            makeRoom(payloadBytes: payload.readableBytes, operations: operations, &writer)
+            let heads = entry.author.map { AuthorHeads($0, at: entry.index) }
+            makeRoom(
+                payloadBytes: payload.readableBytes + operations * (heads?.put.count ?? 0), operations: operations,
+                &writer)
             let memtable = writer.memtable
             defer { memtable.linkStaged() }
             do throws(WireError) {
                 let count = try Command.forEachOperation(in: payload) { ordinal, key, value in
-                    memtable.stage(.user, key, value, index: entry.index, ordinal: ordinal)
+                    guard let heads else {
+                        return memtable.stage(.user, key, value, index: entry.index, ordinal: ordinal)
+                    }
+                    let head = value == nil ? heads.tombstone : heads.put
+                    memtable.stage(.user, key, value, index: entry.index, ordinal: ordinal, head: head)
                 }
                 writer.appliedBytes += UInt64(Command.dataBytes(in: payload, operations: count))
                 writer.clientWrites += UInt64(count)
@@ -45,7 +53,7 @@ extension Engine {
             } catch {
                 throw unreadable(entry, error)
             }
-            return try apply(transaction, along[entry.index], at: entry.index, &writer, &reads)
+            return try apply(transaction, along[entry.index], at: entry.index, by: entry.author, &writer, &reads)
         case .clock:
             let clock: ClockEntry
             do throws(WireError) {
@@ -63,7 +71,8 @@ extension Engine {
             } catch {
                 throw unreadable(entry, error)
             }
-            return try apply(command, prefixes.key, of: prefixes.principal, at: entry.index, &writer, &reads)
+            return try apply(
+                command, prefixes.key, of: prefixes.principal, at: entry.index, by: entry.author, &writer, &reads)
         case .token:
             let command: TokenCommand
             do throws(WireError) {
@@ -81,6 +90,24 @@ extension Engine {
             }
             try apply(cleanup, at: entry.index, &writer, &reads)
             return nil
+        case .history:
+            let command: HistoryCommand
+            do throws(WireError) {
+                command = try HistoryCommand(from: payload)
+            } catch {
+                throw unreadable(entry, error)
+            }
+            try apply(command, at: entry.index, &writer)
+            return .applied(operations: 0)
+        case .archive:
+            let command: ArchiveCommand
+            do throws(WireError) {
+                command = try ArchiveCommand(from: payload)
+            } catch {
+                throw unreadable(entry, error)
+            }
+            try apply(command, at: entry.index, &writer)
+            return .applied(operations: 0)
         }
     }
 
@@ -88,5 +115,16 @@ extension Engine {
         .incompatible(
             path: storage.directory, reason: "the \(entry.kind) in log entry \(entry.index) cannot be applied: \(error)"
         )
+    }
+}
+
+/// What precedes the values of a command that has an author.
+private struct AuthorHeads {
+    let put: [UInt8]
+    let tombstone: [UInt8]
+
+    init(_ author: TokenID, at index: LogIndex) {
+        put = ValueHead(created: index, writes: 1, author: author).with([])
+        tombstone = ValueHead.tombstone(by: author)
     }
 }

@@ -59,7 +59,7 @@ package struct Principal: Equatable, Sendable {
 }
 
 /// Records what a gateway knew when it allowed a request, so that the leader can tell whether that still holds
-/// (invariant 44). It travels with the request and never enters the log.
+/// (invariant 44). It travels with the request and only its token enters the log, as the entry's author.
 package struct AuthorizationStamp: Equatable, Sendable {
     /// Set in the kind of a forwarded request that a stamp follows.
     static let flag: UInt8 = 0x80

@@ -5,14 +5,26 @@ package enum Right: Hashable, Sendable {
     /// The keys with this prefix.
     case read([UInt8])
     case write([UInt8])
+    /// Their earlier versions too, and who wrote them. Includes `read`.
+    case history([UInt8])
     case metrics
+    /// Backups and the log, which hold every key.
+    case backup
     /// Includes every other right.
     case admin
 
     package var prefix: [UInt8]? {
         switch self {
-        case .read(let prefix), .write(let prefix): prefix
-        case .metrics, .admin: nil
+        case .read(let prefix), .write(let prefix), .history(let prefix): prefix
+        case .metrics, .backup, .admin: nil
+        }
+    }
+
+    fileprivate var level: Level {
+        switch self {
+        case .read, .write, .metrics, .admin: .tokens
+        case .history: .history
+        case .backup: .archive
         }
     }
 }
@@ -23,7 +35,9 @@ extension Right: CustomStringConvertible {
         switch self {
         case .read(let prefix): "read:" + Self.text(of: prefix)
         case .write(let prefix): "write:" + Self.text(of: prefix)
+        case .history(let prefix): "history:" + Self.text(of: prefix)
         case .metrics: "metrics"
+        case .backup: "backup"
         case .admin: "admin"
         }
     }
@@ -46,18 +60,27 @@ package struct Rights: Equatable, Sendable {
     package let all: [Right]
     package let isAdmin: Bool
     package let mayReadMetrics: Bool
+    package let mayBackUp: Bool
     package let readable: PrefixSet
     package let writable: PrefixSet
+    package let historical: PrefixSet
 
     package init(_ rights: [Right]) {
         var seen: Set<Right> = []
         all = rights.filter { seen.insert($0).inserted }
         isAdmin = seen.contains(.admin)
         mayReadMetrics = isAdmin || seen.contains(.metrics)
-        readable = PrefixSet(isAdmin ? [[]] : all.compactMap { if case .read(let prefix) = $0 { prefix } else { nil } })
+        mayBackUp = isAdmin || seen.contains(.backup)
+        let past: [[UInt8]] =
+            isAdmin ? [[]] : all.compactMap { if case .history(let prefix) = $0 { prefix } else { nil } }
+        historical = PrefixSet(past)
+        readable = PrefixSet(past + all.compactMap { if case .read(let prefix) = $0 { prefix } else { nil } })
         writable = PrefixSet(
             isAdmin ? [[]] : all.compactMap { if case .write(let prefix) = $0 { prefix } else { nil } })
     }
+
+    /// The lowest level at which a token may have these rights.
+    package var level: Level { all.lazy.map(\.level).max() ?? .tokens }
 
     package var isWithinLimits: Bool {
         let prefixes = all.compactMap(\.prefix)
@@ -69,6 +92,8 @@ package struct Rights: Equatable, Sendable {
         case write = 2
         case metrics = 3
         case admin = 4
+        case history = 5
+        case backup = 6
     }
 
     func write(into buffer: inout ByteBuffer) {
@@ -78,7 +103,9 @@ package struct Rights: Equatable, Sendable {
                 switch right {
                 case .read: .read
                 case .write: .write
+                case .history: .history
                 case .metrics: .metrics
+                case .backup: .backup
                 case .admin: .admin
                 }
             buffer.writeInteger(kind.rawValue)
@@ -102,7 +129,9 @@ package struct Rights: Equatable, Sendable {
             switch Kind(rawValue: kind) {
             case .read: rights.append(.read(try prefix()))
             case .write: rights.append(.write(try prefix()))
+            case .history: rights.append(.history(try prefix()))
             case .metrics: rights.append(.metrics)
+            case .backup: rights.append(.backup)
             case .admin: rights.append(.admin)
             case nil: throw .unknown(field: "right", value: UInt64(kind))
             }

@@ -45,6 +45,14 @@ package enum TokenCommand: Equatable, Sendable {
         }
     }
 
+    /// The rights that it gives a token.
+    var rights: Rights? {
+        switch self {
+        case .create(_, _, let rights), .update(_, let rights): rights
+        case .delete, .beginRotation, .finishRotation, .cancelRotation, .setMode: nil
+        }
+    }
+
     /// Whether a request that was allowed before the command in `payload` may be forbidden after it.
     package static func mayRevoke(_ payload: ByteBuffer) -> Bool {
         let kind = payload.getInteger(at: payload.readerIndex).flatMap(Kind.init)

@@ -45,6 +45,8 @@ struct StorageCommand: ParsableCommand {
     var seekNexts = 100
     @Option(help: ArgumentHelp("Size of the block cache.", valueName: "bytes"))
     var cacheSize = EngineOptions().blockCacheBytes
+    @Option(help: ArgumentHelp("Memory for filters and indexes.", valueName: "bytes"))
+    var indexCacheSize: Int = EngineOptions().indexCacheBytes
     @Option(help: ArgumentHelp("Size of a memtable.", valueName: "bytes"))
     var memtableSize = EngineOptions().memtableMaxBytes
     @Option(help: ArgumentHelp("Table compression.", valueName: "none|zlib"))
@@ -107,10 +109,12 @@ struct StorageCommand: ParsableCommand {
         try check("--threads", threads, 1...StoragePlan.maximumThreads)
         try check("--seek-nexts", seekNexts, 0...StoragePlan.maximumKeys)
         try check("--cache-size", cacheSize, 0...Int.max)
+        try check("--index-cache-size", indexCacheSize, 0...Int.max)
         try check("--memtable-size", memtableSize, EngineOptions.minMemtableBytes...Memtable.maxCapacity)
         if db != nil, dir != nil { throw ValidationError("--dir is for a temporary store: it has no effect with --db") }
         var engine = EngineOptions()
         engine.blockCacheBytes = cacheSize
+        engine.indexCacheBytes = indexCacheSize
         engine.memtableMaxBytes = memtableSize
         engine.compression = try blockCompression()
         return StoragePlan(

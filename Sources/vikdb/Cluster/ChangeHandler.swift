@@ -60,7 +60,7 @@ struct ChangeHandler {
         let file = try TemporaryFile(input)
         defer { extendLifetime(file) }
         var (launch, isReported) = (launch, false)
-        launch.descriptor = (file.descriptor, STDIN_FILENO)
+        launch.descriptors = [(file.descriptor, STDIN_FILENO)]
         while true {
             do throws(Launch.Failure) {
                 let child = try Self.child.withLock { child throws(Launch.Failure) in

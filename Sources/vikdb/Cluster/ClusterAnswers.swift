@@ -44,6 +44,7 @@ struct ClusterAnswer: Decodable {
     let members: [Member]?
     let peerSecurity: String?
     let trouble: String?
+    let history: HistoryStatus?
 }
 
 /// A member's table cells. A cell is "unknown" if the responding node cannot know it, and empty if it does not apply.

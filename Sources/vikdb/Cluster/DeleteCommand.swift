@@ -12,7 +12,7 @@ struct DeleteCommand: RemoteCommand {
             Deleting a key that does not exist succeeds, unless -if-exists is given.
 
             With -prefix, the command prints the number of keys deleted. It deletes 1,000 keys at a time, so other \
-            clients may see the prefix partly deleted.
+            clients may see the prefix partly deleted. vikdb undo takes a deletion back.
             """)
 
     @Argument(help: "The key to delete.")
@@ -48,6 +48,9 @@ struct DeleteCommand: RemoteCommand {
         let bytes = try keys.keyEncoding.bytes(of: prefix)
         guard !bytes.isEmpty else {
             throw CommandFailure("an empty -prefix would delete every key", status: EX_USAGE)
+        }
+        if let warning = await HistoryCapacity.warning(beforeDeleting: bytes, db) {
+            StandardError.warn("delete", warning)
         }
         if isDryRun { return try await preview(db.scan(prefix: bytes)) }
         let count = try await db.delete(prefix: bytes) { StandardError.writeProgress("vikdb delete: \($0) keys") }

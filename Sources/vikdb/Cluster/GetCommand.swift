@@ -35,10 +35,14 @@ struct GetCommand: RemoteCommand {
         transform: FlagValues.duration(WireLimits.lifetimes))
     var wait: UInt64?
 
+    @Option(name: .both("at"), help: .point("Read the key as it was then."), transform: FlagValues.point)
+    var at: VikClient.Point?
+
     @OptionGroup var cluster: ClusterFlags
 
     func validate() throws {
         if stale, wait != nil { throw ValidationError("-stale and -wait are mutually exclusive") }
+        if at != nil, wait != nil { throw ValidationError("-at and -wait are mutually exclusive") }
     }
 
     func run(_ db: VikClient) async throws {
@@ -47,14 +51,18 @@ struct GetCommand: RemoteCommand {
         let notFound = CommandFailure("key not found", status: ClusterStatus.notFound)
         if output == .json {
             let body: ByteBuffer? =
-                if let wait { try await db.body(of: key, waitingUpTo: wait) } else {
+                if let wait { try await db.body(of: key, waitingUpTo: wait) } else if let at {
+                    try await db.send(.get(key, consistency, at: at))
+                } else {
                     try await db.send(.get(key, consistency))
                 }
             guard let body else { throw notFound }
             return try StandardOutput.write(line: String(buffer: body))
         }
         let entry =
-            if let wait { try await db.get(key, waitingUpTo: wait) } else {
+            if let wait { try await db.get(key, waitingUpTo: wait) } else if let at {
+                try await db.get(key, at: at, consistency: consistency)
+            } else {
                 try await db.get(key, consistency: consistency)
             }
         guard let value = entry?.value.data else { throw notFound }

@@ -53,6 +53,9 @@ struct ScanCommand: RemoteCommand {
             "Read the whole range from one consistent snapshot. A node keeps only a few of these, and only briefly.")
     var snapshot = false
 
+    @Option(name: .both("at"), help: .point("List the keys as they were then."), transform: FlagValues.point)
+    var at: VikClient.Point?
+
     @Flag(name: .both("stale"), help: "Allow stale reads, which need no majority.")
     var stale = false
 
@@ -136,6 +139,8 @@ struct ScanCommand: RemoteCommand {
             }
         if keysOnly { scan = scan.keysOnly() }
         if reverse { scan = scan.descending() }
+        // A point in history is a snapshot already.
+        if let at { return scan.at(at) }
         return snapshot ? scan.snapshot() : scan
     }
 

@@ -26,7 +26,9 @@ struct StatusCommand: RemoteCommand {
         }
         let status = try await db.clusterStatus()
         guard status.replication, let members = status.members else {
-            return try StandardOutput.write(line: "standalone node, not part of a cluster")
+            try StandardOutput.write(line: "standalone node, not part of a cluster")
+            if let history = try? await HistoryCapacity.status(db) { try StandardOutput.write(line: history.text) }
+            return try await printArchive(db)
         }
         var table = TextTable(["MEMBER", "ROLE", "LAG", "HEARD", "API", "REPLICATION"])
         for member in members.sorted() {
@@ -40,10 +42,20 @@ struct StatusCommand: RemoteCommand {
         try StandardOutput.write(
             line: "term \(status.term ?? 0), committed up to \(status.commitIndex ?? 0), peers \(peers)")
         try StandardOutput.write(line: table.text)
+        if let history = status.history { try StandardOutput.write(line: history.text) }
+        try await printArchive(db)
         if let trouble = status.trouble { StandardError.write(line: "vikdb status: \(LogText.escaped(trouble))") }
         guard members.contains(where: \.leads) else {
             throw CommandFailure("the cluster has no leader", status: ClusterStatus.unavailable)
         }
+    }
+
+    /// Prints nothing for a node that has no archive, predates archives, or does not know.
+    private func printArchive(_ db: VikClient) async throws {
+        guard let archive = try? await db.withTimeout(.zero).archiveStatus() else { return }
+        let seconds = archive.lag.components.seconds
+        let lag = seconds == 0 ? "up to date" : "the oldest write that it lacks is \(seconds) s old"
+        try StandardOutput.write(line: "archive reaches version \(archive.version), \(lag)")
     }
 }
 

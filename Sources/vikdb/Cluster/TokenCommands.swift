@@ -21,8 +21,9 @@ struct TokenCommands: RemoteCommand {
               vikdb token mode [off|observe|enforce]  shows or sets the mode
               vikdb token self                        shows your own token's rights
 
-            Rights are read:PREFIX, write:PREFIX, metrics and admin, as in -allow read:config/,write:jobs/. An empty \
-            prefix means all keys, and write does not include read. Percent-encode "," and "%" in a prefix.
+            Rights are read:PREFIX, write:PREFIX, history:PREFIX, metrics, backup and admin, as in -allow \
+            read:config/,write:jobs/. An empty prefix means all keys. History includes read, but write does not. \
+            Percent-encode "," and "%" in a prefix.
 
             Until tokens are enforced, run these commands on a node's own machine, at its -admin-addr, or with an \
             admin or root token. From then on they need an admin token in VIKDB_TOKEN or -token-file, as does \

@@ -26,12 +26,20 @@ struct DescriptorLimit {
         return DescriptorLimit(count: Int(clamping: limits.rlim_cur))
     }
 
+    /// How many more tables may stay open: half of the unused descriptors, up to a terabyte's worth.
+    func extraTables(connections: Int, httpThreads: Int) -> Int {
+        let needed = Self.reserved(httpThreads: httpThreads) + connections + ConnectionBudget.reserve(for: connections)
+        return min(max(count - needed, 0) / 2, 16_384)
+    }
+
+    private static func reserved(httpThreads: Int) -> Int { nodeDescriptors + (httpThreads - 1) * descriptorsPerThread }
+
     /// The number of API connections to allow on all listeners together, at most `wanted`, so that idle clients cannot
     /// take the descriptors that files need. The reserve for operators and probes comes on top.
     ///
     /// - Throws: `.descriptors` if fewer than ``minConnections`` would be left.
     func connections(wanted: Int, httpThreads: Int, logger: Logger) throws(StartError) -> Int {
-        let left = Self.nodeDescriptors + (httpThreads - 1) * Self.descriptorsPerThread
+        let left = Self.reserved(httpThreads: httpThreads)
         let needed = left + Self.minConnections + ConnectionBudget.reserve(for: Self.minConnections)
         guard count >= needed else { throw .descriptors(limit: count, needed: needed) }
         var room = min(wanted, count - left)

@@ -31,8 +31,11 @@ enum NodeProgram {
             reloading = Reloading(credentials.files, logger: logger)
             var settings = flags.settings(credentials)
             settings.requireIdentityCheck(SelfRestart.membersToAsk)
-            settings.gateway.maxConnections = try DescriptorLimit.raised().connections(
+            let descriptors = DescriptorLimit.raised()
+            settings.gateway.maxConnections = try descriptors.connections(
                 wanted: flags.api.maxConnections, httpThreads: settings.httpThreads, logger: logger)
+            settings.engine.maxOpenTables += descriptors.extraTables(
+                connections: settings.gateway.maxConnections, httpThreads: settings.httpThreads)
             started = try start(settings, signals, reloading, logger) { members in
                 termination.withLock { termination in
                     termination.membersToAsk = members

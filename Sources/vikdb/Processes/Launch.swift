@@ -11,8 +11,8 @@ struct Launch {
     var arguments: [[UInt8]]
     /// Added to the environment. They must not contain zero bytes.
     var variables: [String: [UInt8]] = [:]
-    /// A descriptor of this process, and its number in the new one.
-    var descriptor: (own: Int32, new: Int32)?
+    /// Descriptors of this process, and their numbers in the new one.
+    var descriptors: [(own: Int32, new: Int32)] = []
     var hasOwnGroup = false
     var blocksSignals = false
 
@@ -66,8 +66,10 @@ struct Launch {
         var actions = posix_spawn_file_actions_t()
         posix_spawn_file_actions_init(&actions)
         defer { posix_spawn_file_actions_destroy(&actions) }
-        if let descriptor { posix_spawn_file_actions_adddup2(&actions, descriptor.own, descriptor.new) }
-        for own in Self.ownDescriptors where own != descriptor?.new { posix_spawn_file_actions_addclose(&actions, own) }
+        for (own, new) in descriptors { posix_spawn_file_actions_adddup2(&actions, own, new) }
+        for own in Self.ownDescriptors where !descriptors.contains(where: { $0.new == own }) {
+            posix_spawn_file_actions_addclose(&actions, own)
+        }
 
         var attributes = posix_spawnattr_t()
         posix_spawnattr_init(&attributes)

@@ -38,7 +38,7 @@ final class SupervisedCommand: Sendable {
         let arguments =
             [Supervisor.processName, "\(descriptor)", "\(command.count)"] + (terminal >= 0 ? ["terminal"] : [])
         var launch = Launch(
-            arguments: arguments.map { Array($0.utf8) }, variables: variables, descriptor: (ends[1], descriptor),
+            arguments: arguments.map { Array($0.utf8) }, variables: variables, descriptors: [(ends[1], descriptor)],
             hasOwnGroup: terminal < 0, blocksSignals: true)
         for (position, argument) in command.enumerated() {
             launch.variables[Supervisor.argumentVariable + "\(position)"] = argument

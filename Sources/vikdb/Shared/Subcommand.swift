@@ -24,8 +24,9 @@ struct AllCommands: ParsableCommand {
               vikdb -node-id node1 -cluster host1:8081,host2:8081,host3:8081
               vikdb put greeting hello && vikdb get greeting
 
-            The key and cluster commands contact the nodes in -endpoints or the environment variable VIKDB_ENDPOINTS \
-            (default: http://localhost:8080), and find the leader automatically. Their exit statuses are:
+            The key, history and cluster commands contact the nodes in -endpoints or the environment variable \
+            VIKDB_ENDPOINTS (default: http://localhost:8080), and find the leader automatically. Their exit \
+            statuses are:
 
               0   success
               1   the key does not exist
@@ -48,6 +49,7 @@ struct AllCommands: ParsableCommand {
                     ScanCommand.self, WatchCommand.self,
                     TransactionCommand.self, LockCommand.self, LeaseCommands.self,
                 ]),
+            CommandGroup(name: "History", subcommands: [ListHistoryCommand.self, DiffCommand.self, UndoCommand.self]),
             CommandGroup(
                 name: "Cluster",
                 subcommands: [

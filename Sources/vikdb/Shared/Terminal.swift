@@ -16,6 +16,7 @@ enum Terminal {
 
     static func bold(_ text: String) -> String { styled(text, "1") }
     static func red(_ text: String) -> String { styled(text, "31") }
+    static func green(_ text: String) -> String { styled(text, "32") }
     static func dim(_ text: String) -> String { styled(text, "2") }
 
     private static func styled(_ text: String, _ code: String) -> String {

@@ -97,6 +97,8 @@ final class NodeProcess: Sendable {
 /// Nodes that form one cluster on this machine, and the directory that they live in.
 final class ClusterProcess: Sendable {
     let nodes: [NodeProcess]
+    /// The value of `-cluster`; empty for nodes made by the caller.
+    let replicationAddresses: String
     private let directory: TemporaryDirectory
 
     /// - Parameters:
@@ -107,6 +109,7 @@ final class ClusterProcess: Sendable {
         let root = directory.path
         let ports = (0..<count).map { _ in (api: Ports.take(), replication: Ports.take()) }
         let cluster = ports.map { "127.0.0.1:\($0.replication)" }.joined(separator: ",")
+        replicationAddresses = cluster
         nodes = ports.enumerated().map { index, port in
             NodeProcess(
                 nodeName: "node\(index + 1)", apiPort: port.api, directory: root + "/node\(index + 1)",
@@ -119,6 +122,7 @@ final class ClusterProcess: Sendable {
 
     /// Nodes made by the caller, which live in `directory`.
     init(_ nodes: [NodeProcess], in directory: TemporaryDirectory) {
+        replicationAddresses = ""
         self.nodes = nodes
         self.directory = directory
     }

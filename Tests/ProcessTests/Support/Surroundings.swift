@@ -166,7 +166,8 @@ final class SurroundedCluster: Sendable {
                 usleep(500_000)
                 try node.start()
             }
-            try node.requireRunning()
+            // A node that looked up its name too early may still be about to exit.
+            if !surroundings.isLate { try node.requireRunning() }
             guard let answer = try? ask(node, "/readyz") else { return nil }
             last = answer.body
             return answer.status == 200 ? true : nil

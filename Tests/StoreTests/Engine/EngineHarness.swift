@@ -22,7 +22,7 @@ struct Model {
     @discardableResult
     mutating func apply(_ entry: Entry) throws -> CommandResult? {
         switch entry.kind {
-        case .noOp, .cleanup: break
+        case .noOp, .cleanup, .history, .archive: break
         case .configuration:
             configuration = StoredValue(bytes: Array(entry.payload.readableBytesView), version: entry.index)
             cluster.configuration = try? Configuration(from: entry.payload)

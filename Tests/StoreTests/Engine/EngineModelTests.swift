@@ -18,7 +18,7 @@ struct EngineModelTests {
         options.compression = BlockCompression.allCases.randomElement(using: &random)!
         options.blockCacheBytes = [0, 20_000, 1 << 20].randomElement(using: &random)!
         options.maxOpenTables = [1, 3, 256].randomElement(using: &random)!
-        options.maxOpenTableBytes = [0, 5_000, 128 << 20].randomElement(using: &random)!
+        options.indexCacheBytes = [0, 5_000, 128 << 20].randomElement(using: &random)!
         options.maxTableBytes = [1_000, 8_000, 100_000].randomElement(using: &random)!
         options.level0MergeTables = Int.random(in: 1...4, using: &random)
         options.level0StallTables = options.level0MergeTables + Int.random(in: 0...4, using: &random)
@@ -32,6 +32,11 @@ struct EngineModelTests {
         options.maxReadsPerRun = [1, 20, 1_000].randomElement(using: &random)!
         options.minGapSteps = Int.random(in: 1...4, using: &random)
         options.maxSealedMemtables = Int.random(in: 1...3, using: &random)
+        if Int.random(in: 0..<4, using: &random) > 0 {
+            options.history = HistoryOptions()
+            options.history?.maxBytes = [3_000, 40_000, 1 << 30].randomElement(using: &random)!
+            options.history?.maxTables = [2, 5, 32].randomElement(using: &random)!
+        }
         return options
     }
 

@@ -10,6 +10,7 @@ struct ModelCoverage {
         case memtableStalls = "writes held up by sealed memtables"
         case manifestsRenewed = "manifests renewed between two starts"
         case viewsRead = "views read later"
+        case pastStates = "states read that only history tables have"
         case viewsReleased = "views released"
         case turns = "cursors that changed direction"
         case pages = "ranges cut into pages"

@@ -95,6 +95,8 @@ struct ModelPlan {
     /// One for each operation; nil if it has no answer, or none that the dictionary knows.
     private(set) var answers: [ModelAnswer?] = []
     private(set) var log = TestLog()
+    /// The values after each entry, by its index.
+    private(set) var states: [[[UInt8]: StoredValue]] = [[:]]
     /// Whether all merges are finished before everything is deleted at the end.
     let isClearedAfterMerges: Bool
     /// Some values are so much larger than the mean that what a tombstone hides cannot be estimated.
@@ -128,7 +130,10 @@ struct ModelPlan {
     private mutating func nextOperation() throws -> ModelOperation {
         switch Int.random(in: 0..<100, using: &random) {
         case 0..<30:
-            for _ in 0..<Int.random(in: 1...4, using: &random) { try appendEntry() }
+            for _ in 0..<Int.random(in: 1...4, using: &random) {
+                try appendEntry()
+                states.append(log.model.values)
+            }
             return .write(upTo: LogIndex(log.entries.count))
         case 30..<38: return .get(randomKey())
         case 38..<50:

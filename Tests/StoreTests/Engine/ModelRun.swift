@@ -52,7 +52,9 @@ struct ModelRun {
         phase = .read
         switch operation {
         case .write(let index): try write(upTo: index, engine)
-        case .get(let key): return .value(try Self.get(key, engine.view()))
+        case .get(let key):
+            try checkEarlierState(of: key, engine)
+            return .value(try Self.get(key, engine.view()))
         case .range(let start, let end, let limit, let maxBytes, let isReversed):
             let page =
                 isReversed
@@ -166,6 +168,14 @@ struct ModelRun {
     }
 
     // MARK: Reads
+
+    private mutating func checkEarlierState(of key: [UInt8], _ engine: Engine) throws {
+        let oldest = engine.oldestIndex(in: engine.view())
+        for index in [oldest, .random(in: 0...written, using: &random), .random(in: oldest...written, using: &random)] {
+            let isServed = try engine.expectState(plan.states[Int(index)], at: index, keys: [key])
+            if isServed, index < engine.flushed.index { covered[.pastStates] += 1 }
+        }
+    }
 
     private static func get(_ key: [UInt8], _ view: EngineView) throws -> StoredValue? {
         guard case .value(let value) = try view.execute(.get(key: key)) else {

@@ -12,7 +12,7 @@ import VikWire
     ///
     /// - Parameter areDisjoint: whether a get searches one table only. If not, each table also has the last key of all.
     private func engine(
-        tables: Int, maxTables: Int, maxBytes: Int = 1 << 20, areDisjoint: Bool = false
+        tables: Int, maxTables: Int, areDisjoint: Bool = false
     ) throws -> Engine {
         var options = EngineOptions()
         options.memtableMaxBytes = EngineOptions.minMemtableBytes
@@ -20,7 +20,6 @@ import VikWire
         options.level0SlowdownTables = 2 * tables + 2
         options.level0StallTables = 2 * tables + 2
         options.maxOpenTables = maxTables
-        options.maxOpenTableBytes = maxBytes
         // Without a block cache every read is from the file.
         options.blockCacheBytes = 0
         let engine = try Engine.open(directory: "/tables", fileSystem: files, options: options)
@@ -45,28 +44,6 @@ import VikWire
             #expect(files.open - others <= 3)
         }
         #expect(engine.statistics.openTables.tables == 3)
-    }
-
-    @Test func bytesAreCappedAndOneTableIsAlwaysOpen() throws {
-        let engine = try engine(tables: 6, maxTables: 100, maxBytes: 0)
-        for number in 0..<6 { #expect(try engine.get("key-\(number)") == "value-\(number)") }
-        #expect(engine.statistics.openTables.tables == 1)
-        let one = engine.statistics.openTables.bytes
-        #expect(one > 0)
-
-        let roomy = try self.engine(reopened: 2 * one + one / 2)
-        for number in 0..<6 { #expect(try roomy.get("key-\(number)") == "value-\(number)") }
-        #expect(roomy.statistics.openTables.tables == 2)
-        #expect(roomy.statistics.openTables.bytes <= 2 * one + one / 2)
-    }
-
-    private func engine(reopened maxBytes: Int) throws -> Engine {
-        var options = EngineOptions()
-        options.level0MergeTables = 100
-        options.level0SlowdownTables = 100
-        options.level0StallTables = 100
-        options.maxOpenTableBytes = maxBytes
-        return try Engine.open(directory: "/tables", fileSystem: files, options: options)
     }
 
     @Test func whatIsUsedStaysOpen() throws {

@@ -89,7 +89,7 @@ extension ExpectedStore.LogEntry {
         case .configuration:
             kind = "configuration"
             configuration = .init(try Configuration(from: entry.payload))
-        case .transaction, .clock, .lease, .cleanup, .token:
+        case .transaction, .clock, .lease, .cleanup, .token, .history, .archive:
             kind = "\(entry.kind)"
             payload = FixtureText.text(Array(entry.payload.readableBytesView))
         case .command:

@@ -54,6 +54,7 @@ struct OpenFixture {
         options.blockCacheBytes = 1 << 20
         options.compression = compression
         options.level0MergeTables = level0MergeTables
+        options.history = HistoryOptions()
         return options
     }
 

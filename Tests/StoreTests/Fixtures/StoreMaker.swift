@@ -270,7 +270,7 @@ final class StoreMaker {
             case .noOp: Entry(index: index, term: term, kind: .noOp)
             case .configuration(let payload): Entry(index: index, term: term, kind: .configuration, payload: payload)
             case .proposal(let proposal):
-                Entry(index: index, term: term, kind: proposal.kind, payload: proposal.payload)
+                Entry.batch(from: index, term: term, [index % 3 == 0 ? proposal.written(by: 13) : proposal])[0]
             }
         }
         try store!.log.append(new)
@@ -304,6 +304,10 @@ final class StoreMaker {
         case 8 where index % 20 == 8: owned(Proposal(LeaseCommand.grant(milliseconds: 1_000 * index.rawValue)))
         case 8: once(LeaseCommand.grant(milliseconds: 1_000 * index.rawValue), index)
         case 9 where index % 20 == 19: Proposal(CleanupEntry.everything)
+        case 9 where index == 29: Proposal(ArchiveCommand.archived(through: 20))
+        case 9 where index == 69: Proposal(HistoryCommand.forget(through: 12))
+        case 9 where index > 9:
+            Proposal(HistoryCommand.label(UnixTime(seconds: 1_800_000_000 + index.rawValue), limit: 9))
         default: Proposal(.command, command(index))
         }
     }
@@ -318,7 +322,7 @@ final class StoreMaker {
         return switch index {
         case 13: .create(name: "app", secret, Rights([.read([]), .write(Array("key".utf8)), .metrics]))
         case 33: .beginRotation(name: "app", secret)
-        case 53: .create(name: "ops", secret, Rights([.admin]))
+        case 53: .create(name: "ops", secret, Rights([.admin, .history([]), .backup]))
         default: .setMode(.observe)
         }
     }

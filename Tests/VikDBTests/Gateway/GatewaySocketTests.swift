@@ -44,7 +44,8 @@ import VikWire
     /// The client's kernel accepts megabytes at once, and then appears to read nothing for seconds.
     @Test func steadyReaderWithALargeReceiveBufferStaysConnected() async throws {
         var options = Self.impatient
-        options.maxTransferPause = .seconds(5)
+        // Only the write timeout is under test. The others must outlast a stall of this machine.
+        (options.maxTransferPause, options.idleTimeout) = (.seconds(30), .seconds(30))
         try await GatewayHarness.run(options) { gateway in
             let value = [UInt8](repeating: 9, count: 1 << 20)
             gateway.service.fill(Dictionary(uniqueKeysWithValues: (0..<3).map { ([UInt8($0)], value) }))

@@ -138,12 +138,13 @@ struct SafetyOracle {
         // Only clock entries look back, and a copy would cost every other entry as much as the whole state.
         let before = entry.kind == .clock ? model.newest : ClusterModel()
         switch entry.kind {
-        case .noOp, .cleanup: break
+        case .noOp, .cleanup, .archive: break
         case .command: try model.apply(entry.payload, at: index)
         case .transaction: try model.decide(entry.payload, at: index, configuration?.level ?? .first)
         case .clock: try model.advance(entry.payload, in: term, at: index)
         case .lease: try model.carryOut(entry.payload, at: index, configuration)
         case .token: try model.changeTokens(entry.payload, at: index)
+        case .history: try model.noteHistory(entry.payload, at: index)
         case .configuration: try recordConfiguration(entry)
         }
         defer { lives.follow(entry, to: model, since: known.since) }

@@ -147,7 +147,7 @@ final class SimulatedProcess {
     init(
         number: Int, node: SimulatedNode, address: String, stores: StoreIdentity, recovered: RecoveredNode,
         cluster: [String], bootstrapWithout: [String], joined: Configuration?, peers: [MemberID: String],
-        options: NodeOptions, seed: UInt64, clock: @escaping () -> UInt64
+        options: NodeOptions, seed: UInt64, clock: @escaping () -> UInt64, wallClock: (() -> UnixTime)?
     ) {
         self.number = number
         self.node = node
@@ -167,7 +167,7 @@ final class SimulatedProcess {
             identity: identity, options: options, recovered: recovered, executor: executor, inbox: inbox,
             peers: sender, board: board,
             logger: Logger(label: node.nodeName) { _ in SwiftLogNoOpLogHandler() }, seed: seed,
-            clock: clock)
+            clock: clock, wallClock: wallClock)
         shadow = LogShadow(recovered.state)
         seenTerm = shell.core.term
         seenCommit = shell.core.commit

@@ -50,7 +50,7 @@ extension Simulation {
                 peers: firstPeers(of: node, recovered),
                 options: isForgetful ? hostility.nodeOptions.withoutHistory : hostility.nodeOptions,
                 seed: random.next(),
-                clock: makeClock())
+                clock: makeClock(), wallClock: profile.http == nil ? nil : makeWallClock())
             node.process = process
             process.gateway = profile.http.map { SimulatedGateway(of: process, $0.gateway, in: self) }
             trace.note(

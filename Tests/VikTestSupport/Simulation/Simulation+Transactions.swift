@@ -104,6 +104,15 @@ extension Simulation {
         return { [unowned self] in start + now * speed / 1_000 }
     }
 
+    /// The true time of day, in seconds.
+    var timeOfDay: UInt64 { 1_800_000_000 + now / 1_000_000 }
+
+    /// Some machines' clocks are off by seconds, and a few by a year.
+    func makeWallClock() -> () -> UnixTime {
+        let ahead = chance(70) ? 3 : chance(80) ? draw(0...6) : 31_536_000
+        return { [unowned self] in UnixTime(seconds: timeOfDay + ahead - 3) }
+    }
+
     /// Reads the condition's key before and after the transaction's operations.
     private func readsAlong(_ transaction: Transaction) -> TransactionReads {
         let key = transaction.conditions[0].key

@@ -170,6 +170,7 @@ package struct SimulationProfile: Sendable {
 
         logOptions = LogOptions(segmentBytes: [4 << 10, 16 << 10, 64 << 10].randomElement(using: &random)!)
         engineOptions.blockCacheBytes = [0, 8 << 10, 1 << 20].randomElement(using: &random)!
+        engineOptions.indexCacheBytes = engineOptions.blockCacheBytes
         nodeOptions.raft.entryCacheBytes = [0, 4 << 10, 256 << 10].randomElement(using: &random)!
         nodeOptions.raft.maxInflightAppends = [1, 3, 16].randomElement(using: &random)!
         nodeOptions.raft.maxInflightBytes = [1 << 10, 16 << 10, 1 << 20].randomElement(using: &random)!
@@ -195,5 +196,15 @@ package struct SimulationProfile: Sendable {
         losesMajority = nodeCount > 2 && chance(25)
         if isBootstrapCalm, nodeCount > 1, chance(30) { scatterFounders() }
         nodeOptions.maxDirectOperations = [0, 2, 16].randomElement(using: &random)!
+        if chance(40) { drawHistory(&random) }
+    }
+
+    /// Limits that a run may reach, by age, by size and by the number of tables.
+    mutating func drawHistory(_ random: inout SplitMix64) {
+        var history = HistoryOptions()
+        history.seconds = [2, 3_600, 3_600].randomElement(using: &random)!
+        history.maxBytes = [20 << 10, 1 << 20, 1 << 30].randomElement(using: &random)!
+        history.maxTables = [2, 32].randomElement(using: &random)!
+        engineOptions.history = history
     }
 }

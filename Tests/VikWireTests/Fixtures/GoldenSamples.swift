@@ -153,7 +153,29 @@ enum GoldenSamples {
             ("configuration-alone", .configuration(alone)),
             ("configuration-fifteen", .configuration(fifteen)),
         ] + messages + ofVersion2 + questions + ofVersion3 + ofVersion4 + ofVersion5 + ofVersion6 + ofVersion7
-        + health + ofVersion8
+        + health + ofVersion8 + ofVersion9 + ofVersion10
+
+    private static let ofVersion10: [(name: String, value: GoldenValue)] = {
+        func entry(_ proposal: Proposal) -> GoldenValue { .entry(Entry.batch(from: 1_003, term: 7, [proposal])[0]) }
+        return [
+            ("entry-archived", entry(Proposal(.archived(through: 1_002)))),
+            ("entry-stop-monitoring", entry(Proposal(.stopMonitoring))),
+            ("entry-token-backup", entry(Proposal(.update(name: "app", Rights([.backup]))))),
+            ("configuration-level-10", .configuration(configuration.raising(to: .archive))),
+        ]
+    }()
+
+    private static let ofVersion9: [(name: String, value: GoldenValue)] = {
+        func entry(_ proposal: Proposal) -> GoldenValue { .entry(Entry.batch(from: 1_003, term: 7, [proposal])[0]) }
+        return [
+            ("entry-with-author", entry(Proposal(.command, command).written(by: 12))),
+            ("entry-time-label", entry(Proposal(.label(UnixTime(seconds: 1_800_000_000), limit: 1 << 18)))),
+            ("entry-forget", entry(Proposal(.forget(through: 1_002)))),
+            ("entry-compact", entry(Proposal(.compact(through: 1_002)))),
+            ("entry-token-history", entry(Proposal(.update(name: "app", Rights([.history(Array("key".utf8))]))))),
+            ("configuration-level-9", .configuration(configuration.raising(to: .history))),
+        ]
+    }()
 
     private static let ofVersion2: [(name: String, value: GoldenValue)] = {
         let key = Array("key1".utf8)

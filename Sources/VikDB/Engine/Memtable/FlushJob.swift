@@ -7,6 +7,8 @@ struct FlushJob {
     let memtable: Memtable
     let storage: TableStorage
     var trimsEffects = false
+    /// Receives the older versions.
+    var history: HistoryWriter?
 
     /// - Returns: nil if the memtable holds no operations.
     /// - Throws: ``StorageError/full(path:)`` if the table does not fit on the disk, before anything is written if
@@ -27,7 +29,7 @@ struct FlushJob {
                 } else {
                     try new.writer.add(written, cursor.value)
                 }
-                try Self.skipVersions(of: written, cursor)
+                try Self.skipVersions(of: written, cursor, into: history)
             }
             return try new.writer.finish()
         } catch {
@@ -48,7 +50,7 @@ struct FlushJob {
             let counted = cursor.key
             let isTrimmed = trimsEffects && TransactionEffects.isLarge(counted, cursor.value)
             bytes += UInt64(counted.count + (isTrimmed ? 1 : cursor.value.count)) + Self.overheadPerEntry
-            try Self.skipVersions(of: counted, cursor)
+            try Self.skipVersions(of: counted, cursor, into: nil)
         }
         return bytes <= available
     }
@@ -61,9 +63,15 @@ struct FlushJob {
     }
 
     /// Moves past the older versions of `key`.
-    private static func skipVersions(of key: UnsafeRawBufferPointer, _ cursor: MemtableCursor) throws(StorageError) {
-        repeat {
+    private static func skipVersions(
+        of key: UnsafeRawBufferPointer, _ cursor: MemtableCursor, into history: HistoryWriter?
+    ) throws(StorageError) {
+        var newer = InternalKey.index(key)
+        try cursor.next()
+        while cursor.isValid && InternalKey.compareStems(InternalKey.stem(cursor.key), InternalKey.stem(key)) == 0 {
+            history?.add(cursor.key, cursor.value, hiddenBy: newer)
+            newer = InternalKey.index(cursor.key)
             try cursor.next()
-        } while cursor.isValid && InternalKey.compareStems(InternalKey.stem(cursor.key), InternalKey.stem(key)) == 0
+        }
     }
 }

@@ -101,25 +101,25 @@ package final class Memtable: @unchecked Sendable {
     ///   - value: nil for a tombstone.
     ///   - index: the log entry that the operation is in.
     ///   - ordinal: the position of the operation in that entry.
-    ///   - hasHead: whether `value` begins with a ``ValueHead``.
+    ///   - head: what is stored before the value: a ``ValueHead``, or the author of a tombstone.
     package func insert(
         _ space: KeySpace, _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer?, index: LogIndex,
-        ordinal: UInt32, hasHead: Bool = false
+        ordinal: UInt32, head: [UInt8] = []
     ) {
-        stage(space, key, value, index: index, ordinal: ordinal, hasHead: hasHead)
+        stage(space, key, value, index: index, ordinal: ordinal, head: head)
         linkStaged()
     }
 
-    /// Like ``insert(_:_:_:index:ordinal:hasHead:)``, but readers may not see the version before ``linkStaged()``. That
+    /// Like ``insert(_:_:_:index:ordinal:head:)``, but readers may not see the version before ``linkStaged()``. That
     /// is faster for several keys.
     package func stage(
         _ space: KeySpace, _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer?, index: LogIndex,
-        ordinal: UInt32, hasHead: Bool = false
+        ordinal: UInt32, head: [UInt8] = []
     ) {
         let height = randomHeight()
         let node = nodesEnd + 4 * height
         let keyLength = 1 + key.count + InternalKey.trailerBytes
-        let valueLength = value?.count ?? 0
+        let valueLength = head.count + (value?.count ?? 0)
         let (end, valueOffset) = ((node + Self.headerBytes + keyLength + 3) & ~3, valuesStart - valueLength)
         precondition(end <= valueOffset, "the writer asked for room first")
         let target = base + node
@@ -128,8 +128,9 @@ package final class Memtable: @unchecked Sendable {
         target.storeBytes(of: UInt32(valueOffset), toByteOffset: 8, as: UInt32.self)
         InternalKey.write(
             to: target + Self.headerBytes, space: space, key: key, index: index, ordinal: ordinal,
-            kind: value == nil ? .delete : hasHead ? .putWithHead : .put)
-        if let source = value?.baseAddress { memcpy(base + valueOffset, source, valueLength) }
+            kind: value == nil ? .delete : head.isEmpty ? .put : .putWithHead)
+        if !head.isEmpty { memcpy(base + valueOffset, head, head.count) }
+        if let source = value?.baseAddress { memcpy(base + valueOffset + head.count, source, valueLength - head.count) }
         (nodesEnd, valuesStart) = (end, valueOffset)
         publishedBytes.store(end + capacity - 1 - valueOffset, ordering: .relaxed)
         if group.count == 0, isAscending || space == .effects, belongsAtEnd(UInt32(node)) {

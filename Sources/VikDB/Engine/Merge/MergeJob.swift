@@ -13,6 +13,8 @@ final class MergeJob {
     /// The entries so far, and those of them that are still needed, before compression.
     private(set) var readBytes: UInt64 = 0
     private(set) var keptBytes: UInt64 = 0
+    /// Receives the versions that are not needed.
+    let history: HistoryWriter?
     private let cursor: MergeCursor
     /// The sorted runs that may have other versions of a key, newest first: for a rewrite all others, and otherwise the
     /// levels below the output.
@@ -26,12 +28,15 @@ final class MergeJob {
     private let stemStorage = UnsafeMutableRawPointer.allocate(byteCount: InternalKey.maxBytes, alignment: 8)
     /// The stem of the last key seen; further versions of it are older.
     private var seen: UnsafeRawBufferPointer
+    /// The index of the last version seen.
+    private var newer: LogIndex = 0
     private var isStarted = false
 
     init(
         _ plan: MergePlan, in version: Version, _ storage: TableStorage, _ options: EngineOptions,
-        effectsFloor: LogIndex, trimsEffects: Bool, isDryRun: Bool
+        effectsFloor: LogIndex, trimsEffects: Bool, isDryRun: Bool, history: HistoryWriter?
     ) {
+        self.history = history
         self.plan = plan
         self.isDryRun = isDryRun
         isRewrite = plan.isRewrite
@@ -78,7 +83,7 @@ final class MergeJob {
             let (key, value) = (cursor.key, cursor.value)
             let overhead = UInt64(key.count) + TableProperties.entryBytes
             read += overhead + UInt64(value.count)
-            if try isNeeded(key) { kept += overhead + UInt64(try write(key, value)) }
+            if try isNeeded(key, value) { kept += overhead + UInt64(try write(key, value)) }
             try cursor.next()
         }
         (readBytes, keptBytes) = (readBytes + read, keptBytes + kept)
@@ -88,6 +93,7 @@ final class MergeJob {
     /// Removes the new tables.
     func abandon() {
         output.abandon()
+        history?.abandon()
     }
 
     /// - Returns: the size of the value as written.
@@ -101,15 +107,24 @@ final class MergeJob {
         return trimmed.count
     }
 
-    private func isNeeded(_ key: UnsafeRawBufferPointer) throws(StorageError) -> Bool {
-        let stem = InternalKey.stem(key)
-        if !seen.isEmpty, InternalKey.compareStems(stem, seen) == 0 { return false }
+    /// Passes a version that is not needed on to ``history``.
+    private func isNeeded(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) throws(StorageError) -> Bool {
+        let (stem, index) = (InternalKey.stem(key), InternalKey.index(key))
+        defer { newer = index }
+        if !seen.isEmpty, InternalKey.compareStems(stem, seen) == 0 {
+            history?.add(key, value, hiddenBy: newer)
+            return false
+        }
         memcpy(stemStorage, stem.baseAddress!, stem.count)
         seen = UnsafeRawBufferPointer(start: stemStorage, count: stem.count)
-        if key[0] == KeySpace.effects.rawValue { return InternalKey.index(key) > effectsFloor }
-        guard isRewrite else { return !InternalKey.isDelete(key) || mayExistBelow(key, stem) }
-        guard let other = try newestOtherVersion(of: stem) else { return !InternalKey.isDelete(key) }
-        return other < InternalKey.index(key)
+        if key[0] == KeySpace.effects.rawValue { return index > effectsFloor }
+        if isRewrite, let other = try newestOtherVersion(of: stem) {
+            if other > index { history?.add(key, value, hiddenBy: other) }
+            return other < index
+        }
+        guard InternalKey.isDelete(key), isRewrite || !mayExistBelow(key, stem) else { return true }
+        history?.add(key, value, until: index)
+        return false
     }
 
     private func newestOtherVersion(of stem: UnsafeRawBufferPointer) throws(StorageError) -> LogIndex? {

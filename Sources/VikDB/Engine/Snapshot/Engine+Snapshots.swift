@@ -5,7 +5,7 @@ import VikWire
 extension Engine {
     /// Reads the state as of the current applied index, regardless of later entries. Safe on any thread.
     package func snapshotReader() -> SnapshotReader {
-        SnapshotReader(view())
+        SnapshotReader(view().withoutHistory)
     }
 
     /// Hashes the state as of the current applied index, regardless of later entries. Safe on any thread.
@@ -47,8 +47,10 @@ extension Engine {
     /// - Throws: ``StorageError`` if a file cannot be written. The store must then be reopened.
     package func beginAnew(after position: FlushedPosition, configuration: ByteBuffer) throws(StorageError) {
         precondition(flushed.index == appliedIndex, "unflushed entries would be lost")
+        // No archive has anything of the new cluster yet.
+        let removed: [ClusterRecord] = archivedIndex == nil ? [] : [.archivedIndex]
         try replaceState(at: position) { maintenance throws(StorageError) in
-            try maintenance.beginAnew(after: position, configuration: configuration)
+            try maintenance.beginAnew(after: position, configuration: configuration, removing: removed)
         }
     }
 
@@ -66,7 +68,10 @@ extension Engine {
             }
             let memtable = Memtable(capacity: options.memtableMaxBytes)
             let state = ReadState(active: memtable, sealed: [], version: version)
-            tokens.replace(with: try EngineView(index: position.index, state: state, gaps: KeyGaps()).tokenTable())
+            let view = EngineView(index: position.index, state: state, gaps: KeyGaps())
+            tokens.replace(with: try view.tokenTable())
+            try loadHistoryState(from: view)
+            try loadArchivedIndex(from: view)
             writer = Writer(
                 memtable: memtable, applied: position, sealedIndex: position.index, appliedBytes: writer.appliedBytes,
                 gaps: KeyGaps(minSteps: options.minGapSteps), endedKeys: writer.endedKeys,

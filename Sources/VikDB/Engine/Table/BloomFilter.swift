@@ -27,9 +27,19 @@ enum BloomFilter {
 
     /// - Returns: false if the key with this hash is certainly not in the table.
     static func mayContain(_ hash: UInt64, in filter: UnsafeRawBufferPointer) -> Bool {
-        let lines = filter.count / lineBytes
-        guard lines > 0 else { return true }
-        let line = Int(hash.multipliedFullWidth(by: UInt64(lines)).high) * lineBytes
+        filter.count < lineBytes
+            || mayContain(hash, in: filter, lineAt: lineOffset(of: hash, filterBytes: filter.count))
+    }
+
+    /// Where the line of the key with this hash begins.
+    @inline(__always)
+    static func lineOffset(of hash: UInt64, filterBytes: Int) -> Int {
+        Int(hash.multipliedFullWidth(by: UInt64(filterBytes / lineBytes)).high) * lineBytes
+    }
+
+    /// - Parameter filter: any part of a filter that has the key's line.
+    @inline(__always)
+    static func mayContain(_ hash: UInt64, in filter: UnsafeRawBufferPointer, lineAt line: Int) -> Bool {
         for probe in 0..<probes {
             let bit = Int((hash >> UInt64(9 * probe)) & 511)
             if filter[line + bit / 8] & (1 << UInt8(bit & 7)) == 0 { return false }

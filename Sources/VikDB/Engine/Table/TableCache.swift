@@ -1,18 +1,17 @@
 import Synchronization
 import VikWire
 
-/// Keeps tables open, within limits on file descriptors and memory. Safe on any thread.
+/// Keeps tables open, within a limit on file descriptors. Safe on any thread.
 ///
-/// An open table has its filter and index in memory, so a search reads one data block at most. Opening a table evicts
-/// others by the clock algorithm, as in ``BlockCache``. A reader keeps an evicted table open until it is done, so for a
-/// while there may be a few more than the limit.
+/// Opening a table evicts another by the clock algorithm, as in ``BlockCache``. A reader keeps an evicted table open
+/// until it is done, so for a while there may be a few more than the limit.
 final class TableCache: Sendable {
     /// A table's slot in the cache, owned by its ``Table``.
     final class Slot: Sendable {
         /// Writers also hold the ring's lock; readers do not.
         fileprivate let reader = Mutex<TableReader?>(nil)
-        /// Held while the table is being opened, so that many readers at once load its filter and index only once.
-        fileprivate let opening = Mutex(())
+        /// Outlasts the reader, so that opening the table again is cheap. Locked while the table is being opened.
+        fileprivate let index = Mutex<TableIndex?>(nil)
         fileprivate let wasUsed = Atomic<Bool>(false)
     }
 
@@ -20,23 +19,24 @@ final class TableCache: Sendable {
         /// The slots of the open tables, in any order.
         var slots: [Slot] = []
         var hand = 0
-        var bytes = 0
     }
 
     private let maxTables: Int
-    private let maxBytes: Int
+    private let memory: IndexMemory
+    private let blockCache: BlockCache
     private let ring = Mutex(Ring())
 
-    init(maxTables: Int, maxBytes: Int) {
-        self.maxTables = maxTables
-        self.maxBytes = maxBytes
+    init(_ options: EngineOptions, blockCache: BlockCache) {
+        maxTables = options.maxOpenTables
+        memory = IndexMemory(options)
+        self.blockCache = blockCache
     }
 
-    /// Returns the reader in `slot`, calling `open` to create it if necessary.
+    /// Returns the reader in `slot`, calling `open` for its file if necessary.
     ///
     /// - Throws: any error thrown by `open`; ``StorageError/wouldWait`` if it is needed and `mayWait` is false.
     func reader(
-        in slot: Slot, mayWait: Bool, _ open: () throws(StorageError) -> TableReader
+        in slot: Slot, mayWait: Bool, _ open: () throws(StorageError) -> TableFile
     ) throws(StorageError) -> TableReader {
         if let reader = slot.reader.withLock({ $0 }) {
             // Even a store that changes nothing would invalidate the cache line on other cores.
@@ -44,9 +44,12 @@ final class TableCache: Sendable {
             return reader
         }
         guard mayWait else { throw .wouldWait }
-        return try slot.opening.withLock { _ throws(StorageError) in
+        return try slot.index.withLock { index throws(StorageError) in
             if let reader = slot.reader.withLock({ $0 }) { return reader }
-            return admit(try open(), slot)
+            let file = try open()
+            let known = if let index { index } else { try TableIndex(file, in: memory) }
+            index = known
+            return admit(TableReader(file, known, cache: blockCache), slot)
         }
     }
 
@@ -59,18 +62,15 @@ final class TableCache: Sendable {
         withExtendedLifetime(closed) {}
     }
 
-    var usage: TableCacheUsage { ring.withLock { TableCacheUsage(tables: $0.slots.count, bytes: $0.bytes) } }
+    var usage: TableCacheUsage { TableCacheUsage(tables: ring.withLock { $0.slots.count }, bytes: memory.bytes) }
 
     private func admit(_ opened: TableReader, _ slot: Slot) -> TableReader {
         // Released outside the lock, because closing a file is a system call.
         var closed: [TableReader] = []
         return ring.withLock { ring in
-            while !ring.slots.isEmpty, ring.slots.count >= maxTables || ring.bytes + opened.bytes > maxBytes {
-                closed.append(Self.evictNext(&ring))
-            }
+            while ring.slots.count >= maxTables { closed.append(Self.evictNext(&ring)) }
             slot.reader.withLock { $0 = opened }
             ring.slots.append(slot)
-            ring.bytes += opened.bytes
             return opened
         }
     }
@@ -91,17 +91,12 @@ final class TableCache: Sendable {
         let slot = ring.slots[position]
         ring.slots[position] = ring.slots[ring.slots.count - 1]
         ring.slots.removeLast()
-        let reader = slot.reader.withLock { reader in
-            defer { reader = nil }
-            return reader!
-        }
-        ring.bytes -= reader.bytes
-        return reader
+        return slot.reader.withLock { $0.take()! }
     }
 }
 
 package struct TableCacheUsage: Equatable, Sendable {
-    /// Open tables, and the memory of their filters and indexes in bytes.
+    /// Open tables, and the memory of all filters and indexes in bytes.
     package var tables = 0
     package var bytes = 0
 

@@ -11,12 +11,15 @@ struct TableCheck {
     private let metadata: TableMetadata?
     /// The last log entry that tables may hold; nil if that is unknown.
     private let newest: LogIndex?
+    /// Whether it may have several versions of a key.
+    private let isHistory: Bool
     private var smallest: [UInt8] = []
     /// The last key read, and the last one read from the index.
     private var lastKey: [UInt8] = []
     private var lastBound: [UInt8] = []
 
-    init(_ file: TableFile, metadata: TableMetadata?, newest: LogIndex?) {
+    init(_ file: TableFile, metadata: TableMetadata?, newest: LogIndex?, isHistory: Bool) {
+        self.isHistory = isHistory
         self.file = file
         self.metadata = metadata
         self.newest = newest
@@ -126,6 +129,7 @@ struct TableCheck {
     ) throws(StorageError) {
         let isInOrder = lastKey.withUnsafeBytes {
             $0.isEmpty || InternalKey.compareStems(InternalKey.stem($0), InternalKey.stem(key)) < 0
+                || isHistory && InternalKey.compare($0, key) < 0
         }
         guard isInOrder else { throw block.damaged("its keys are not in ascending order") }
         guard let kind = VersionKind(rawValue: key[key.count - 1]) else {
@@ -133,7 +137,10 @@ struct TableCheck {
         }
         switch kind {
         case .put: break
-        case .delete: guard value.isEmpty else { throw block.damaged("a tombstone with a value") }
+        case .delete:
+            guard value.isEmpty || ValueHead.author(ofTombstone: value) != nil else {
+                throw block.damaged("a tombstone with a value")
+            }
         case .putWithHead:
             guard ValueHead(of: value) != nil else { throw block.damaged("the head of a value is damaged") }
         }

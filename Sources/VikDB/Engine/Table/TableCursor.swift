@@ -3,6 +3,9 @@ final class TableCursor: Cursor {
     private let table: Table
     private let access: TableAccess
     @exclusivity(unchecked) private var reader: TableReader?
+    /// Invalid unless the index is partitioned.
+    @exclusivity(unchecked) private var partitions = BlockCursor()
+    /// In the current partition, or the whole index.
     @exclusivity(unchecked) private var index = BlockCursor()
     @exclusivity(unchecked) private var data = BlockCursor()
 
@@ -12,9 +15,7 @@ final class TableCursor: Cursor {
     }
 
     override func seek(_ target: UnsafeRawBufferPointer) throws(StorageError) {
-        try openTable()
-        index.seek(target)
-        guard index.isValid else {
+        guard try seekIndex(target) else {
             isValid = false
             return
         }
@@ -29,17 +30,18 @@ final class TableCursor: Cursor {
     }
 
     override func seek(before target: UnsafeRawBufferPointer) throws(StorageError) {
-        try openTable()
-        index.seek(target)
         // No block after the one that may have the target has a smaller key.
-        guard index.isValid else { return try seekToLast() }
+        guard try seekIndex(target) else { return try seekToLast() }
         try openBlock()
         data.seek(before: target)
         try settleBackward()
     }
 
     override func seekToLast() throws(StorageError) {
-        try openTable()
+        if try openTable() {
+            partitions.seekToLast()
+            try openPartition()
+        }
         index.seekToLast()
         try openBlock()
         data.seekToLast()
@@ -51,11 +53,31 @@ final class TableCursor: Cursor {
         try settleBackward()
     }
 
-    private func openTable() throws(StorageError) {
-        guard reader == nil else { return }
+    /// - Returns: whether the index is partitioned.
+    private func openTable() throws(StorageError) -> Bool {
+        if let reader { return reader.index.isPartitioned }
         let opened = try table.reader(access)
-        index.open(opened.index)
+        if opened.index.isPartitioned { partitions.open(opened.index.top) } else { index.open(opened.index.top) }
         reader = opened
+        return opened.index.isPartitioned
+    }
+
+    /// - Returns: false if all keys are before `target`.
+    private func seekIndex(_ target: UnsafeRawBufferPointer) throws(StorageError) -> Bool {
+        if try openTable() {
+            partitions.seek(target)
+            guard try openPartition() else { return false }
+        }
+        index.seek(target)
+        return index.isValid
+    }
+
+    /// - Returns: false if there is no current partition.
+    @discardableResult
+    private func openPartition() throws(StorageError) -> Bool {
+        guard let reader, partitions.isValid else { return false }
+        index.open(try reader.index.indexPartition(partitions.value, of: reader.file, access))
+        return true
     }
 
     /// Opens the data block that the current index entry points to.
@@ -68,6 +90,10 @@ final class TableCursor: Cursor {
     private func settle() throws(StorageError) {
         while !data.isValid {
             index.next()
+            if !index.isValid, partitions.isValid {
+                partitions.next()
+                if try openPartition() { index.seekToFirst() }
+            }
             guard index.isValid else {
                 isValid = false
                 return
@@ -82,6 +108,10 @@ final class TableCursor: Cursor {
     private func settleBackward() throws(StorageError) {
         while !data.isValid {
             index.previous()
+            if !index.isValid, partitions.isValid {
+                partitions.previous()
+                if try openPartition() { index.seekToLast() }
+            }
             guard index.isValid else {
                 isValid = false
                 return

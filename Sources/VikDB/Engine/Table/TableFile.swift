@@ -83,15 +83,8 @@ struct TableFile: Sendable {
         guard handle.offset < bytes, UInt64(count) <= bytes - handle.offset else {
             throw .corrupt(path: file.path, offset: handle.offset, reason: "a block outside the file")
         }
-        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: count, alignment: 8)
-        let block = Block(
-            adopting: buffer.baseAddress!, count: Int(handle.length), path: file.path, offset: handle.offset)
-        if mayWait {
-            let found = try file.read(at: handle.offset, into: buffer)
-            guard found == count else { throw block.damaged("a block is cut off") }
-        } else {
-            guard file.readIfCached(at: handle.offset, into: buffer) else { throw .wouldWait }
-        }
+        let block = try read(handle, count: count, mayWait: mayWait)
+        let buffer = UnsafeRawBufferPointer(start: block.bytes.baseAddress, count: count)
         let trailer = Int(handle.length)
         let form = buffer[trailer + 1]
         let checksum = BlockTrailer.checksum(
@@ -104,5 +97,26 @@ struct TableFile: Sendable {
                 path: file.path, reason: "the block at offset \(handle.offset) has the unknown compression \(form)")
         }
         return (block, compression)
+    }
+
+    /// Reads some bytes of a block, and verifies them with a checksum that was computed when all of it was read.
+    func part(_ range: BlockHandle, checksum: UInt32, mayWait: Bool) throws(StorageError) -> Block {
+        let part = try read(range, count: Int(range.length), mayWait: mayWait)
+        guard Checksum.crc32(part.bytes) == checksum else { throw part.damaged("a block does not match its checksum") }
+        return part
+    }
+
+    /// - Parameter count: the bytes to read, which may go on after the block's contents.
+    private func read(_ handle: BlockHandle, count: Int, mayWait: Bool) throws(StorageError) -> Block {
+        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: count, alignment: 8)
+        let block = Block(
+            adopting: buffer.baseAddress!, count: Int(handle.length), path: file.path, offset: handle.offset)
+        if mayWait {
+            let found = try file.read(at: handle.offset, into: buffer)
+            guard found == count else { throw block.damaged("a block is cut off") }
+        } else {
+            guard file.readIfCached(at: handle.offset, into: buffer) else { throw .wouldWait }
+        }
+        return block
     }
 }

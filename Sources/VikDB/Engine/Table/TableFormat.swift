@@ -51,8 +51,12 @@ struct TableFooter: Equatable {
     static let versionWithTokens: UInt32 = 8
     /// The version of tables with the offset of lease ids, or with an etcd id that differs from its lease's id.
     static let versionWithLeaseIDs: UInt32 = 9
+    /// The version of history tables, and of tables with authors, time labels or other records of history.
+    static let versionWithHistory: UInt32 = 10
+    /// The version of tables with the archived index, or with a token that may take backups.
+    static let versionWithArchive: UInt32 = 11
     /// The newest version.
-    static let version = versionWithLeaseIDs
+    static let version = versionWithArchive
     private static let checksummedBytes = 48
     static let magic: UInt64 = 0x5649_4b54_4142_4c45
 

@@ -2,38 +2,43 @@ import NIOCore
 import Synchronization
 import VikWire
 
-/// An open table: its file, with filter and index in memory. Immutable and safe on any thread.
+/// An open table: its file, and its filter and index. Immutable and safe on any thread.
 final class TableReader: Sendable {
-    /// Estimated bytes that an open table costs beyond its filter and index.
-    private static let overhead = 1_024
-
     let file: TableFile
-    private let filter: Block
-    let index: Block
+    let index: TableIndex
     let cache: BlockCache
 
-    /// Reads and verifies the filter and index.
-    ///
-    /// - Throws: ``StorageError`` if one of them cannot be read or is damaged.
-    init(_ file: TableFile, cache: BlockCache) throws(StorageError) {
+    init(_ file: TableFile, _ index: TableIndex, cache: BlockCache) {
         self.file = file
+        self.index = index
         self.cache = cache
-        filter = try file.block(file.footer.filter, .filter)
-        index = try file.block(file.footer.index, .index)
     }
 
-    /// Memory that the table uses while it is open.
-    var bytes: Int { filter.bytes.count + index.bytes.count + Self.overhead }
+    /// False if the table certainly has no version of the key with this hash.
+    func mayContain(hash: UInt64, _ access: TableAccess) throws(StorageError) -> Bool {
+        try index.mayContain(hash: hash, in: file, access)
+    }
+
+    /// Moves `cursor` to the index entry of the data block that may have `target`; it is invalid if there is none.
+    @inline(__always)
+    private func seek(_ cursor: inout BlockCursor, to target: UnsafeRawBufferPointer, _ access: TableAccess)
+        throws(StorageError)
+    {
+        cursor.open(index.top)
+        cursor.seek(target)
+        guard index.isPartitioned, cursor.isValid else { return }
+        cursor.open(try index.indexPartition(cursor.value, of: file, access))
+        cursor.seek(target)
+    }
 
     /// Finds the newest version of `target`'s key within its bound.
     ///
     /// - Parameter hash: the hash of the target's stem.
     /// - Throws: ``StorageError`` if the data block cannot be read or is damaged.
     func find(_ target: borrowing SearchKey, hash: UInt64, _ access: TableAccess) throws(StorageError) -> Lookup {
-        guard BloomFilter.mayContain(hash, in: filter.bytes) else { return .absent }
+        guard try mayContain(hash: hash, access) else { return .absent }
         var index = BlockCursor()
-        index.open(self.index)
-        index.seek(target.bytes)
+        try seek(&index, to: target.bytes, access)
         guard index.isValid else { return .absent }
         var data = BlockCursor()
         let block = try dataBlock(index.value, valueBytes: target.valueBytes, access)
@@ -53,10 +58,9 @@ final class TableReader: Sendable {
     ///
     /// - Throws: ``StorageError`` if the data block cannot be read or is damaged.
     func index(of target: borrowing SearchKey, hash: UInt64) throws(StorageError) -> LogIndex? {
-        guard BloomFilter.mayContain(hash, in: filter.bytes) else { return nil }
+        guard try mayContain(hash: hash, .waiting) else { return nil }
         var index = BlockCursor()
-        index.open(self.index)
-        index.seek(target.bytes)
+        try seek(&index, to: target.bytes, .waiting)
         guard index.isValid else { return nil }
         var data = BlockCursor()
         data.open(try dataBlock(index.value, valueBytes: 0, .waiting))
@@ -118,7 +122,7 @@ extension TableReader {
 
 extension Block {
     /// A copy of the block in which each value is truncated to its head and first `valueBytes` bytes.
-    fileprivate func outline(valueBytes: Int) throws(StorageError) -> Block {
+    fileprivate func outline(valueBytes: Int) -> Block {
         var builder = BlockBuilder(restartInterval: 1)
         var cursor = BlockCursor()
         cursor.open(self)
@@ -128,16 +132,6 @@ extension Block {
             builder.add(cursor.key, UnsafeRawBufferPointer(start: cursor.value.baseAddress, count: kept))
             cursor.next()
         }
-        var outline: Block?
-        builder.finish { contents in
-            contents.withUnsafeReadableBytes { contents in
-                let bytes = UnsafeMutableRawBufferPointer.allocate(byteCount: contents.count, alignment: 8)
-                bytes.copyMemory(from: contents)
-                outline = Block(adopting: bytes.baseAddress!, count: contents.count, path: path, offset: offset)
-            }
-        }
-        let block = outline!
-        try block.checkEntries()
-        return block
+        return Block(&builder, path: path, offset: offset)
     }
 }

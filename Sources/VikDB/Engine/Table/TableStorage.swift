@@ -21,7 +21,7 @@ struct TableStorage: Sendable {
         self.fileSystem = fileSystem
         self.options = options
         blockCache = BlockCache(bytes: options.blockCacheBytes)
-        tableCache = TableCache(maxTables: options.maxOpenTables, maxBytes: options.maxOpenTableBytes)
+        tableCache = TableCache(options, blockCache: blockCache)
         numbers = FileNumbers(next: nextNumber)
     }
 
@@ -35,10 +35,11 @@ struct TableStorage: Sendable {
     /// Creates the file of a new table.
     ///
     /// - Parameter reserved: a number from ``takeNumber()``; nil for the next one.
-    func create(number reserved: UInt64? = nil) throws(StorageError) -> NewTable {
+    func create(number reserved: UInt64? = nil, isHistory: Bool = false) throws(StorageError) -> NewTable {
         let number = reserved ?? takeNumber()
         let file = try fileSystem.open(path(number), .create)
-        return NewTable(number: number, writer: TableWriter(file: file, number: number, options: options))
+        let writer = TableWriter(file: file, number: number, options: options, isHistory: isHistory)
+        return NewTable(number: number, writer: writer)
     }
 
     /// The reader of a table, which the table cache keeps in `slot`.
@@ -46,7 +47,7 @@ struct TableStorage: Sendable {
         of metadata: TableMetadata, in slot: TableCache.Slot, _ access: TableAccess
     ) throws(StorageError) -> TableReader {
         try tableCache.reader(in: slot, mayWait: access != .withoutWaiting) { () throws(StorageError) in
-            try TableReader(try file(metadata), cache: blockCache)
+            try file(metadata)
         }
     }
 
@@ -111,7 +112,7 @@ struct TableStorage: Sendable {
         }
     }
 
-    private func path(_ number: UInt64) -> String {
+    func path(_ number: UInt64) -> String {
         EngineFile.table(number).path(in: directory)
     }
 }

@@ -1,9 +1,8 @@
-import Glibc
 import NIOCore
 import VikWire
 
-/// Writes one table from sorted keys, with one version of each. Owns the new file until it is finished. Used by one
-/// job.
+/// Writes one table from sorted keys, with one version of each unless it is a history table. Owns the new file until it
+/// is finished. Used by one job.
 ///
 /// Needs memory for one block, the output buffer, the index and eight bytes per key for the filter, and a compressor if
 /// blocks are compressed. Only data blocks are compressed: the index is read once, when the table is opened.
@@ -18,6 +17,7 @@ final class TableWriter {
     private let file: any File
     private let number: UInt64
     private let blockBytes: Int
+    private let isHistory: Bool
     private var compressor: BlockCompressor?
     @exclusivity(unchecked) private var data = BlockBuilder(restartInterval: TableWriter.restartInterval)
     @exclusivity(unchecked) private var index = BlockBuilder(restartInterval: 1)
@@ -33,7 +33,9 @@ final class TableWriter {
     /// Offset in the file at which `output` begins.
     @exclusivity(unchecked) private var outputOffset: UInt64 = 0
 
-    init(file: any File, number: UInt64, options: EngineOptions) {
+    init(file: any File, number: UInt64, options: EngineOptions, isHistory: Bool) {
+        self.isHistory = isHistory
+        if isHistory { version = TableFooter.versionWithHistory }
         self.file = file
         self.number = number
         blockBytes = options.blockBytes
@@ -47,22 +49,27 @@ final class TableWriter {
     /// Size of the file so far in bytes, including the index, which is written at the end.
     var fileBytes: UInt64 { outputOffset + UInt64(output.readableBytes + data.bytes + index.bytes) }
 
-    /// Adds an internal key, whose stem must be greater than the previous key's.
+    /// Adds an internal key, which must follow the previous one.
     ///
     /// - Throws: ``StorageError`` if the file cannot be written.
     func add(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) throws(StorageError) {
         let stem = InternalKey.stem(key)
+        var isNewKey = true
         if properties.entries == 0 {
             smallest = [UInt8](key)
         } else {
             let order = InternalKey.compareStems(InternalKey.stem(data.lastKey), stem)
-            precondition(order < 0, "a table has each key once, in ascending order")
+            isNewKey = order < 0
+            precondition(
+                isNewKey || isHistory && InternalKey.compare(data.lastKey, key) < 0,
+                "a table has its keys in ascending order, and a live one has each once")
         }
         if let block = unindexed {
-            addToIndex(block, InternalKey.separator(after: data.lastKey, before: key))
+            addToIndex(
+                block, isNewKey ? InternalKey.separator(after: data.lastKey, before: key) : [UInt8](data.lastKey))
             unindexed = nil
         }
-        hashes.append(Hash64.hash(stem))
+        if isNewKey { hashes.append(Hash64.hash(stem)) }
         data.add(key, value)
         properties.add(key, value)
         noteVersion(key, value)
@@ -74,6 +81,8 @@ final class TableWriter {
     private func noteVersion(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
         if InternalKey.hasHead(key) {
             version = max(version, ValueHead.tableVersion(of: value))
+        } else if InternalKey.isDelete(key), !value.isEmpty {
+            version = max(version, TableFooter.versionWithHistory)
         } else if key[0] == KeySpace.effects.rawValue {
             version = max(version, TransactionEffects.tableVersion(of: value))
         } else if key[0] == KeySpace.system.rawValue {
@@ -84,7 +93,9 @@ final class TableWriter {
             case .cleanup: version = max(version, TableFooter.versionWithDigests)
             case .counters: version = max(version, TableFooter.versionWithCounters)
             case .tokens: version = max(version, TableFooter.versionWithTokens)
-            case .leaseIDs: version = TableFooter.versionWithLeaseIDs
+            case .leaseIDs: version = max(version, TableFooter.versionWithLeaseIDs)
+            case .history: version = max(version, TableFooter.versionWithHistory)
+            case .archive: version = TableFooter.versionWithArchive
             }
         }
     }
@@ -151,68 +162,5 @@ final class TableWriter {
         try file.writeBack(output.readableBytes, at: outputOffset)
         outputOffset += UInt64(output.readableBytes)
         output.clear()
-    }
-}
-
-/// Builds the contents of data or index blocks, one after another; see ``Block``. Used by one job.
-package struct BlockBuilder: ~Copyable {
-    /// How many entries there are from one restart to the next.
-    private let restartInterval: Int
-    private var contents = ByteBuffer()
-    private var restarts: [UInt32] = []
-    private var sinceRestart = 0
-    private let lastKeyStorage = UnsafeMutableRawPointer.allocate(byteCount: InternalKey.maxBytes, alignment: 8)
-    private(set) var lastKey: UnsafeRawBufferPointer
-
-    package init(restartInterval: Int) {
-        self.restartInterval = restartInterval
-        lastKey = UnsafeRawBufferPointer(start: lastKeyStorage, count: 0)
-    }
-
-    deinit {
-        lastKeyStorage.deallocate()
-    }
-
-    var isEmpty: Bool { contents.readableBytes == 0 }
-
-    /// Size of the block in bytes if it were finished now.
-    var bytes: Int { contents.readableBytes + 4 * restarts.count + 4 }
-
-    package mutating func add(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
-        var shared = 0
-        if sinceRestart == restartInterval || restarts.isEmpty {
-            restarts.append(UInt32(contents.readableBytes))
-            sinceRestart = 0
-        } else {
-            shared = InternalKey.sharedBytes(
-                key.baseAddress!, lastKey.baseAddress!, atMost: min(key.count, lastKey.count))
-        }
-        let header = EntryHeader(shared: shared, unshared: key.count - shared, valueLength: value.count)
-        let count = EntryHeader.encodedBytes + header.unshared + value.count
-        // Use a single write: reserving room for each field takes longer than copying a small value.
-        contents.writeWithUnsafeMutableBytes(minimumWritableBytes: count) { space in
-            let entry = space.baseAddress!
-            header.write(to: entry)
-            memcpy(entry + EntryHeader.encodedBytes, key.baseAddress! + shared, header.unshared)
-            if let source = value.baseAddress {
-                memcpy(entry + EntryHeader.encodedBytes + header.unshared, source, value.count)
-            }
-            return count
-        }
-        sinceRestart += 1
-        memcpy(lastKeyStorage + shared, key.baseAddress! + shared, key.count - shared)
-        lastKey = UnsafeRawBufferPointer(start: lastKeyStorage, count: key.count)
-    }
-
-    /// Passes the finished contents to `body`, and begins the next block. `lastKey` is preserved.
-    ///
-    /// - Throws: any error thrown by `body`.
-    package mutating func finish<E: Error>(_ body: (ByteBuffer) throws(E) -> Void) throws(E) {
-        for restart in restarts { contents.writeInteger(restart) }
-        contents.writeInteger(UInt32(restarts.count))
-        try body(contents)
-        contents.clear()
-        restarts.removeAll(keepingCapacity: true)
-        sinceRestart = 0
     }
 }

@@ -8,14 +8,21 @@ import VikWire
 final class Version: Sendable {
     let metadata: VersionMetadata
     let levels: [[Table]]
+    /// Oldest first. Reads of the present never open them.
+    let history: [(metadata: HistoryTable, table: Table)]
+    /// The same live tables, for views that last long: a dropped history table takes space while a view has it. Nil if
+    /// there is no history.
+    let withoutHistory: Version?
     private let level0: [Table]
     /// Levels 1 and below, without the empty ones.
     private let sortedLevels: [[Table]]
 
     /// - Parameter tables: all tables that `metadata` names, by number.
-    init(_ metadata: VersionMetadata, _ tables: [UInt64: Table]) {
+    init(_ metadata: VersionMetadata, _ tables: [UInt64: Table], hasHistory: Bool = true) {
         self.metadata = metadata
         levels = metadata.levels.map { level in level.map { tables[$0.number]! } }
+        history = hasHistory ? metadata.history.map { ($0, tables[$0.table.number]!) } : []
+        withoutHistory = history.isEmpty ? nil : Version(metadata, tables, hasHistory: false)
         level0 = levels[0]
         sortedLevels = levels.dropFirst().filter { !$0.isEmpty }
     }
@@ -38,6 +45,13 @@ final class Version: Sendable {
             guard case .absent = found else { return found }
         }
         return .absent
+    }
+
+    /// The live tables whose key ranges include `target`'s key.
+    func tables(covering target: borrowing SearchKey) -> [Table] {
+        let (key, stem) = (target.bytes, InternalKey.stem(target.bytes))
+        let sorted = sortedLevels.compactMap { $0.dropFirst($0.firstTable(endingNotBefore: key)).first }
+        return (level0 + sorted).filter { $0.covers(stem) }
     }
 
     /// One cursor for each level 0 table, and one for each lower level that has tables.

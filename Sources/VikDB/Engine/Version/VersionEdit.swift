@@ -16,6 +16,10 @@ struct VersionEdit: Equatable, Sendable {
     /// The file numbers of the removed tables.
     var removed: [UInt64] = []
     var added: [AddedTable] = []
+    /// The oldest state that can be read afterwards; history tables that it does not need are removed. Nil removes all
+    /// of them, so that an edit which knows nothing of history cannot leave a wrong one behind.
+    var oldest: LogIndex?
+    var addedHistory: [HistoryTable] = []
 }
 
 /// Index and term of the last log entry that the tables fully contain; a restart replays the log from there.
@@ -36,6 +40,8 @@ package struct FlushedPosition: Equatable, Sendable {
 ///     3 removed table    number (8)
 ///     4 added table      level (1), number (8), bytes (8), entries (8), smallest and largest key (2 + key each)
 ///     5 installed        index (8)
+///     6 oldest           index (8)
+///     7 history table    first (8), until (8), time (8), then as 4 without the level
 extension VersionEdit {
     private enum Tag: UInt8 {
         case flushed = 1
@@ -43,6 +49,8 @@ extension VersionEdit {
         case removed = 3
         case added = 4
         case installed = 5
+        case oldest = 6
+        case addedHistory = 7
     }
 
     func write(into buffer: inout ByteBuffer) {
@@ -57,13 +65,22 @@ extension VersionEdit {
             buffer.writeMultipleIntegers(Tag.removed.rawValue, number)
         }
         for added in added {
-            let table = added.table
+            buffer.writeMultipleIntegers(Tag.added.rawValue, UInt8(added.level))
+            Self.write(added.table, into: &buffer)
+        }
+        if let oldest { buffer.writeMultipleIntegers(Tag.oldest.rawValue, oldest.rawValue) }
+        for added in addedHistory {
             buffer.writeMultipleIntegers(
-                Tag.added.rawValue, UInt8(added.level), table.number, table.fileBytes, table.entries)
-            for key in [table.smallest, table.largest] {
-                buffer.writeInteger(UInt16(key.count))
-                buffer.writeBytes(key)
-            }
+                Tag.addedHistory.rawValue, added.first.rawValue, added.until.rawValue, added.time.seconds)
+            Self.write(added.table, into: &buffer)
+        }
+    }
+
+    private static func write(_ table: TableMetadata, into buffer: inout ByteBuffer) {
+        buffer.writeMultipleIntegers(table.number, table.fileBytes, table.entries)
+        for key in [table.smallest, table.largest] {
+            buffer.writeInteger(UInt16(key.count))
+            buffer.writeBytes(key)
         }
     }
 
@@ -89,18 +106,28 @@ extension VersionEdit {
             case .removed:
                 removed.append(try EditError.unwrap(buffer.readInteger()))
             case .added:
-                let (level, number, bytes, entries) = try EditError.unwrap(
-                    buffer.readMultipleIntegers(as: (UInt8, UInt64, UInt64, UInt64).self))
-                let smallest = try Self.readKey(from: &buffer)
-                let largest = try Self.readKey(from: &buffer)
-                added.append(
-                    AddedTable(
-                        level: Int(level),
-                        table: TableMetadata(
-                            number: number, fileBytes: bytes, entries: entries, smallest: smallest,
-                            largest: largest)))
+                let level: UInt8 = try EditError.unwrap(buffer.readInteger())
+                added.append(AddedTable(level: Int(level), table: try Self.readTable(from: &buffer)))
+            case .oldest:
+                oldest = try EditError.unwrap(buffer.readInteger())
+            case .addedHistory:
+                let (first, until, seconds) = try EditError.unwrap(
+                    buffer.readMultipleIntegers(as: (UInt64, UInt64, UInt64).self))
+                guard first <= until, seconds <= UnixTime.latest.seconds else { throw .malformed }
+                addedHistory.append(
+                    HistoryTable(
+                        table: try Self.readTable(from: &buffer), first: LogIndex(rawValue: first),
+                        until: LogIndex(rawValue: until), time: UnixTime(seconds: seconds)))
             }
         }
+    }
+
+    private static func readTable(from buffer: inout ByteBuffer) throws(EditError) -> TableMetadata {
+        let (number, bytes, entries) = try EditError.unwrap(
+            buffer.readMultipleIntegers(as: (UInt64, UInt64, UInt64).self))
+        let smallest = try readKey(from: &buffer)
+        let largest = try readKey(from: &buffer)
+        return TableMetadata(number: number, fileBytes: bytes, entries: entries, smallest: smallest, largest: largest)
     }
 
     private static func readKey(from buffer: inout ByteBuffer) throws(EditError) -> [UInt8] {

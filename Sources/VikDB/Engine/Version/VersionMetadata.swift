@@ -13,7 +13,26 @@ struct VersionMetadata: Equatable, Sendable {
     /// key, and no two tables of a level share a key.
     private(set) var levels = [[TableMetadata]](repeating: [], count: VersionMetadata.levelCount)
 
-    var tableCount: Int { levels.reduce(0) { $0 + $1.count } }
+    /// Nil unless history is kept.
+    private(set) var keptSince: LogIndex?
+    /// Oldest first.
+    private(set) var history: [HistoryTable] = []
+
+    /// The oldest state that tables and memtables hold. Nothing after the flushed index has been discarded yet.
+    var oldest: LogIndex { keptSince ?? flushed.index }
+    var historyBytes: UInt64 { history.lazy.map(\.table).fileBytes }
+    var allTables: [TableMetadata] { levels.joined() + history.map(\.table) }
+
+    private var tableCount: Int { levels.reduce(history.count) { $0 + $1.count } }
+
+    /// Records that numbers below `number` are taken.
+    mutating func setNextFileNumber(_ number: UInt64) { nextFileNumber = max(nextFileNumber, number) }
+
+    /// Drops the history tables that no state from `index` on needs.
+    mutating func dropHistory(before index: LogIndex) {
+        keptSince = max(oldest, index)
+        history.removeAll { $0.until <= index }
+    }
 
     /// Fills in the tombstone counts, which are stored only in the tables themselves.
     ///
@@ -34,6 +53,7 @@ struct VersionMetadata: Equatable, Sendable {
         for (level, tables) in levels.enumerated() {
             edit.added += tables.map { VersionEdit.AddedTable(level: level, table: $0) }
         }
+        (edit.oldest, edit.addedHistory) = (keptSince, history)
         return edit
     }
 
@@ -57,12 +77,20 @@ struct VersionMetadata: Equatable, Sendable {
         let removed = Set(edit.removed)
         let countBefore = tableCount
         for level in levels.indices { levels[level].removeAll { removed.contains($0.number) } }
+        history.removeAll { removed.contains($0.table.number) }
         guard countBefore - tableCount == edit.removed.count else { return "it removes a table that is not there" }
         for added in edit.added {
             guard levels.indices.contains(added.level) else { return "it names level \(added.level)" }
             guard added.table.number < nextFileNumber else { return "a table number has not been allocated yet" }
             levels[added.level].append(added.table)
         }
+        guard edit.oldest ?? .max >= keptSince ?? 0 else { return "the oldest state goes back" }
+        guard edit.addedHistory.allSatisfy({ $0.table.number < nextFileNumber }) else {
+            return "a table number has not been allocated yet"
+        }
+        keptSince = edit.oldest
+        history = (history + edit.addedHistory).filter { $0.until > edit.oldest ?? .max }
+            .sorted { ($0.until, $0.table.number) < ($1.until, $1.table.number) }
         levels[0].sort { $0.number > $1.number }
         for level in levels.indices.dropFirst() {
             levels[level].sort { InternalKey.precedes($0.smallest, $1.smallest) }

@@ -11,6 +11,10 @@ struct VersionSet {
     private var manifest: Manifest
     /// Tables of an edit whose append failed: the broken manifest may or may not name them.
     private var undecided: [UInt64] = []
+    /// Whether the manifest still lists history tables that the version has dropped.
+    private var isManifestOutdated = false
+    /// Why history tables could not be opened at startup.
+    private(set) var historyDamage: [StorageError] = []
 
     /// Recovers the current version from `directory`, or begins with an empty one.
     ///
@@ -38,11 +42,20 @@ struct VersionSet {
         var tables: [UInt64: Table] = [:]
         for table in metadata.levels.joined() { tables[table.number] = try Table.open(table, in: storage) }
         metadata.addTombstoneCounts(from: tables)
+        for history in metadata.history.reversed() where history.until > metadata.oldest {
+            do throws(StorageError) {
+                tables[history.table.number] = try Table.open(history.table, in: storage)
+            } catch {
+                historyDamage.append(error)
+                metadata.dropHistory(before: history.until)
+            }
+        }
         let number = storage.takeNumber()
-        precondition(metadata.apply(VersionEdit(nextFileNumber: storage.nextNumber)) == nil)
+        metadata.setNextFileNumber(storage.nextNumber)
         manifest = try Manifest.create(number: number, for: metadata, in: directory, fileSystem)
+        let listed = Set(metadata.allTables.map(\.number))
         // CURRENT.tmp is gone: creating the manifest has renamed it to CURRENT.
-        for file in listing.leftovers(tables: Set(tables.keys), manifest: number) where file != .currentTemporary {
+        for file in listing.leftovers(tables: listed, manifest: number) where file != .currentTemporary {
             try fileSystem.remove(file.path(in: directory))
         }
         current = Version(metadata, tables)
@@ -53,9 +66,8 @@ struct VersionSet {
     /// - Throws: ``StorageError`` if a new table cannot be opened or the edit cannot be made durable. The current
     ///   version stays, but after a failed append a restart may find the new one.
     mutating func apply(_ edit: VersionEdit) throws(StorageError) {
-        var tables: [UInt64: Table] = [:]
-        for table in current.levels.joined() { tables[table.metadata.number] = table }
-        let new = edit.added.map(\.table).filter { tables[$0.number] == nil }
+        var tables = openTables
+        let new = (edit.added.map(\.table) + edit.addedHistory.map(\.table)).filter { tables[$0.number] == nil }
         var metadata = current.metadata
         if let reason = metadata.apply(edit) { preconditionFailure("an edit contradicts the version: \(reason)") }
         do throws(StorageError) {
@@ -71,21 +83,42 @@ struct VersionSet {
             undecided += new.map(\.number)
             throw error
         }
-        let live = Set(metadata.levels.joined().map(\.number))
-        for number in edit.removed where !live.contains(number) { tables[number]?.retire() }
-        current = Version(metadata, tables.filter { live.contains($0.key) })
+        makeCurrent(metadata, tables)
     }
 
-    /// Replaces the manifest if it has grown too long, or if an append has failed.
+    /// Drops all history tables without writing anything, because a full disk may have no room for an edit. If the node
+    /// restarts before the next one, it finds them missing and does the same.
+    mutating func dropHistory() {
+        guard let last = current.metadata.history.last else { return }
+        var metadata = current.metadata
+        metadata.dropHistory(before: last.until)
+        makeCurrent(metadata, openTables)
+        isManifestOutdated = true
+    }
+
+    private var openTables: [UInt64: Table] {
+        let tables = current.levels.joined() + current.history.map(\.table)
+        return Dictionary(uniqueKeysWithValues: tables.map { ($0.metadata.number, $0) })
+    }
+
+    /// Retires those of `tables` that `metadata` does not list.
+    private mutating func makeCurrent(_ metadata: VersionMetadata, _ tables: [UInt64: Table]) {
+        let listed = Set(metadata.allTables.map(\.number))
+        for (number, table) in tables.sorted(by: { $0.key < $1.key }) where !listed.contains(number) { table.retire() }
+        current = Version(metadata, tables)
+    }
+
+    /// Replaces the manifest if it has grown too long or is outdated, or if an append has failed.
     ///
     /// - Throws: ``StorageError`` if the new manifest cannot be written or the old one cannot be removed.
     mutating func renewManifestIfNeeded() throws(StorageError) {
-        guard manifest.isBroken || manifest.isFull else { return }
+        guard manifest.isBroken || manifest.isFull || isManifestOutdated else { return }
         let old = manifest.number
         let number = storage.takeNumber()
         var metadata = current.metadata
-        precondition(metadata.apply(VersionEdit(nextFileNumber: storage.nextNumber)) == nil)
+        metadata.setNextFileNumber(storage.nextNumber)
         manifest = try Manifest.create(number: number, for: metadata, in: directory, fileSystem)
+        isManifestOutdated = false
         try fileSystem.remove(EngineFile.manifest(old).path(in: directory))
         for number in undecided { storage.discard(number) }
         undecided = []

@@ -78,7 +78,7 @@ final class RequestAccess {
         }
         // An admin token counts in every mode, or a remote admin who ends enforcement could not begin it again.
         let needsToken = policy.mode == .enforce || operatorRefusals.byAddress != nil
-        if policy.mode == .enforce || needsToken && identity.isAdmin {
+        if policy.mode == .enforce || needsToken && (identity.isAdmin || identity.token.map(mayBackUp) == true) {
             if let refusal = operatorRefusals.byToken { throw refusal }
         } else if let refusal = operatorRefusals.byAddress {
             guard operatorRefusals.byToken == nil else { throw refusal }
@@ -146,12 +146,15 @@ final class RequestAccess {
         context.host.accessLog.noteUse(of: identity, route: endpoint.path, from: address)
     }
 
+    private func mayBackUp(_ token: Token) -> Bool { token.rights.mayBackUp && endpoint.traits.contains(.isForBackups) }
+
     private func denialByRights(_ step: RequestStep?, _ handler: (any RequestHandler)?) -> HTTPFailure? {
         guard let token = identity.token else { return .unauthorized(identity) }
         let rights = token.rights
         guard !rights.isAdmin else { return nil }
         let missing: String? =
             switch endpoint.access {
+            case .admin where endpoint.traits.contains(.isForBackups): mayBackUp(token) ? nil : "take backups"
             case .admin: Rights.administering
             case .metrics: rights.mayReadMetrics ? nil : "read metrics"
             case .open, .token:

@@ -38,7 +38,7 @@ extension Rights {
             return missing(for: transaction, proposal.reads)
         // The owner is checked when the entry is applied.
         case .lease: return nil
-        case .token, .noOp, .configuration, .clock, .cleanup: return Self.administering
+        case .token, .history, .archive, .noOp, .configuration, .clock, .cleanup: return Self.administering
         }
     }
 
@@ -49,8 +49,11 @@ extension Rights {
         case .decide(let transaction, let reads): missing(for: transaction, reads)
         // The result is filtered.
         case .lease, .leases: nil
+        case .history(let query) where query.reach == .recent: missing(toRead: query.keys)
+        case .history(let query):
+            historical.covers(query.keys) ? nil : "read the history of " + Self.text(of: query.keys)
         case .changes(after: nil, _): nil
-        case .changes, .listing, .stateHash, .tokens: Self.administering
+        case .changes, .changesWithPrevious, .log, .listing, .stateHash, .tokens: Self.administering
         }
     }
 

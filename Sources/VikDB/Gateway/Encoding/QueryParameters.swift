@@ -20,6 +20,21 @@ struct QueryParameters {
         /// Whether the value has a `+` that is not percent-encoded. It is a plus in a URL, but a space in a form, and
         /// some clients encode queries as forms.
         var hasBarePlus: Bool
+
+        func flag() throws(HTTPFailure) -> Bool {
+            if value.span.isEqual(to: "true") { return true }
+            if value.span.isEqual(to: "false") { return false }
+            throw .malformed("parameter \"\(name)\" is neither true nor false")
+        }
+
+        func index() throws(HTTPFailure) -> LogIndex {
+            let digits = String(decoding: value, as: UTF8.self)
+            guard let index = LogIndex(digits), String(index) == digits, index <= WireLimits.maxIndex else {
+                throw .malformed(
+                    "parameter \"\(name)\" is not a log index, expected a \"version\" or \"index\" from a response")
+            }
+            return index
+        }
     }
 
     /// The next parameter, percent-decoded; one without `=` has an empty value. Nil: there are no more.
@@ -118,12 +133,7 @@ package struct ReadParameters: Equatable {
             consistency = try ReadConsistency(parameter: parameter.value)
             return
         }
-        let digits = String(decoding: parameter.value, as: UTF8.self)
-        guard let index = LogIndex(digits), String(index) == digits, index <= WireLimits.maxIndex else {
-            throw .malformed(
-                "parameter \"min_index\" is not a log index, expected a \"version\" or \"index\" from a response")
-        }
-        minIndex = index
+        minIndex = try parameter.index()
     }
 
     /// Appends the parameters that the client supplied, each with a leading `&`.

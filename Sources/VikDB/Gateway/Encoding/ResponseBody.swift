@@ -35,6 +35,10 @@ extension Response {
             response.write(#","lease":"#)
             response.write(lease)
         }
+        if let extent = failure.history {
+            response.write(",")
+            response.write(extent)
+        }
         if let outcome = failure.outcome {
             response.write(#","outcome":"#)
             response.writeQuoted(outcome.rawValue)
@@ -48,6 +52,14 @@ extension Response {
     mutating func markAsReplay() {
         body.moveWriterIndex(to: body.writerIndex - 1)
         write(#","replayed":true}"#)
+    }
+
+    mutating func write(_ extent: HistoryExtent) {
+        write(#""oldest":"#)
+        write(extent.oldest)
+        guard let time = extent.time else { return }
+        write(#","oldest_time":"#)
+        writeQuoted(WallClock.text(of: time))
     }
 
     mutating func writeHint(_ hint: String?) {

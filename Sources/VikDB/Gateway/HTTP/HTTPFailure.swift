@@ -28,6 +28,8 @@ package struct HTTPFailure: Error, Equatable, Sendable {
     var version: LogIndex?
     /// The lease attached to that key, if any.
     var lease: LogIndex?
+    /// For a point that is too old: how far back this node's history reaches.
+    var history: HistoryExtent?
     /// Whether this replays the result of an earlier request with the same idempotency key.
     var isReplay = false
     /// Set if etcd's routes must report it with this code and these exact words.

@@ -54,7 +54,7 @@ struct Response {
         case document(Document)
         /// A raw value, read at this applied index.
         case bytes(LogIndex)
-        /// A backup of the state at this index.
+        /// A backup of the state at this index, or log entries that were read at it.
         case backup(LogIndex)
         /// A stream of change lines, which proxies must not buffer.
         case changes(WatchFormat)

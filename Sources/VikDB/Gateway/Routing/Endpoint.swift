@@ -49,6 +49,8 @@ final class Endpoint: Sendable {
         static let concernsTokens = Traits(rawValue: 1 << 8)
         /// etcd's clients retry a renewal only if the node is unavailable, so it never gets "resource exhausted".
         static let isEtcdKeepAlive = Traits(rawValue: 1 << 9)
+        /// An admin's request that a token with the right `backup` may send too.
+        static let isForBackups = Traits(rawValue: 1 << 10)
     }
 
     /// How `If-Match` and `If-None-Match` are handled.

@@ -59,6 +59,19 @@ enum EndpointTable {
         },
     ]
 
+    private static let history = [
+        Endpoint("/history", reading, .token, .read, .takesConsistency) { _, query, limits throws(HTTPFailure) in
+            HistoryHandler(request: try HistoryRequest(query: query, isDiff: false, limits))
+        },
+        Endpoint(
+            "/history", [.delete], .admin(HTTPFailure.forgettingForbidden), .write,
+            [.isNeverRedirected, .isAudited, .hasParameters], preconditions: .refused
+        ) { _, query, _ throws(HTTPFailure) in try ForgetHandler(query: query) },
+        Endpoint("/history/diff", reading, .token, .read, .takesConsistency) { _, query, limits throws(HTTPFailure) in
+            HistoryHandler(request: try HistoryRequest(query: query, isDiff: true, limits))
+        },
+    ]
+
     private static let leases = [
         Endpoint("/lease", [.post], .token, .write, .isNeverRedirected, body: leaseBody) { _, _, _ in
             LeaseHandler(.grant)
@@ -120,13 +133,28 @@ enum EndpointTable {
             "/cluster/state-hash", reading, .admin(HTTPFailure.stateHashForbidden), .read,
             [.takesConsistency, .readsEverything]
         ) { _, query, _ throws(HTTPFailure) in StateHashHandler(parameters: try ReadParameters(query)) },
-        Endpoint(
-            "/cluster/backup", reading, .admin(HTTPFailure.backupForbidden), .read,
-            [.takesConsistency, .readsEverything, .isAudited]
-        ) { _, query, _ throws(HTTPFailure) in BackupHandler(parameters: try ReadParameters(query)) },
         Endpoint("/maintenance/merge", [.post], .admin(HTTPFailure.maintenanceForbidden), .maintenance) {
             _, _, _ in AdministrationHandler(.mergeTables)
         },
+    ]
+
+    private static let backups = [
+        Endpoint(
+            "/cluster/backup", reading, .admin(HTTPFailure.backupForbidden), .read,
+            [.takesConsistency, .readsEverything, .isAudited, .isForBackups]
+        ) { _, query, _ throws(HTTPFailure) in BackupHandler(parameters: try ReadParameters(query)) },
+        Endpoint(
+            "/cluster/log", reading, .admin(HTTPFailure.backupForbidden), .read, [.takesConsistency, .isForBackups]
+        ) { _, query, _ throws(HTTPFailure) in try LogPageHandler(query: query) },
+        Endpoint("/cluster/archive", reading, .token) { _, _, _ in ArchiveStatusHandler() },
+        Endpoint(
+            "/cluster/archive", [.put], .admin(HTTPFailure.archiveForbidden), .write,
+            [.isNeverRedirected, .hasParameters, .isForBackups], preconditions: .refused
+        ) { _, query, _ throws(HTTPFailure) in try ArchiveReportHandler(query: query) },
+        Endpoint(
+            "/cluster/archive", [.delete], .admin(HTTPFailure.archiveForbidden), .write,
+            [.isNeverRedirected, .isAudited], preconditions: .refused
+        ) { _, _, _ in StopMonitoringHandler() },
     ]
 
     private static let tokens = [
@@ -166,7 +194,7 @@ enum EndpointTable {
     /// A CORS preflight, in which a browser asks whether a cross-origin page may send a request. Valid for any path.
     static let preflight = Endpoint("*", [.other], .open) { _, _, _ in StatusHandler { _ in Response(.noContent) } }
 
-    static let all = keys + leases + node + cluster + tokens
+    static let all = keys + history + leases + node + cluster + backups + tokens
 
     /// Each path with its endpoints. The first match wins.
     private static let resources: [Resource] = {

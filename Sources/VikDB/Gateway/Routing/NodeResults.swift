@@ -38,9 +38,29 @@ extension TypedQuery<StoredValue?> {
     static func get(_ key: [UInt8], isLarge: Bool = false) -> Self {
         Self(query: .get(key: key), isLarge: isLarge) { if case .value(let value) = $0 { .some(value) } else { nil } }
     }
+
+    static func get(_ key: [UInt8], at point: HistoryPoint, reach: HistoryQuery.Reach = .all) -> Self {
+        Self(query: .history(HistoryQuery(.get(key: key), at: point, reach: reach)), value: get(key).value)
+    }
+}
+
+extension TypedQuery<VersionPage> {
+    static func versions(_ query: VersionQuery, at point: HistoryPoint?) -> Self {
+        Self(query: .history(HistoryQuery(.versions(query), at: point))) {
+            if case .versions(let page) = $0 { page } else { nil }
+        }
+    }
 }
 
 extension TypedQuery<RangePage> {
+    static func page(_ range: RangeQuery, at point: HistoryPoint, reach: HistoryQuery.Reach = .all, pin: Pin? = nil)
+        -> Self
+    {
+        var query = HistoryQuery(.range(range), at: point, reach: reach)
+        query.pin = pin
+        return Self(query: .history(query), value: page(range).value)
+    }
+
     static func page(_ range: RangeQuery, pin: Pin? = nil) -> Self {
         Self(query: pin.map { .pinned($0, range) } ?? .range(range)) {
             if case .page(let page) = $0 { page } else { nil }
@@ -75,6 +95,12 @@ extension TypedQuery<(tokens: [Token], next: String?)> {
         Self(query: .tokens(from: first, limit: limit)) {
             if case .tokens(let tokens, let next) = $0 { (tokens, next) } else { nil }
         }
+    }
+}
+
+extension TypedQuery<EntryRun?> {
+    static func log(after index: LogIndex?) -> Self {
+        Self(query: .log(after: index)) { if case .log(let run) = $0 { .some(run) } else { nil } }
     }
 }
 

@@ -149,6 +149,16 @@ extension HTTPFailure {
         return HTTPFailure(.nodeFailed, "internal error: the result does not fit the request", outcome: .unknown)
     }
 
+    private static func before(_ extent: HistoryExtent) -> HTTPFailure {
+        let time = extent.time.map { " (\(WallClock.text(of: $0)))" } ?? ""
+        var failure = HTTPFailure(
+            .gone,
+            "this node's history begins at version \(extent.oldest)\(time); use that or a later point, another node or "
+                + "a backup")
+        failure.history = extent
+        return failure
+    }
+
     private static func common(_ refusal: Refusal) -> HTTPFailure {
         switch refusal {
         case .overloaded: .tryAgain(.overloaded, "the node has too many pending requests, try again")
@@ -157,6 +167,7 @@ extension HTTPFailure {
         case .notReady(let why): .tryAgain(.notReady, "the node is not ready: \(why)")
         case .diskFull: HTTPFailure(.diskFull, "the node's disk is full, nothing can be written")
         case .gone: .gone
+        case .beforeHistory(let extent): before(extent)
         case .tokensChanged: .tokensChanged
         case .backupUnderWay:
             .tryAgain(

@@ -26,7 +26,7 @@ struct KeyOrder {
                 }
             // Token commands count as writes to one key.
             case .token: hashes = [0]
-            case .lease, .noOp, .configuration, .clock, .cleanup: break
+            case .lease, .noOp, .configuration, .clock, .cleanup, .history, .archive: break
             }
         }
 

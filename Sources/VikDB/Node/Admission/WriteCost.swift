@@ -4,7 +4,7 @@ import VikWire
 /// An estimate of the work that a write causes, in bytes of a large value that take as long.
 struct WriteCost {
     enum Class {
-        /// Renewals, revocations and token commands, which never wait for other writes.
+        /// Renewals, revocations, and token, history and archive commands, which never wait for other writes.
         case reserved
         case small
         case bulk
@@ -46,7 +46,7 @@ struct WriteCost {
             case .end: (work, isReserved) = (Self.perRevocation, true)
             case .grant, .grantChosen, nil: break
             }
-        case .token: isReserved = true
+        case .token, .history, .archive: isReserved = true
         case .noOp, .configuration, .clock, .cleanup: break
         }
         amount = proposal.bytes + work

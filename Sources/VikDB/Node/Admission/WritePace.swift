@@ -39,8 +39,8 @@ struct WritePace {
             pending = headroom.map { Pending(generation: $0.generation, since: now) }
         }
         guard let headroom, let pending else { return nil }
-        // The last quarter is handed out very slowly, so that small writes continue even if the work hangs.
-        let spendable = max(headroom.bytes - headroom.capacity / 4, headroom.bytes / 16)
+        // The last quarter is handed out more slowly, so that small writes continue even if the work hangs.
+        let spendable = max(headroom.bytes - headroom.capacity / 4, headroom.bytes / 4)
         return spendable / min(now - pending.since + durations.lowerBound, durations.upperBound).ticks
     }
 

@@ -8,7 +8,7 @@ struct LogUpkeep {
     /// Only one job runs at a time, because they would pile up behind a disk that hangs.
     private var isRunning = false
     /// Samples of the last log index, covering the period within which watchers may resume.
-    private var history: [(tick: NodeInstant, last: LogIndex)] = []
+    var samples = IndexSamples()
     private let fileSystem: any FileSystem
     private let directories: [String]
 
@@ -19,15 +19,6 @@ struct LogUpkeep {
     }
 
     var logDirectory: String { directories[0] }
-
-    /// - Returns: the last log index `length` ago; 0 if the node has not been running that long.
-    mutating func noteHistory(_ last: LogIndex, at now: NodeInstant, length: NodeDuration) -> LogIndex {
-        if now >= (history.last?.tick ?? .start) + length / 64 { history.append((now, last)) }
-        // Keep the newest sample that is at least `length` ticks old.
-        while history.count > 1, history[1].tick + length <= now { history.removeFirst() }
-        guard let oldest = history.first, oldest.tick + length <= now else { return 0 }
-        return oldest.last
-    }
 
     mutating func discard(_ retention: LogRetention, on lanes: NodeLanes) {
         guard retention.discardable > discardable else { return }
@@ -46,17 +37,26 @@ struct LogUpkeep {
         isRunning = true
         let needsSave = state.commit > savedCommit
         savedCommit = state.commit
-        lanes.run(.log) { [log = lanes.log, fileSystem, directories] () throws(StorageError) in
+        lanes.run(.log) { [log = lanes.log, engine = lanes.engine, fileSystem, directories] () throws(StorageError) in
             log.limitSegments(to: segmentLimit)
             if segmentLimit != nil { try log.discardEarly() }
             if needsSave { try log.saveIfThereIsRoom(state) }
-            var (bytes, files) = (UInt64.max, UInt64.max)
+            var (bytes, files): ([UInt64], UInt64) = ([], .max)
             for directory in directories {
-                bytes = min(bytes, try fileSystem.availableBytes(directory))
+                bytes.append(try fileSystem.availableBytes(directory))
                 files = min(files, try fileSystem.availableFiles(directory))
             }
-            return .freeSpace(bytes: bytes, files: files)
+            return .freeSpace(
+                bytes: Self.free(log: bytes[0], tables: bytes[1], history: engine.historyBytes), files: files)
         }
+    }
+
+    /// History counts as free space, because it gives way. It does so for the log too if both are on one file system,
+    /// which is assumed as long as their free space is about the same.
+    private static func free(log: UInt64, tables: UInt64, history: UInt64) -> UInt64 {
+        let (least, isShared) = (min(log, tables), max(log, tables) - min(log, tables) < 16 << 20)
+        let reclaimable = least + min(history, .max - least)
+        return isShared ? reclaimable : min(log, reclaimable)
     }
 
     mutating func ended() {

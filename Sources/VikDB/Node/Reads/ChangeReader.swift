@@ -34,6 +34,50 @@ extension NodeLanes {
         }
         // A transaction's effects are discarded with its entry, which may have happened in the meantime. Also, a
         // snapshot installation may have replaced the tables but not yet the log, whose tail was never committed.
-        return max(log.base.index, engine.installedIndex) <= index ? batch : nil
+        return max(log.base.index, engine.installedIndex, engine.cutoffs.forgotten) <= index ? batch : nil
+    }
+
+    /// The previous values of one entry are held in memory together.
+    private static let maxPreviousBytes = WireLimits.maxCommandPayloadBytes
+    /// What a lookup counts towards the size of a batch.
+    private static let bytesPerLookup = 1_024
+
+    /// Like ``changes(after:maxBytes:)``, but only for some keys, and with their previous versions.
+    ///
+    /// - Returns: nil also if those of the first entry are not available, or too large.
+    func changes(after index: LogIndex, withPreviousIn ranges: [KeyRange], maxBytes: Int) throws(StorageError)
+        -> ChangeBatch?
+    {
+        guard var batch = try changes(after: index, maxBytes: maxBytes) else { return nil }
+        let (view, entries) = (engine.view(), exchange(&batch.entries, with: []))
+        var work = 0
+        for var entry in entries {
+            entry.changes.removeAll { change in
+                !ranges.contains { $0.contains(Array(change.key.readableBytesView)) }
+            }
+            guard !entry.changes.isEmpty else { continue }
+            guard work == 0 || work < maxBytes, let bytes = try addPrevious(to: &entry, view) else {
+                batch.through = entry.index - 1
+                break
+            }
+            batch.entries.append(entry)
+            batch.bytes += bytes
+            work += bytes + entry.changes.count * Self.bytesPerLookup
+        }
+        return batch.through > index || entries.isEmpty ? batch : nil
+    }
+
+    /// - Returns: their size; nil if they are not available.
+    private func addPrevious(to entry: inout ChangeBatch.Entry, _ view: EngineView) throws(StorageError) -> Int? {
+        var bytes = 0
+        for position in entry.changes.indices {
+            let key = Array(entry.changes[position].key.readableBytesView)
+            let query = HistoryQuery(.get(key: key), at: .index(entry.index - 1))
+            guard case .found(.value(let value), _) = try engine.execute(query, in: view) else { return nil }
+            entry.changes[position].previous = value.map(Change.Previous.init)
+            bytes += value?.bytes.count ?? 0
+            guard bytes <= Self.maxPreviousBytes else { return nil }
+        }
+        return bytes
     }
 }

@@ -19,7 +19,12 @@ struct PendingReads {
         let since: UInt64
         let deadline: NodeInstant
 
-        var isForChanges: Bool { if case .query(.changes, _) = request { true } else { false } }
+        var isForChanges: Bool {
+            switch request {
+            case .query(.changes, _), .query(.changesWithPrevious, _): true
+            default: false
+            }
+        }
 
         /// Rejects a read that has waited for a lane until it timed out or its client left.
         ///

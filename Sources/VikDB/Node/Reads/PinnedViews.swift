@@ -62,6 +62,7 @@ final class PinnedViews: Sendable {
     ///
     /// - Returns: the view's id; nil if no slot is available.
     func pin(_ view: EngineView, for owner: Owner, now: NodeInstant) -> UInt64? {
+        let view = view.withoutHistory
         var evicted: Pinned?
         defer { withExtendedLifetime(evicted) {} }
         return state.withLock { state in

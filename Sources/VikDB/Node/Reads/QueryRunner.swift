@@ -12,6 +12,10 @@ final class QueryRunner: Sendable {
     private let diskReads: Mutex<DiskReadQueue>
     /// The node's tick.
     private let clock = Atomic<Int>(0)
+    /// A token bucket for the bytes of log pages, which all clients share.
+    private let logCredit = Mutex<Int>(maxLogCredit)
+    private static let logBytesPerTick: Int = (128 << 20) / NodeDuration.seconds(1).ticks
+    private static let maxLogCredit: Int = 16 << 20
 
     init(options: NodeOptions, lanes: NodeLanes, board: StatusBoard, seed: UInt64) {
         self.lanes = lanes
@@ -21,7 +25,7 @@ final class QueryRunner: Sendable {
     }
 
     func run(_ batch: [PendingReads.Pending], now: NodeInstant) {
-        // Changes come from the log, whose reads always wait. Each HTTP loop has at most two readers of them.
+        // Changes come from the log, whose reads always wait. Each HTTP loop has only a few readers of them.
         if batch.first?.isForChanges == true {
             return lanes.run(.watch) { [self] in
                 answer(batch, from: lanes.engine.view(), now: now)
@@ -48,6 +52,7 @@ final class QueryRunner: Sendable {
     func tick(at now: NodeInstant, _ replies: inout ReplyBatch) {
         clock.store(now.ticks, ordering: .relaxed)
         diskReads.withLock { $0.tick(at: now, &replies) }
+        logCredit.withLock { $0 = min($0 + Self.logBytesPerTick, Self.maxLogCredit) }
     }
 
     func rejectWaiting(_ refusal: Refusal, _ replies: inout ReplyBatch) {
@@ -108,43 +113,84 @@ final class QueryRunner: Sendable {
         of query: Query, for token: TokenID, _ view: EngineView, now: NodeInstant
     ) throws(StorageError) -> ReadOutcome {
         switch query {
-        case .pinned(let pin, let range): try page(range, pin, for: token, current: view, now: now)
+        case .pinned(let pin, let range):
+            try page(pin, for: token, current: view, now: now) { view throws(StorageError) in
+                .served(.page(try view.page(range)), index: view.index)
+            }
         case .listing(let query): try page(query, current: view, now: now)
         case .changes(nil, _): .served(.changes(ChangeBatch(through: view.index)), index: view.index)
         case .changes(let index?, let maxBytes):
             .served(.changes(try lanes.changes(after: index, maxBytes: maxBytes)), index: view.index)
+        case .changesWithPrevious(let index, let ranges, let maxBytes):
+            .served(
+                .changes(try lanes.changes(after: index, withPreviousIn: ranges, maxBytes: maxBytes)), index: view.index
+            )
+        case .history(let query):
+            if let pin = query.pin {
+                // Its index names the state, so the pin only takes up a slot.
+                try page(pin, for: token, current: view, now: now) { _ throws(StorageError) in
+                    try outcome(of: query, view)
+                }
+            } else {
+                try outcome(of: query, view)
+            }
+        case .log(let index): try logPage(after: index, view)
         case .get, .range, .stateHash, .decide, .lease, .leases, .tokens:
             .served(try view.execute(query), index: view.index)
         }
     }
 
+    private func outcome(of query: HistoryQuery, _ view: EngineView) throws(StorageError) -> ReadOutcome {
+        // A page is bulk work, which must not occupy one of the few threads that serve reads from memory.
+        if view.state.access == .withoutWaiting, query.isPaged { throw .wouldWait }
+        let floor: LogIndex =
+            switch query.reach {
+            case .all: 0
+            case .uncompacted: lanes.engine.cutoffs.compacted
+            case .recent: max(lanes.engine.cutoffs.compacted, lanes.log.base.index)
+            }
+        return switch try lanes.engine.execute(query, in: view, floor: floor) {
+        case .found(let result, let index): .served(result, index: index)
+        case .gone(let extent): .notServed(.beforeHistory(extent))
+        }
+    }
+
     // MARK: Pages
+
+    private func logPage(after index: LogIndex?, _ view: EngineView) throws(StorageError) -> ReadOutcome {
+        if view.state.access == .withoutWaiting { throw .wouldWait }
+        guard logCredit.withLock({ $0 > 0 }) else { return .notServed(.overloaded) }
+        let outcome = try lanes.logPage(after: index, in: view)
+        if case .served(.log(let run?), _) = outcome { logCredit.withLock { $0 -= run.byteCount } }
+        return outcome
+    }
 
     /// Reads a page of a scan, and pins its view if there are more.
     ///
     /// - Parameter current: the engine's latest view. The pinned view waits for the disk only if this one may.
     private func page(
-        _ range: RangeQuery, _ pin: Pin, for token: TokenID, current: EngineView, now: NodeInstant
+        _ pin: Pin, for token: TokenID, current: EngineView, now: NodeInstant,
+        read: (EngineView) throws(StorageError) -> ReadOutcome
     ) throws(StorageError) -> ReadOutcome {
         guard case .kept(let id) = pin else {
-            var page = try current.page(range)
-            if page.next != nil {
-                guard let id = pins.pin(current, for: .scan(token), now: now) else { return .notServed(.tooManyPins) }
-                page.pin = id
-            }
-            return .served(.page(page), index: current.index)
+            let outcome = try read(current)
+            guard case .served(.page(var page), let index) = outcome, page.next != nil else { return outcome }
+            guard let id = pins.pin(current, for: .scan(token), now: now) else { return .notServed(.tooManyPins) }
+            page.pin = id
+            return .served(.page(page), index: index)
         }
         // Another token could otherwise end the scan. A read without a token means that tokens are not enforced.
-        guard case (let view, .scan(let owner))? = pins.view(id), owner == token || owner == 0 || token == 0 else {
-            return .notServed(.gone)
-        }
-        var page = try view.with(current.state.access).page(range)
+        guard case (let view, .scan(let owner))? = pins.view(id), owner == token || owner == 0 || token == 0,
+            view.index >= lanes.engine.cutoffs.forgotten
+        else { return .notServed(.gone) }
+        let outcome = try read(view.with(current.state.access))
+        guard case .served(.page(var page), let index) = outcome else { return outcome }
         // Without the pinned view, the next page would show a different state.
         guard pins.didRead(id, isLastPage: page.next == nil, now: now) || page.next == nil else {
             return .notServed(.gone)
         }
         page.pin = page.next == nil ? nil : id
-        return .served(.page(page), index: view.index)
+        return .served(.page(page), index: index)
     }
 
     /// The same for a watcher's initial state.
@@ -158,7 +204,8 @@ final class QueryRunner: Sendable {
             }
             return .served(.listing(page), index: current.index)
         }
-        guard case (let view, .listings)? = pins.view(position.pin) else { return .notServed(.gone) }
+        guard case (let view, .listings)? = pins.view(position.pin), position.index >= lanes.engine.cutoffs.forgotten
+        else { return .notServed(.gone) }
         var page = try view.view(at: position.index).with(current.state.access).page(query)
         page.next?.pin = position.pin
         _ = pins.didRead(position.pin, isLastPage: page.next == nil, now: now)

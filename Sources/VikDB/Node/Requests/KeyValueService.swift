@@ -33,6 +33,7 @@ package protocol KeyValueService: AnyObject, Sendable {
     /// The bytes of a new token's secret.
     func randomSecret() -> [UInt8]
     var tokens: any TokenDirectory { get }
+    var cutoffs: any HistoryCutoffSource { get }
     /// What the node last published about itself; a copy, taken under a short lock.
     var status: NodeStatus { get }
     var counters: NodeCounters { get }

@@ -57,6 +57,8 @@ package enum Refusal: Equatable, Sendable {
     case notEnabled
     /// The node has released the view from which the earlier pages of a range were read.
     case gone
+    /// The state that was asked for is older than the node's history.
+    indirect case beforeHistory(HistoryExtent)
     /// The node has reached its limit of pinned views, or has no room for another one now.
     case tooManyPins
     /// The node serves one backup at a time.

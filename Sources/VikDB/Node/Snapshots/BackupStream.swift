@@ -16,9 +16,13 @@ package final class BackupStream: Sendable {
     /// - Parameters:
     ///   - term: the term of the entry at the reader's index.
     ///   - transfer: a random id, so that parts of two backups are never mistaken for a single backup.
-    package init(_ reader: SnapshotReader, _ header: BackupHeader, term: Term, transfer: UInt64, chunkBytes: Int) {
+    package init(
+        _ reader: SnapshotReader, _ header: BackupHeader, term: Term, transfer: UInt64, chunkBytes: Int,
+        compresses: Bool = true
+    ) {
         index = reader.index
-        producer = SnapshotProducer(reader, term: term, transfer: transfer, chunkBytes: chunkBytes)
+        producer = SnapshotProducer(
+            reader, term: term, transfer: transfer, chunkBytes: chunkBytes, compresses: compresses)
         var bytes = ByteBuffer()
         header.write(into: &bytes)
         let offer = SnapshotOffer(

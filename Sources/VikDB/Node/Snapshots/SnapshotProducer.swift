@@ -14,8 +14,10 @@ package final class SnapshotProducer: Sendable {
     private let source: Mutex<(reader: SnapshotReader, end: SnapshotEnd)>
     private let trials = Mutex(CompressionTrials())
     private let chunkBytes: Int
+    private let compresses: Bool
 
-    init(_ reader: SnapshotReader, term: Term, transfer: UInt64, chunkBytes: Int) {
+    init(_ reader: SnapshotReader, term: Term, transfer: UInt64, chunkBytes: Int, compresses: Bool = true) {
+        self.compresses = compresses
         self.chunkBytes = chunkBytes
         let end = SnapshotEnd(term: term, transfer: transfer, chunks: 0, records: 0, rawBytes: 0, checksum: 0)
         source = Mutex((reader, end))
@@ -41,7 +43,7 @@ package final class SnapshotProducer: Sendable {
 
     /// Returns the chunk unchanged if compression does not pay.
     func compress(_ chunk: SnapshotChunk) -> SnapshotChunk {
-        guard trials.withLock({ $0.takeTurn() }) else { return chunk }
+        guard compresses, trials.withLock({ $0.takeTurn() }) else { return chunk }
         var compressor = ChunkCompressor()
         let compressed = compressor.compress(chunk.bytes)
         trials.withLock { $0.ended(paid: compressed != nil) }

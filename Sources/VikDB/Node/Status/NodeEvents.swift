@@ -226,6 +226,12 @@ final class NodeEvents {
         logger.warning("a merge is due, but there is not enough disk space", metadata: metadata(of: disk))
     }
 
+    func lostHistory(to error: StorageError) {
+        logger.warning(
+            "a history table cannot be read, so the history up to it was dropped; the current data is not affected",
+            metadata: ["error": "\(error)"])
+    }
+
     func wroteTables() {
         isPostponementNoted = false
     }

@@ -89,6 +89,9 @@ package struct NodeMetrics: Sendable, Equatable {
     package var tableBytes: [UInt64] = []
     package var tableEntries: [UInt64] = []
     package var tableTombstones: [UInt64] = []
+    package var historyTables = 0
+    package var historyBytes: UInt64 = 0
+    package var damagedHistoryTables: UInt64 = 0
     package var isSweeping = false
     package var sealedMemtables = 0
     package var blockCache = BlockCacheUsage()
@@ -113,6 +116,7 @@ package struct NodeMetrics: Sendable, Equatable {
         tableBytes = engine.levels.map(\.bytes)
         tableEntries = engine.levels.map(\.entries)
         tableTombstones = engine.levels.map(\.tombstones)
+        (historyTables, historyBytes) = (engine.historyTables, engine.historyBytes)
         isSweeping = engine.isSweeping
         sealedMemtables = engine.sealedMemtables
         blockCache = engine.blockCache

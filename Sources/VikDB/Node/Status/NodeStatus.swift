@@ -78,6 +78,14 @@ extension NodeStatus {
     }
 }
 
+/// How far a cluster's archive is behind.
+package struct ArchiveStatus: Equatable, Sendable {
+    /// The newest state that can be restored.
+    package var index: LogIndex
+    /// The age of the oldest later write; 0 if there is none.
+    package var lagSeconds: UInt64
+}
+
 package enum Role: String, Sendable {
     case follower
     case candidate
@@ -122,6 +130,12 @@ package struct NodeStatus: Sendable, Equatable {
     package var members: [MemberStatus] = []
     /// The first entry that the log still holds.
     package var firstLogIndex: LogIndex = 1
+    /// How far back history reaches, as of the last second; nil while none is kept.
+    package var history: HistoryExtent?
+    /// `-history-max`, or less if the disk has no room for that.
+    package var maxHistoryBytes: UInt64 = 0
+    /// As of the last second; nil unless an archiver has reported.
+    package var archive: ArchiveStatus?
     /// The progress of an incoming snapshot, in percent; nil if there is none.
     package var incomingSnapshotPercent: Int?
     /// Writes are refused because the disk is full.
@@ -153,4 +167,7 @@ package struct NodeStatus: Sendable, Equatable {
         self.isReplicated = isReplicated
         self.nodeID = nodeID
     }
+
+    /// See ``clusterToken``.
+    static func token(of cluster: ClusterID) -> UInt64 { Hash64.fold(cluster.high ^ Hash64.fold(cluster.low)) }
 }

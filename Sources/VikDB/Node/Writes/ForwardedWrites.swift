@@ -144,7 +144,7 @@ extension Proposal {
     fileprivate func mayBeAnswered(by outcome: ForwardedReply.Outcome) -> Bool {
         switch outcome {
         case .notApplied, .unknown: return true
-        case .applied: return kind == .command
+        case .applied: return kind == .command || kind == .history || kind == .archive
         case .token: return kind == .token
         case .leased(_, let outcome):
             guard kind == .lease, let command = try? LeaseCommand(from: payload) else { return false }

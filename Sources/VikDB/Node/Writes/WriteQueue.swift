@@ -37,6 +37,19 @@ struct WriteQueue {
     /// Whether a lease command has been admitted since the queue was last empty.
     private var hadLeaseCommand = false
     var mayHoldRenewal: Bool { hadLeaseCommand && hasAdmitted }
+    /// False if there are only renewals and archive commands, so that a cluster without other writes logs no times.
+    var mayChangeKeys: Bool {
+        admitted.contains { !$0.write.proposal.renewsLeases && $0.write.proposal.kind != .archive }
+    }
+
+    /// Sets whether the entries of the admitted writes name their tokens.
+    mutating func recordAuthors(_ isAllowed: Bool) {
+        for position in admitted.indices {
+            let write = admitted[position].write
+            admitted[position].write.proposal.recordsAuthor =
+                isAllowed && write.proposal.kind.mayHaveAuthor && !write.proposal.renewsLeases
+        }
+    }
 
     mutating func admit(_ write: consuming ClientWrite, deadline: NodeInstant) {
         hadLeaseCommand = mayHoldRenewal || write.proposal.kind == .lease

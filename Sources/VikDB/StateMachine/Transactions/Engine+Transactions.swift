@@ -11,8 +11,8 @@ extension Engine {
     ///   - reads: incremented by the number of keys looked up.
     /// - Throws: ``StorageError`` if a table cannot be read or is damaged. Nothing may be applied then.
     func apply(
-        _ transaction: Transaction, _ along: TransactionReads?, at index: LogIndex, _ writer: inout Writer,
-        _ reads: inout Int
+        _ transaction: Transaction, _ along: TransactionReads?, at index: LogIndex, by author: TokenID?,
+        _ writer: inout Writer, _ reads: inout Int
     ) throws(StorageError) -> CommandResult {
         let clock = try clock(&writer)
         var evaluation = try evaluation(at: index, clock, &writer, for: transaction.principal)
@@ -22,7 +22,7 @@ extension Engine {
         swap(&evaluation.gaps, &writer.gaps)
         // Large results end the run early too, because all of them wait in memory until their clients take them.
         reads += evaluation.resultBytes / TransactionEvaluation.bytesPerRead
-        write(evaluation, TransactionEffects(decision, puts: evaluation.puts), &writer)
+        write(evaluation, TransactionEffects(decision, puts: evaluation.puts), by: author, &writer)
         writer.clientWrites += UInt64(evaluation.writes.count)
         reads += evaluation.reads
         return .decided(decision, evaluation.results)
@@ -46,7 +46,7 @@ extension Engine {
 
     func apply(
         _ command: LeaseCommand, _ key: IdempotencyKey?, of principal: Principal?, at index: LogIndex,
-        _ writer: inout Writer, _ reads: inout Int
+        by author: TokenID?, _ writer: inout Writer, _ reads: inout Int
     ) throws(StorageError) -> CommandResult {
         let clock = try clock(&writer)
         var evaluation = try evaluation(at: index, clock, &writer, for: principal)
@@ -59,7 +59,7 @@ extension Engine {
         } else {
             result = .leased(try evaluation.carryOut(command))
         }
-        write(evaluation, TransactionEffects(expired: [], leased: evaluation.writes.map(\.key)), &writer)
+        write(evaluation, TransactionEffects(expired: [], leased: evaluation.writes.map(\.key)), by: author, &writer)
         writer.endedKeys += UInt64(evaluation.writes.count)
         reads += evaluation.reads
         return result
@@ -79,6 +79,9 @@ extension Engine {
         -> CommandResult
     {
         var evaluation = try evaluation(at: index, try clock(&writer), &writer)
+        if case .delete(let name) = command, evaluation.level >= .history, let token = tokens.token(named: name) {
+            evaluation.set(.deletedToken(token.id), Array(name.utf8))
+        }
         let outcome = tokens.apply(command, at: index)
         if outcome == .done, let name = command.name { evaluation.set(.token(name), tokens.token(named: name)?.bytes) }
         evaluation.set(.tokenPolicy, tokens.policy.bytes)
@@ -86,7 +89,7 @@ extension Engine {
         return .token(outcome)
     }
 
-    private func evaluation(
+    func evaluation(
         at index: LogIndex, _ clock: ClusterClock, _ writer: inout Writer, for principal: Principal? = nil
     ) throws(StorageError) -> TransactionEvaluation {
         let state = published.withLock { $0.state }
@@ -97,13 +100,16 @@ extension Engine {
         return evaluation
     }
 
-    private func clock(_ writer: inout Writer) throws(StorageError) -> ClusterClock {
+    func clock(_ writer: inout Writer) throws(StorageError) -> ClusterClock {
         let clock = if let known = writer.clock { known } else { try view().clock() }
         writer.clock = clock
         return clock
     }
 
-    private func write(_ evaluation: TransactionEvaluation, _ effects: TransactionEffects?, _ writer: inout Writer) {
+    func write(
+        _ evaluation: TransactionEvaluation, _ effects: TransactionEffects?, by author: TokenID? = nil,
+        _ writer: inout Writer
+    ) {
         let index = evaluation.index
         let effects = effects?.encoded()
         let bytes = evaluation.writes.reduce(0) { $0 + $1.key.count + ($1.value?.bytes.count ?? 0) }
@@ -112,7 +118,7 @@ extension Engine {
         makeRoom(
             payloadBytes: bytes + heads + records + (effects.map { $0.count + MemoryLayout.size(ofValue: index) } ?? 0),
             operations: evaluation.writes.count + evaluation.records.count + 1, &writer)
-        for write in evaluation.writes { insert(write, at: index, into: writer.memtable) }
+        for write in evaluation.writes { insert(write, at: index, by: author, into: writer.memtable) }
         for (key, value) in evaluation.records {
             key.withUnsafeBytes { key in
                 guard let value else { return writer.memtable.insert(.system, key, nil, index: index, ordinal: 0) }
@@ -151,22 +157,23 @@ extension Engine {
         }
     }
 
-    private func insert(_ write: TransactionEvaluation.Write, at index: LogIndex, into memtable: Memtable) {
+    private func insert(
+        _ write: TransactionEvaluation.Write, at index: LogIndex, by author: TokenID?, into memtable: Memtable
+    ) {
         write.key.withUnsafeBytes { key in
             guard let value = write.value else {
-                return memtable.insert(.user, key, nil, index: index, ordinal: write.ordinal)
+                let head = author.map(ValueHead.tombstone) ?? []
+                return memtable.insert(.user, key, nil, index: index, ordinal: write.ordinal, head: head)
             }
-            // A key that this write creates and that never expires needs no head.
-            let isFirst = value.created == index && value.writes == 1 && value.expiration == nil
-            let stored =
-                isFirst
-                ? value.bytes
-                : ValueHead(
-                    created: value.created, writes: value.writes, expiration: value.expiration,
-                    version: value.version == index ? nil : value.version
-                ).with(value.bytes)
-            stored.withUnsafeBytes {
-                memtable.insert(.user, key, $0, index: index, ordinal: write.ordinal, hasHead: !isFirst)
+            // A touch keeps the version, and is not the value's author.
+            let isTouch = value.version != index
+            let head = ValueHead(
+                created: value.created, writes: value.writes, expiration: value.expiration,
+                version: isTouch ? value.version : nil, author: isTouch ? nil : author)
+            let isPlain = head == ValueHead(created: index, writes: 1)
+            value.bytes.withUnsafeBytes {
+                memtable.insert(
+                    .user, key, $0, index: index, ordinal: write.ordinal, head: isPlain ? [] : head.with([]))
             }
         }
     }
@@ -207,7 +214,7 @@ extension Engine {
     package func changes(of entry: Entry, _ view: EngineView) throws(StorageError) -> [Change]? {
         do throws(WireError) {
             switch entry.kind {
-            case .noOp, .configuration, .cleanup, .token: return []
+            case .noOp, .configuration, .cleanup, .token, .history, .archive: return []
             case .command: return try Command.changes(in: entry.payload, at: entry.index)
             case .transaction, .clock, .lease: break
             }

@@ -17,7 +17,11 @@ extension Flags {
         settings.log = LogOptions(segmentBytes: storage.logSegmentSize)
         settings.engine.memtableMaxBytes = storage.memtableMaxSize
         settings.engine.blockCacheBytes = storage.blockCacheSize
+        settings.engine.indexCacheBytes = storage.indexCacheSize
         settings.engine.compression = storage.sstableCompression
+        settings.engine.history?.seconds = (storage.history + 999) / 1_000
+        settings.engine.history?.maxBytes = UInt64(storage.historyMax)
+        if storage.history == 0 { settings.engine.history = nil }
         settings.node.heldLevel = replication.holdLevel
 
         let election = timing.electionTimeout

@@ -27,10 +27,18 @@ struct StorageFlags: ParsableArguments {
     @Option(
         name: .both("block-cache-size"),
         help: .value(
-            "size", "Block cache size. Filters and indexes of open tables take up to 128 MiB more.",
+            "size", "Memory for recently read keys and values.",
             default: FlagValues.text(ofSize: EngineOptions().blockCacheBytes)),
         transform: FlagValues.size(0...1 << 40))
     var blockCacheSize = EngineOptions().blockCacheBytes
+
+    @Option(
+        name: .both("index-cache-size"),
+        help: .value(
+            "size", "Memory for the tables' filters and indexes. What does not fit is read in small parts.",
+            default: FlagValues.text(ofSize: EngineOptions().indexCacheBytes)),
+        transform: FlagValues.size(0...1 << 40))
+    var indexCacheSize: Int = EngineOptions().indexCacheBytes
 
     @Option(
         name: .both("log-segment-size"),
@@ -64,6 +72,25 @@ struct StorageFlags: ParsableArguments {
                 + "is nearly full. At most 1d; 0 disables it.", default: "10m"),
         transform: FlagValues.duration(0...86_400_000, bareUnit: "m"))
     var watchHistory: UInt64 = 600_000
+
+    @Option(
+        name: .both("history"),
+        help: .value(
+            "time",
+            "How long earlier versions are kept. Overwritten and deleted values stay on disk for this time, so that "
+                + "they can be read and restored. A bare number is in hours. At most 365d; 0 keeps none.",
+            default: "24h"),
+        transform: FlagValues.duration(0...365 * 86_400_000, bareUnit: "h"))
+    var history: UInt64 = HistoryOptions().seconds * 1_000
+
+    @Option(
+        name: .both("history-max"),
+        help: .value(
+            "size",
+            "Disk space for earlier versions. Beyond it the oldest are dropped, whatever -history says. At most 4GiB.",
+            default: FlagValues.text(ofSize: HistoryOptions().maxBytes)),
+        transform: FlagValues.size(1 << 20...4 << 30))
+    var historyMax = Int(HistoryOptions().maxBytes)
 
     @Option(
         name: .both("log-retention-max"),

@@ -4,7 +4,7 @@ import VikTestSupport
 
 /// Every route with every kind of token.
 @Suite(.ownThreads) struct RouteAccessTests {
-    private enum Need { case nothing, token, read, write, readAndWrite, metrics, admin }
+    private enum Need { case nothing, token, read, write, readAndWrite, history, metrics, backup, admin }
 
     private struct Sample {
         let need: Need
@@ -29,6 +29,14 @@ import VikTestSupport
             case (.post, "/kv/range"): Sample(need: .read, body: #"{"prefix":"\#(key)"}"#)
             case (.delete, "/kv/range"): Sample(need: .readAndWrite, target: "/kv/range?prefix=app/")
             case (.get, "/kv/watch"): Sample(need: .read, target: "/kv/watch?prefix=app/&wait=1&since=0")
+            case (.get, "/history"), (.get, "/history/diff"):
+                Sample(need: .history, target: path + "?prefix=app/&since=0")
+            case (_, "/cluster/backup"), (_, "/cluster/log"): Sample(need: .backup)
+            case (.get, "/cluster/archive"): Sample(need: .token)
+            case (.put, "/cluster/archive"):
+                Sample(need: .backup, target: path + "?through=1&cluster=" + String(repeating: "1", count: 32))
+            case (.delete, "/history"): Sample(need: .admin, target: "/history?through=0")
+            case (_, "/v3/kv/compaction"): Sample(need: .admin, body: "{}")
             case (.post, "/kv/batch"): Sample(need: .write, body: #"{"keys":["\#(key)"],"values":[""]}"#)
             case (.post, "/kv/txn"):
                 Sample(
@@ -53,7 +61,8 @@ import VikTestSupport
             case (_, "/v3/lock/unlock"): Sample(need: .readAndWrite, body: #"{"key":"\#(base64("app/k/1"))"}"#)
             case (_, "/v3/watch"): Sample(need: .read, body: #"{"create_request":\#(etcdKey)}"#)
             case (.post, "/cluster/members"), (.delete, "/cluster/members/:id"), (_, "/cluster/members/:id/promote"),
-                (_, "/cluster/leader"), (_, "/cluster/state-hash"), (_, "/cluster/backup"), (_, "/maintenance/merge"),
+                (_, "/cluster/leader"), (_, "/cluster/state-hash"), (.delete, "/cluster/archive"),
+                (_, "/maintenance/merge"),
                 (_, "/auth/mode"), (_, "/v3/maintenance/defragment"), (_, "/v3/maintenance/hash"):
                 Sample(need: .admin)
             case (_, let path) where path.hasPrefix("/auth/tokens"): Sample(need: .admin)
@@ -81,10 +90,15 @@ import VikTestSupport
                 [
                     (try node.create("none"), []), (try node.create("other", "read:other/", "write:other/"), []),
                     (try node.create("reader", "read:app/"), [.read]),
+                    (try node.create("auditor", "history:app/"), [.read, .history]),
                     (try node.create("writer", "write:app/"), [.write]),
                     (try node.create("all", "read:", "write:"), [.read, .write, .readAndWrite]),
                     (try node.create("metrics", "metrics"), [.metrics]),
-                ] + [node.admin, TokenNode.root].map { ($0, [.read, .write, .readAndWrite, .metrics, .admin]) }
+                    (try node.create("archiver", "backup"), [.backup]),
+                ]
+                + [node.admin, TokenNode.root].map {
+                    ($0, [.read, .write, .readAndWrite, .history, .metrics, .backup, .admin])
+                }
             try #require(ServedRoute.all.count > 60)
             for route in ServedRoute.all {
                 let sample = try #require(Self.sample(route), "no sample for \(route)")

@@ -45,6 +45,7 @@ final class ScriptedService: KeyValueService {
     private let state: Mutex<State>
     let registry = TokenRegistry()
     var tokens: any TokenDirectory { registry }
+    let cutoffs: any HistoryCutoffSource = HistoryCutoffRegistry()
 
     init() {
         state = Mutex(State(status: Self.leader))
@@ -167,7 +168,8 @@ final class ScriptedService: KeyValueService {
                 return .served(.value(state.values[key]), index: state.index)
             case .stateHash: return .served(.stateHash(0x0123_4567_89AB_CDEF), index: state.index)
             // It has no log.
-            case .changes, .listing, .lease, .leases, .tokens: return .notServed(.overloaded)
+            case .changes, .changesWithPrevious, .history, .log, .listing, .lease, .leases, .tokens:
+                return .notServed(.overloaded)
             case .decide(let transaction, let along):
                 var model = ClusterModel()
                 model.values = state.values

@@ -78,6 +78,8 @@ func withNode(
         var settings = NodeSettings(logDirectory: directory + "/wal", tableDirectory: directory + "/tables")
         settings.apiListen = try HostPort.parse("127.0.0.1:0", forListening: true)
         settings.gateway.limits = limits
+        // Time labels would take indexes at unpredictable moments.
+        settings.wallClock = nil
         configure(&settings)
         let node = try Node.start(settings, logger: logger)
         defer { if !stopsItself { node.stop() } }

@@ -168,7 +168,8 @@ final class EtcdWatcher {
         let revision = start.string("revision").flatMap { LogIndex($0) } ?? 0
         if let resume = start.string("compact_revision").flatMap({ LogIndex($0) }) {
             simulation.coverage[.etcdCompactions] += 1
-            let isInLog = max(process.log.base.index, process.engine.installedIndex) <= revision
+            let isInLog =
+                max(process.log.base.index, process.engine.installedIndex, process.engine.cutoffs.forgotten) <= revision
             let hasMetadata = workload.profile.firstLevel >= .counters
             if isInLog && hasMetadata && !workload.profile.fillsDisks || resume <= revision { fail(message) }
             // The client reads the state by other means.

@@ -88,6 +88,8 @@ extension SimulationProfile {
         nodeOptions.pinTimeout = 500
         nodeOptions.sweepInterval = 100
         nodeOptions.maxRecordsPerEntry = http.bulkKeys > 1_000 ? pick(8, 8, 1_000) : pick(20, 1_000)
+        // Expiry must fall behind in some of the seeds that CI runs.
+        if seed % 20 == 1 { nodeOptions.maxRecordsPerEntry = 8 }
         nodeOptions.maxApplyEntries = 64
         nodeOptions.minFreeBytes = pick(256 << 10, 1 << 20)
         engineOptions.space = SpaceBudget(reserve: nodeOptions.minFreeBytes)
@@ -108,5 +110,6 @@ extension SimulationProfile {
         engineOptions.mergeSliceBytes = 1 << 20
         engineOptions.level1Bytes = 512 << 10
         (engineOptions.level0SlowdownTables, engineOptions.level0StallTables) = (8, 12)
+        if chance(90) { drawHistory(&random) }
     }
 }

@@ -37,9 +37,11 @@ final class HTTPWorkload {
         let (bulk, reader) = (BulkWriter(self), HTTPReader(self))
         let holders = (0..<3).map { LeaseHolder(number: $0, self) }
         let (counter, etcdWatcher) = (CounterClient(self), EtcdWatcher(self))
+        let (historian, archiver) = (HistoryClient(self), LogClient(self))
         let etcdClients = (0..<2).map { EtcdClient(number: $0, self) }
         for start in writers.map({ $0.next }) + holders.map({ $0.acquire }) + [bulk.next, reader.next] { start() }
-        for start in etcdClients.map({ $0.next }) + [counter.next, etcdWatcher.connect] { start() }
+        for start in etcdClients.map({ $0.next }) + [counter.next, etcdWatcher.connect, historian.next] { start() }
+        archiver.next()
         // A fleet starts at once, here or when the keys have been loaded.
         simulation.schedule(after: pick(0, 1_000_000)) { for watcher in watchers { watcher.connect() } }
         if profile.isTimely { timeliness.start() }
@@ -64,7 +66,8 @@ final class HTTPWorkload {
         for watcher in watchers { watcher.stop() }
         proveEveryNodeServes()
         proveNothingIsLeft()
-        withExtendedLifetime((writers, watchers, bulk, reader, holders, counter, etcdClients, etcdWatcher)) {}
+        extendLifetime(
+            (writers, watchers, bulk, reader, holders, counter, etcdClients, etcdWatcher, historian, archiver))
     }
 
     private func runWithTokens() {
@@ -104,6 +107,7 @@ final class HTTPWorkload {
             body += parser.parse(bytes)
             guard parser.isComplete, var response = parser.response else { return }
             (isOver, response.body) = (true, String(decoding: body, as: UTF8.self))
+            response.bytes = body
             connection.finish()
             if connection.isReusable, response.header("Connection") == nil, trouble.breaksInResponse == nil,
                 idle[process] == nil
@@ -256,7 +260,6 @@ final class HTTPWorkload {
         waitUntilEmpty(leftovers)
         guard level >= .cleanup, simulation.violation == nil else { return }
         for process in processes {
-            if process.board.metrics.throttledWrites > 0 { simulation.coverage[.throttledWrites] = 1 }
             if process.engine.statistics.counters.staleRecords > 0 { simulation.coverage[.staleRecords] = 1 }
             simulation.ask(.mergeTables, at: process.node.position)
         }
@@ -267,8 +270,9 @@ final class HTTPWorkload {
                 sum + 64 + changes(at: index + 1).reduce(0) { $0 + ($1.value == nil ? $1.key.readableBytes + 2 : 25) }
             }
             let bytes = process.engine.statistics.tableBytes
-            if bytes > 4_096 + 2 * effects { simulation.ask(.mergeTables, at: process.node.position) }
-            return bytes > 4_096 + 2 * effects ? "\(bytes) bytes of tables" : nil
+            let allowed = 4_096 + 2 * effects + 64 * model.timeLabelCount
+            if bytes > allowed { simulation.ask(.mergeTables, at: process.node.position) }
+            return bytes > allowed ? "\(bytes) bytes of tables" : nil
         }
         simulation.run(within: Simulation.livenessBound) { simulation.isSettled }
         if simulation.violation == nil { simulation.checkStates() }

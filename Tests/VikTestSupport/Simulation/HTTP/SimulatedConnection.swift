@@ -240,6 +240,7 @@ struct ResponseParser {
 struct SimulatedResponse {
     let head: String
     var body = ""
+    var bytes: [UInt8] = []
 
     var status: Int { Int(head.dropFirst(9).prefix(3)) ?? 0 }
 

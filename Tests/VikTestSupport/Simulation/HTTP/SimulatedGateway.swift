@@ -37,7 +37,7 @@ final class SimulatedGateway {
         self.simulation = simulation
         self.process = process
         self.options = options
-        service = SimulatedService(board: process.board, tokens: process.engine.tokens, seed: UInt64(process.number))
+        service = SimulatedService(board: process.board, engine: process.engine, seed: UInt64(process.number))
         loop = GatewayLoop(
             eventLoop: eventLoop, service: service, options: options,
             redirect: LeaderRedirect(ownAddress: APIAddress("\(process.node.nodeName):8080")),
@@ -81,6 +81,7 @@ final class SimulatedGateway {
     /// The process has ended, or the run.
     func shutDown() {
         isStopping = true
+        if service.metrics.throttledWrites > 0 { simulation.coverage[.throttledWrites] = 1 }
         for connection in connections { connection.reset() }
         _ = loop.stop()
         try? eventLoop.syncShutdownGracefully()
@@ -127,12 +128,13 @@ private final class SimulatedService: KeyValueService {
     let inputs = Mailbox<NodeInput>()
     let violations = Mailbox<String>()
     let tokens: any TokenDirectory
+    let cutoffs: any HistoryCutoffSource
     private let board: StatusBoard
     private let random: Mutex<SplitMix64>
 
-    init(board: StatusBoard, tokens: any TokenDirectory, seed: UInt64) {
+    init(board: StatusBoard, engine: Engine, seed: UInt64) {
         self.board = board
-        self.tokens = tokens
+        (tokens, cutoffs) = (engine.tokens, engine.cutoffs)
         random = Mutex(SplitMix64(seed: seed))
     }
 

@@ -17,6 +17,22 @@ extension HTTPFailure {
                 : "only callers on the node's own machine, or at its -admin-addr, may read a backup")
     }
 
+    static func archiveForbidden(_ access: AdminAccess, knowsLeader: Bool) -> HTTPFailure {
+        HTTPFailure(
+            .forbidden,
+            access == .nobody
+                ? "the archive's status is changed at the node's -admin-addr, not here"
+                : "only callers on the node's own machine, or at its -admin-addr, may change the archive's status")
+    }
+
+    static func forgettingForbidden(_ access: AdminAccess, knowsLeader: Bool) -> HTTPFailure {
+        HTTPFailure(
+            .forbidden,
+            access == .nobody
+                ? "history is removed at the node's -admin-addr, not here"
+                : "only admins, and callers on the node's own machine or at its -admin-addr, may remove history")
+    }
+
     static func maintenanceForbidden(_ access: AdminAccess, knowsLeader: Bool) -> HTTPFailure {
         HTTPFailure(
             .forbidden,

@@ -35,6 +35,7 @@ extension Response {
             response.write(#","incoming_snapshot_percent":"#)
             response.write(UInt64(percent))
         }
+        response.writeHistory(of: status)
         response.write(#","level":"#)
         response.write(UInt64(status.level.rawValue))
         response.write(#","members":"#)

@@ -39,6 +39,7 @@ extension HTTPFailure {
     fileprivate var translated: (code: EtcdCode, message: String) {
         if let etcdError { return (etcdError.code, etcdError.message) }
         return switch code {
+        case .gone where history != nil: Self.etcdCompacted.translated
         case .badRequest, .unsupportedMediaType, .expectationFailed, .headTooLarge, .bodyTooSlow, .keyNotFound:
             (.invalidArgument, message)
         case .tooLarge: (.invalidArgument, "etcdserver: request is too large")

@@ -7,19 +7,22 @@ struct EtcdRangeHandler: RequestHandler {
         let request = try ProtoJSONReader.read(body, EtcdRangeRequest.init)
         let status = try context.requireEtcdSupport()
         // An etcd node applies a write before it responds, so its clients expect to read their own writes there.
-        let options: ReadOptions =
-            request.isSerializable && status.appliedIndex >= status.forwardedIndex ? .stale : .linearizable
+        let isCurrent = status.appliedIndex >= max(status.forwardedIndex, request.index ?? 0)
+        let options: ReadOptions = request.isSerializable && isCurrent ? .stale : .linearizable
+        let past =
+            status.level >= .history ? request.index.map { EtcdRevision($0, of: request.keys.range, context) } : nil
         if request.keys.isSingle {
-            return .read(.get(request.keys.key), options) { read, context throws(HTTPFailure) in
+            return .read(past?.get(request.keys.key) ?? .get(request.keys.key), options) {
+                read, context throws(HTTPFailure) in
                 try Self.respond(to: request, read.value.items(at: request.keys.key), at: read.index, context)
             }
         }
-        guard request.needsAllKeys else { return EtcdRangeScan(request).nextPage(nil, options, context) }
+        guard request.needsAllKeys else { return EtcdRangeScan(request, at: past).nextPage(nil, options, context) }
         let (range, limits) = (request.keys.range, context.limits)
         let query = RangeQuery(
             start: range.start, end: range.end, limit: limits.maxRangeLimit, maxBytes: limits.maxRangeBytes,
             content: request.needsValues ? .keysAndValues : .keys)
-        return .read(.page(query), options) { read, context throws(HTTPFailure) in
+        return .read(past?.page(query) ?? .page(query), options) { read, context throws(HTTPFailure) in
             guard read.value.next == nil else {
                 throw .etcd(
                     .resourceExhausted,
@@ -35,26 +38,57 @@ struct EtcdRangeHandler: RequestHandler {
     ) throws(HTTPFailure) -> RequestStep {
         try request.check(readAt: index)
         let bytes = all.reduce(256) { $0 + 128 + Base64.encodedCount($1.key.count + $1.value.count) }
-        return .respond(try .etcd(at: index, context, bodyCapacity: bytes) { $0.writeRange(request, all) })
+        return .respond(
+            try .etcd(at: request.headerRevision(index, context), context, bodyCapacity: bytes) {
+                $0.writeRange(request, all)
+            })
+    }
+}
+
+/// An earlier state that one of etcd's clients asks for.
+private struct EtcdRevision {
+    private let point: HistoryPoint
+    private let reach: HistoryQuery.Reach
+
+    /// A token without the right to history may still read as far back as it could watch.
+    init(_ index: LogIndex, of keys: KeyRange, _ context: RequestContext) {
+        point = .index(index)
+        let isAllowed = context.identity.token?.rights.historical.covers(keys) == true
+        reach = isAllowed || context.host.authenticator.policy.mode != .enforce ? .uncompacted : .recent
+    }
+
+    func get(_ key: [UInt8]) -> TypedQuery<StoredValue?> { .get(key, at: point, reach: reach) }
+    func page(_ range: RangeQuery, pin: Pin? = nil) -> TypedQuery<RangePage> {
+        .page(range, at: point, reach: reach, pin: pin)
+    }
+}
+
+extension EtcdRangeRequest {
+    /// The header names the current revision, whichever one was read.
+    fileprivate func headerRevision(_ index: LogIndex, _ context: RequestContext) -> LogIndex {
+        hasRevision ? max(index, context.host.service.status.appliedIndex) : index
     }
 }
 
 /// Reads a range page by page from one state, into one response. etcd's clients do not page, and would take a short
 /// list to mean that the other keys were deleted. Bound to its connection's loop.
 ///
-/// A scan of several pages holds a pinned view, of which a node has only a few. That bounds their memory.
+/// A scan of several pages holds a pinned view, of which a node has only a few. That bounds their memory, so a scan of
+/// an earlier state takes one too.
 private final class EtcdRangeScan {
     /// The most keys that one page counts without returning them.
     private static let countedPerPage = 100_000
 
     private let request: EtcdRangeRequest
+    private let past: EtcdRevision?
     private var rest: KeyRange
     private var response: Response?
     /// The keys in the response, and those in the range, so far.
     private var returned = 0
     private var count = 0
 
-    init(_ request: EtcdRangeRequest) {
+    init(_ request: EtcdRangeRequest, at past: EtcdRevision?) {
+        self.past = past
         self.request = request
         rest = request.keys.range
     }
@@ -66,7 +100,8 @@ private final class EtcdRangeScan {
             maxBytes: context.limits.maxRangeBytes, isDescending: request.isDescending,
             content: wanted == 0 ? .count : request.isKeysOnly ? .keys : .keysAndValues)
         if query.limit == wanted { query.maxCounted = Self.countedPerPage }
-        return .read(.page(query, pin: pin.map(Pin.kept) ?? .new), options, then: add)
+        let pin = pin.map(Pin.kept) ?? .new
+        return .read(past?.page(query, pin: pin) ?? .page(query, pin: pin), options, then: add)
     }
 
     private func add(_ read: Served<RangePage>, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
@@ -112,7 +147,8 @@ private final class EtcdRangeScan {
     private func begin(_ read: Served<RangePage>, _ context: RequestContext) -> Response {
         let bytes = read.value.items.reduce(256) { $0 + 128 + Base64.encodedCount($1.key.count + $1.value.count) }
         var response = Response(.ok, bodyCapacity: bytes)
-        EtcdHeader(context.host.service.status, revision: read.index).open(&response.body)
+        EtcdHeader(context.host.service.status, revision: request.headerRevision(read.index, context)).open(
+            &response.body)
         return response
     }
 }

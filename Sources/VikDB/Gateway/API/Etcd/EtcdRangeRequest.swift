@@ -34,12 +34,6 @@ struct EtcdKeys {
     }
 }
 
-extension KeyRange {
-    var isEmpty: Bool { !end.isEmpty && !start.precedes(end) }
-
-    func contains(_ key: [UInt8]) -> Bool { !key.precedes(start) && (end.isEmpty || key.precedes(end)) }
-}
-
 /// etcd's `RangeRequest`.
 struct EtcdRangeRequest {
     private enum SortTarget: Int {
@@ -83,6 +77,7 @@ struct EtcdRangeRequest {
     }
 
     var hasRevision: Bool { revision > 0 }
+    var index: LogIndex? { hasRevision ? LogIndex(rawValue: UInt64(revision)) : nil }
 
     /// Whether the result can be chosen only after all keys of the range have been read.
     var needsAllKeys: Bool { !isCountOnly && (sortTarget != .key || modified != (0, 0) || created != (0, 0)) }
@@ -90,8 +85,8 @@ struct EtcdRangeRequest {
 
     /// - Throws: etcd's error if the request asks for another revision than the one that was read.
     func check(readAt index: LogIndex) throws(HTTPFailure) {
-        guard hasRevision, LogIndex(rawValue: UInt64(revision)) != index else { return }
-        throw LogIndex(rawValue: UInt64(revision)) < index ? .etcdCompacted : .etcdFutureRevision
+        guard let wanted = self.index, wanted != index else { return }
+        throw wanted < index ? .etcdCompacted : .etcdFutureRevision
     }
 
     /// Filters, sorts and limits all items of the range, which must be in ascending order.

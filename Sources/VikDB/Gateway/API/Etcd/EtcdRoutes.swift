@@ -39,6 +39,9 @@ enum EtcdRoutes {
             "kv/txn", .token, .write, write.union(.mayOnlyRead),
             body: { BodyLimit(bytes: $0.maxTransactionBodyBytes, cause: $0.batch) }
         ) { EtcdTransactionHandler(.transaction) }
+        add("kv/compaction", .admin(HTTPFailure.forgettingForbidden), .write, write.union(.isAudited)) {
+            EtcdCompactionHandler()
+        }
         add("lease/grant", .token, .write, write) { EtcdLeaseHandler(.grant) }
         add("lease/revoke", .token, .write, write) { EtcdLeaseHandler(.revoke) }
         add("lease/keepalive", .token, .write, write.union(.isEtcdKeepAlive)) { EtcdLeaseHandler(.keepAlive) }

@@ -14,6 +14,7 @@ struct EtcdWatchEncoder: ChangeEncoder {
     private let isChunked: Bool
     /// The watch that the next message is for.
     var watchID: Int64 = 0
+    var writesPrevious = false
     private(set) var bytes = ByteBuffer()
 
     init(_ options: EtcdWatchOptions, _ node: EtcdHeader, isChunked: Bool? = nil) {
@@ -31,6 +32,8 @@ struct EtcdWatchEncoder: ChangeEncoder {
             case .rejected(let reason):
                 write(to: -1, at: current, #","created":true,"canceled":true,"cancel_reason":"\#(reason)""#)
             case .canceled(let id): write(to: id, at: current, #","canceled":true"#)
+            case .compacted(let id, let revision):
+                write(to: id, at: current, #","canceled":true,"compact_revision":"\#(revision)""#)
             }
         }
     }
@@ -81,9 +84,14 @@ struct EtcdWatchEncoder: ChangeEncoder {
         let start = result(at: id, #","events":["#)
         if isChunked {
             var (size, scratch) = (start.readableBytes + Self.eventsEnd.utf8CodeUnitCount, Self(options, node))
+            scratch.writesPrevious = writesPrevious
             for (position, change) in changes.enumerated() {
                 scratch.bytes.clear()
                 scratch.beginChange(change, at: id, isFirst: position == 0, hasValue: true)
+                if writesPrevious, let previous = change.previous?.stored {
+                    scratch.beginPrevious(previous, of: change)
+                    size += Base64.encodedCount(previous.bytes.count)
+                }
                 scratch.finishChange(change)
                 size += scratch.count + Base64.encodedCount(change.value?.readableBytes ?? 0)
             }
@@ -100,7 +108,18 @@ struct EtcdWatchEncoder: ChangeEncoder {
 
     mutating func value(_ piece: Span<UInt8>) { Base64.encode(piece, into: &bytes) }
 
-    mutating func finishChange(_ change: Change) { bytes.writeStaticString(change.hasBytes ? "\"}}" : "}}") }
+    mutating func beginPrevious(_ previous: StoredValue, of change: Change) {
+        bytes.writeStaticString(change.hasBytes ? #""},"prev_kv":"# : #"},"prev_kv":"#)
+        bytes.beginKeyValue(
+            change.key.readableBytesUInt8Span, version: previous.version, previous.metadata,
+            hasValue: !previous.bytes.isEmpty)
+    }
+
+    mutating func finishChange(_ change: Change) {
+        let isInValue =
+            writesPrevious ? change.previous.map { !$0.stored.bytes.isEmpty } ?? change.hasBytes : change.hasBytes
+        bytes.writeStaticString(isInValue ? "\"}}" : "}}")
+    }
 
     mutating func finishEntry() {
         bytes.writeStaticString(Self.eventsEnd)

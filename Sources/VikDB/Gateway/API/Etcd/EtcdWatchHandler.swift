@@ -8,7 +8,7 @@ struct EtcdWatchHandler: RequestHandler {
         try ProtoJSONReader.read(body) { reader throws(HTTPFailure) in
             repeat { try Self.readMessage(&reader, into: &options) } while reader.hasMessage()
         }
-        let status = try context.requireEtcdSupport()
+        let status = try context.require(options.wantsPrevious ? .history : .counters)
         guard !options.watches.isEmpty else {
             var encoder = EtcdWatchEncoder(options, EtcdHeader(status, revision: status.appliedIndex), isChunked: false)
             encoder.begin(at: status.appliedIndex)
@@ -16,6 +16,8 @@ struct EtcdWatchHandler: RequestHandler {
             response.body.writeImmutableBuffer(encoder.bytes)
             return .respond(response)
         }
+        // The stream begins even if no watch is left, since clients expect each message in a chunk of its own.
+        options.cancel(compactedBefore: context.host.service.cutoffs.compacted)
         var request = WatchRequest()
         (request.filter, request.format) = (WatchFilter(options.watches.map(\.range)), .etcd(options))
         var head = Response(.ok, bodyCapacity: 0)
@@ -53,7 +55,7 @@ struct EtcdWatchHandler: RequestHandler {
             case "start_revision": watch.startRevision = LogIndex(rawValue: UInt64(clamping: try reader.integer(name)))
             case "watch_id": watch.id = try reader.integer(name)
             case "progress_notify": watch.reportsProgress = try reader.boolean()
-            case "prev_kv": if try reader.boolean() { throw .etcdUnsupported("prev_kv in a watch") }
+            case "prev_kv": watch.wantsPrevious = try reader.boolean()
             case "filters":
                 try reader.array { reader throws(HTTPFailure) in
                     let omitsPuts = try reader.enumeration(name, ["NOPUT", "NODELETE"]) == 0

@@ -11,6 +11,7 @@ package struct EtcdWatchOptions: Equatable, Sendable {
         var reportsProgress = false
         var omitsPuts = false
         var omitsDeletes = false
+        var wantsPrevious = false
 
         func wants(_ change: Change, at index: LogIndex) -> Bool {
             index >= startRevision && !(change.value == nil ? omitsDeletes : omitsPuts)
@@ -24,6 +25,7 @@ package struct EtcdWatchOptions: Equatable, Sendable {
         case created(id: Int64, startRevision: LogIndex)
         case rejected(reason: String)
         case canceled(id: Int64)
+        case compacted(id: Int64, revision: LogIndex)
     }
 
     static let maxMessages = 64
@@ -39,6 +41,8 @@ package struct EtcdWatchOptions: Equatable, Sendable {
     }
 
     var reportsProgress: Bool { watches.contains(where: \.reportsProgress) }
+
+    var wantsPrevious: Bool { watches.contains(where: \.wantsPrevious) }
 
     /// An id of 0 stands for the next free one.
     mutating func create(_ watch: Watch) {
@@ -61,6 +65,13 @@ package struct EtcdWatchOptions: Equatable, Sendable {
         watches.remove(at: position)
         replies.append(.canceled(id: id))
         return true
+    }
+
+    /// Cancels the watches that start before `revision`.
+    mutating func cancel(compactedBefore revision: LogIndex) {
+        func isCompacted(_ watch: Watch) -> Bool { watch.startRevision > 0 && watch.startRevision < revision }
+        replies += watches.filter(isCompacted).map { .compacted(id: $0.id, revision: revision) }
+        watches.removeAll(where: isCompacted)
     }
 
     /// Fixes the start of the watches that have none.

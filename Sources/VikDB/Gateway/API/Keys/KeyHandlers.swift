@@ -82,27 +82,31 @@ struct GetHandler: RequestHandler {
     private var awaitsKey = false
     /// The tick at which the wait ends, once it has begun.
     private var deadline: GatewayInstant?
+    private var at: HistoryPoint?
 
     init(key: [UInt8], query: Span<UInt8>, isRaw: Bool) throws(HTTPFailure) {
         self.key = key
         self.isRaw = isRaw
         guard !query.isEmpty else { return }
-        var names = QueryParameters(ReadParameters.names + ["wait", "until"])
+        var names = QueryParameters(ReadParameters.names + ["wait", "until", "at"])
         while let parameter = try names.next(in: query) {
             switch parameter.name {
             case "wait": wait = UInt16(try WatchRequest.seconds(parameter))
             case "until" where parameter.value.span.isEqual(to: "exists"): awaitsKey = true
             case "until": throw .malformed("parameter \"until\" is unknown, expected \"exists\"")
+            case "at": at = try HistoryPoint(parameter)
             default: try parameters.note(parameter)
             }
         }
+        if at != nil, wait > 0 { throw .malformed("the past does not change, expected either \"at\" or \"wait\"") }
         if awaitsKey, wait == 0 { throw .malformed("\"until\" needs \"wait\", as in ?wait=30&until=exists") }
     }
 
     var subject: AuditRecord.Subject? { .key(key) }
 
     func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
-        .read(.get(key), context.readOptions(parameters), then: respond)
+        if let at { return .read(.get(key, at: at), try context.readOptions(parameters, at: at), then: respond) }
+        return .read(.get(key), context.readOptions(parameters), then: respond)
     }
 
     /// Reads the key again once it has been written after `index`, or the wait has timed out.

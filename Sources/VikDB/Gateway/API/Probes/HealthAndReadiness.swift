@@ -50,6 +50,7 @@ extension Response {
         response.write(status.logBytes)
         response.write(#","sstable_count":"#)
         response.write(UInt64(status.tableCount))
+        response.writeHistory(of: status)
         response.write(#","role":"#)
         response.writeQuoted(status.isReplicated ? status.role.rawValue : "single-node")
         // For etcd's clients and probes.

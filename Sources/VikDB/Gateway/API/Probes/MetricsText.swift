@@ -54,6 +54,13 @@ struct MetricsText {
             UInt64(counters.peerViolations))
         snapshots(status, counters)
         engine(status, metrics)
+        history(status.history, metrics)
+        if let archive = status.archive {
+            gauge("vikdb_archive_index", "Newest state that an archiver has stored.", archive.index.rawValue)
+            gauge(
+                "vikdb_archive_lag_seconds", "Age of the oldest write that is not archived; 0 if there is none.",
+                archive.lagSeconds)
+        }
         pressure(metrics.pressure)
         work(metrics)
         // `.max` means that free space has not been measured yet.
@@ -189,7 +196,7 @@ struct MetricsText {
         counter("vikdb_block_cache_misses_total", "Data blocks that were not in the cache.", metrics.blockCache.misses)
         gauge("vikdb_open_tables", "Tables that are open.", UInt64(metrics.openTables.tables))
         gauge(
-            "vikdb_open_tables_size_bytes", "Memory used by the open tables' filters and indexes.",
+            "vikdb_open_tables_size_bytes", "Memory used by the tables' filters and indexes.",
             UInt64(metrics.openTables.bytes))
         gauges("vikdb_tables", "Tables in each level.", byLevel: metrics.tables)
         gauges("vikdb_tables_size_bytes", "Size of a level's tables.", byLevel: metrics.tableBytes)
@@ -199,6 +206,23 @@ struct MetricsText {
         gauge(
             "vikdb_sweep_in_progress", "Whether all tables are being merged, on request or to free disk space.",
             metrics.isSweeping ? 1 : 0)
+    }
+
+    private mutating func history(_ extent: HistoryExtent?, _ metrics: NodeMetrics) {
+        gauge("vikdb_history_tables", "Tables with earlier versions.", UInt64(metrics.historyTables))
+        gauge("vikdb_history_size_bytes", "Size of the history tables.", metrics.historyBytes)
+        counter(
+            "vikdb_history_written_bytes_total", "Size of all history tables written.", metrics.work.historyWrittenBytes
+        )
+        counter(
+            "vikdb_history_damaged_tables_total", "History tables that were dropped because they could not be read.",
+            metrics.damagedHistoryTables)
+        guard let extent else { return }
+        gauge("vikdb_history_oldest_index", "First index that can be read.", extent.oldest.rawValue)
+        guard let time = extent.time else { return }
+        gauge(
+            "vikdb_history_oldest_timestamp_seconds", "First time that can be read, in seconds since 1970.",
+            time.seconds)
     }
 
     private mutating func pressure(_ record: PressureRecord) {

@@ -25,9 +25,14 @@ struct RangeHandler: RequestHandler {
     mutating func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
         if isInBody { range = try RequestBody.range(body, context.limits, range.parameters) }
         // Reading a pinned state does not need a majority.
-        let options = range.pin == nil ? context.readOptions(range.parameters) : .stale
+        var options = range.pin == nil ? context.readOptions(range.parameters) : .stale
+        if let at = range.at {
+            guard range.pin == nil else { throw .malformed("\"at\" and \"pin\" name two states, expected one of them") }
+            options = try context.readOptions(range.parameters, at: at)
+        }
         return .read(range.query(context.limits), options) { [range] read, context in
             var range = range
+            if range.at != nil { range.at = .index(read.index) }
             range.pin = read.value.pin.map { PinToken(member: context.host.service.status.memberID, id: $0) }
             return .respond(.page(read.value, of: range, index: read.index))
         }

@@ -17,6 +17,8 @@ package struct RangeRequest: Equatable {
     var isSnapshot = false
     /// Identifies that state on subsequent pages.
     var pin: PinToken?
+    /// The earlier state to read, which needs no pin.
+    package var at: HistoryPoint?
     /// For a delete: the client's `forward` parameter, carried over to the next request.
     var forwards: Bool?
     /// For a delete: the client has confirmed that the range is unbounded.
@@ -28,7 +30,7 @@ package struct RangeRequest: Equatable {
     /// The parameters common to all range requests, then those specific to each method.
     private static let common = ["start", "end", "prefix", "limit", "encoding"]
     private static let ofGet =
-        ReadParameters.names + ["order", "keys_only", "count_only", "snapshot", "pin", "separator"]
+        ReadParameters.names + ["order", "keys_only", "count_only", "snapshot", "pin", "separator", "at"]
     private static let ofDelete = ["all", "forward"]
 
     /// Reads the query of `GET /kv/range` or `DELETE /kv/range`.
@@ -36,52 +38,31 @@ package struct RangeRequest: Equatable {
     /// - Throws: a 400 for a parameter that is malformed, unknown or ambiguous, a 413 for one that exceeds a limit.
     package init(query: Span<UInt8>, deletes: Bool = false, _ limits: GatewayLimits) throws(HTTPFailure) {
         var parameters = QueryParameters(Self.common + (deletes ? Self.ofDelete : Self.ofGet))
-        var bounds: [String: [UInt8]] = [:]
-        var isBase64 = false
-        var ambiguous: String?
+        var keys = KeyParameters()
         while let parameter = try parameters.next(in: query) {
             let value = parameter.value
             switch parameter.name {
-            case "start", "end", "prefix", "separator":
-                bounds[parameter.name] = value
-                if parameter.hasBarePlus { ambiguous = parameter.name }
+            case "start", "end", "prefix", "separator": keys.add(parameter)
             case "order":
                 guard value.span.isEqual(to: "asc") || value.span.isEqual(to: "desc") else {
                     throw .malformed("parameter \"order\" is unknown, expected asc or desc")
                 }
                 isDescending = value.span.isEqual(to: "desc")
-            case "keys_only": if try Self.flag(parameter) { try show(.keys) }
-            case "count_only": if try Self.flag(parameter) { try show(.count) }
-            case "snapshot": isSnapshot = try Self.flag(parameter)
+            case "keys_only": if try parameter.flag() { try show(.keys) }
+            case "count_only": if try parameter.flag() { try show(.count) }
+            case "snapshot": isSnapshot = try parameter.flag()
             case "pin": pin = try PinToken(parameter: value)
             // See ``RequestTarget/asksToForward(_:)``.
-            case "forward": forwards = try Self.flag(parameter)
-            case "all": isAll = try Self.flag(parameter)
-            case "limit":
-                guard !value.isEmpty, value.allSatisfy((UInt8(ascii: "0")...UInt8(ascii: "9")).contains) else {
-                    throw .malformed("parameter \"limit\" is not a number, expected 1 to \(limits.maxRangeLimit)")
-                }
-                // Digits fail to parse only if the number is too large.
-                limit = try Self.checkedLimit(Int(String(decoding: value, as: UTF8.self)) ?? .max, limits)
-            case "encoding":
-                guard value.span.isEqual(to: "base64") else {
-                    throw .malformed("parameter \"encoding\" is unknown, expected \"base64\"")
-                }
-                isBase64 = true
+            case "forward": forwards = try parameter.flag()
+            case "all": isAll = try parameter.flag()
+            case "limit": limit = try Self.limit(parameter, limits)
+            case "encoding": try keys.setEncoding(parameter)
+            case "at": at = try HistoryPoint(parameter)
             default:
                 try self.parameters.note(parameter)
             }
         }
-        if !isBase64, let ambiguous {
-            throw .malformed(
-                "parameter \"\(ambiguous)\" has a bare \"+\", which some clients write for a space, expected %2B for a "
-                    + "plus or %20 for a space (or encoding=base64)")
-        }
-        for (name, value) in bounds.sorted(by: { $0.key < $1.key }) {
-            let key = isBase64 ? try Self.decoded(name, value) : value
-            try Self.check(name, key)
-            bounds[name] = key
-        }
+        let bounds = try keys.decoded()
         try setBounds(
             start: bounds["start"], end: bounds["end"], prefix: bounds["prefix"], separator: bounds["separator"])
     }
@@ -124,12 +105,6 @@ package struct RangeRequest: Equatable {
         self.end = [whole.end, end ?? []].filter { !$0.isEmpty }.min { $0.precedes($1) } ?? []
     }
 
-    private static func flag(_ parameter: QueryParameters.Parameter) throws(HTTPFailure) -> Bool {
-        if parameter.value.span.isEqual(to: "true") { return true }
-        if parameter.value.span.isEqual(to: "false") { return false }
-        throw .malformed("parameter \"\(parameter.name)\" is neither true nor false")
-    }
-
     /// The maximum number of keys that one request deletes.
     var deletionLimit: Int { limit ?? WireLimits.maxOperationsPerCommand }
 
@@ -141,6 +116,7 @@ package struct RangeRequest: Equatable {
             limit: content == .count ? maxCount : limit ?? min(limits.defaultRangeLimit, limits.maxRangeLimit),
             maxBytes: limits.maxRangeBytes, isDescending: isDescending, content: content)
         range.folder = folder
+        if let at { return .page(range, at: at) }
         return .page(range, pin: pin.map { .kept($0.id) } ?? (isSnapshot ? .new : nil))
     }
 
@@ -178,6 +154,7 @@ package struct RangeRequest: Equatable {
             buffer.writeStaticString("&forward=")
             buffer.writeString("\(forwards)")
         }
+        if case .index(let index) = at { buffer.writeString("&at=\(index)") }
         if let pin {
             buffer.writeStaticString("&pin=")
             buffer.writeString(pin.text)
@@ -185,6 +162,15 @@ package struct RangeRequest: Equatable {
             parameters.write(into: &buffer)
         }
         buffer.writeStaticString("&encoding=base64")
+    }
+
+    static func limit(_ parameter: QueryParameters.Parameter, _ limits: GatewayLimits) throws(HTTPFailure) -> Int {
+        let digits = parameter.value
+        guard !digits.isEmpty, digits.allSatisfy((UInt8(ascii: "0")...UInt8(ascii: "9")).contains) else {
+            throw .malformed("parameter \"limit\" is not a number, expected 1 to \(limits.maxRangeLimit)")
+        }
+        // Digits fail to parse only if the number is too large.
+        return try checkedLimit(Int(String(decoding: digits, as: UTF8.self)) ?? .max, limits)
     }
 
     static func checkedLimit(_ limit: Int, _ limits: GatewayLimits) throws(HTTPFailure) -> Int {
@@ -195,20 +181,6 @@ package struct RangeRequest: Equatable {
             throw .tooLarge("\"limit\" asks for more items than a range may have", limits.range)
         }
         return limit
-    }
-
-    private static func decoded(_ name: String, _ text: [UInt8]) throws(HTTPFailure) -> [UInt8] {
-        do {
-            return try Base64.decode(text.span, .either)
-        } catch {
-            throw .malformed("parameter \"\(name)\" is not Base64, as encoding=base64 says: \(error.sentence)")
-        }
-    }
-
-    private static func check(_ name: String, _ key: [UInt8]) throws(HTTPFailure) {
-        guard key.count <= GatewayLimits.readKey.value else {
-            throw .tooLarge("parameter \"\(name)\" is \(key.count) bytes", GatewayLimits.readKey)
-        }
     }
 }
 
@@ -264,7 +236,7 @@ extension RequestBody {
         case prefix, separator, limit, order
         case keysOnly = "keys_only"
         case countOnly = "count_only"
-        case snapshot
+        case snapshot, at
     }
 
     /// Parses `{"start_key": "<base64>", "end_key": "<base64>", "limit": N}` and the other range fields, all of which
@@ -295,6 +267,15 @@ extension RequestBody {
                 range.isDescending = order == "desc"
             case .keysOnly: if try reader.readBoolean(bytes) { try range.show(.keys) }
             case .countOnly: if try reader.readBoolean(bytes) { try range.show(.count) }
+            case .at:
+                let text: [UInt8] =
+                    switch try reader.readScalar(bytes) {
+                    case .number(let index): Array(String(index).utf8)
+                    case .string(let token):
+                        try reader.withText(of: token, in: bytes) { Array(String(copying: $0).utf8) }
+                    default: []
+                    }
+                range.at = try HistoryPoint(text, named: "at")
             case .snapshot: range.isSnapshot = try reader.readBoolean(bytes)
             }
         }

@@ -6,7 +6,8 @@ enum TokenBody {
     private enum Field: String, JSONField { case allow, name, secret }
     private enum ModeField: String, JSONField { case mode }
 
-    private static let rightsShape = #""allow": ["read:PREFIX", "write:PREFIX", "metrics", "admin"]"#
+    private static let rightsShape =
+        #""allow": ["read:PREFIX", "write:PREFIX", "history:PREFIX", "metrics", "backup", "admin"]"#
 
     static func name(_ text: Span<UInt8>) throws(HTTPFailure) -> String {
         let name = String(copying: text)
@@ -74,11 +75,14 @@ enum TokenBody {
     private static func right(_ text: Span<UInt8>, at position: Int) throws(HTTPFailure) -> Right {
         if text.isEqual(to: "admin") { return .admin }
         if text.isEqual(to: "metrics") { return .metrics }
+        if text.isEqual(to: "backup") { return .backup }
         let place = "right \(position + 1)"
-        guard text.hasPrefix("read:") || text.hasPrefix("write:"), let colon = text.firstOffset(of: UInt8(ascii: ":"))
+        guard text.hasPrefix("read:") || text.hasPrefix("write:") || text.hasPrefix("history:"),
+            let colon = text.firstOffset(of: UInt8(ascii: ":"))
         else {
             throw .malformed(
-                "\(place) is unknown, expected read:PREFIX, write:PREFIX, metrics or admin; an empty prefix means all keys"
+                "\(place) is unknown, expected read:PREFIX, write:PREFIX, history:PREFIX, metrics, backup or admin; "
+                    + "an empty prefix means all keys"
             )
         }
         guard text[text.count - 1] != UInt8(ascii: "*") else {
@@ -87,7 +91,7 @@ enum TokenBody {
         guard let prefix = PercentDecoding.decode(text.extracting(colon + 1..<text.count)) else {
             throw .malformed("\(place) has a \"%\" that is not followed by two hexadecimal digits; write %25")
         }
-        return text.hasPrefix("read:") ? .read(prefix) : .write(prefix)
+        return text.hasPrefix("read:") ? .read(prefix) : text.hasPrefix("write:") ? .write(prefix) : .history(prefix)
     }
 
     static func mode(_ body: ByteBuffer) throws(HTTPFailure) -> TokenMode {

@@ -27,6 +27,7 @@ final class ChangeFeed {
         case page(Subscription)
         case tail(after: LogIndex)
         case history(after: LogIndex)
+        case previous(Subscription, after: LogIndex)
         /// Whether the node is behind.
         case confirmation
     }
@@ -44,6 +45,7 @@ final class ChangeFeed {
 
     private let eventLoop: any EventLoop
     private let service: any KeyValueService
+    private let cutoffs: any HistoryCutoffSource
     private var sink: ReplySink<ReadOutcome>?
     private var reads: [UInt64: Read] = [:]
     /// The most recent id given to a read or to an entry of `index`. Both draw from this counter.
@@ -64,6 +66,8 @@ final class ChangeFeed {
     private var tail = TailReader()
     private var history = HistoryReader<Subscription>()
     private var listings = ListingReader<Subscription>()
+    /// The watchers that wait for the previous versions of their changes.
+    private var previousValues = ListingReader<Subscription>()
     /// The node's identity, term and applied index as of its last reply.
     private var etcdHeader = EtcdHeader()
     /// When and at which index the node last confirmed that it was not behind, and whether idle watchers are due a
@@ -73,6 +77,7 @@ final class ChangeFeed {
     init(eventLoop: any EventLoop, service: any KeyValueService, _ options: GatewayOptions) {
         self.eventLoop = eventLoop
         self.service = service
+        cutoffs = service.cutoffs
         // Leave connections for other requests.
         watcherQuota = Quota(limit: max(1, options.maxConnections / 4 * 3 / options.sharingLoops))
         memory = WatchMemory(limit: options.maxUnsentBytes, maxWatchers: watcherQuota.limit)
@@ -85,7 +90,7 @@ final class ChangeFeed {
     var usage: FeedUsage {
         FeedUsage(
             watchers: watcherQuota.total, bytes: cache.bytes + memory.unsentBytes,
-            items: index.count + scheduler.jobs.count + history.count + listings.count,
+            items: index.count + scheduler.jobs.count + history.count + listings.count + previousValues.count,
             longestTurn: scheduler.longestTurn)
     }
 
@@ -155,7 +160,7 @@ final class ChangeFeed {
             if subscription.indexID == nil { addToIndex(subscription) }
             if tail.join(at: position), subscription.watcher.isBetweenLines {
                 subscription.wait = .changes
-            } else if let window = cache.window(after: position, at: now) {
+            } else if let window = cache.window(after: position, for: subscription.cacheOwner, at: now) {
                 enqueue(.changes(subscription, window))
             } else {
                 history.add(subscription, at: position)
@@ -239,17 +244,7 @@ final class ChangeFeed {
         case .page(let subscription, let page, let index):
             listings.endRead()
             if mayServe(subscription) { perform(subscription.watcher.render(page, at: index), for: subscription) }
-        case .changes(let subscription, let window):
-            guard mayServe(subscription) else { return }
-            var comparisons = 0
-            subscription.watcher.etcdHeader = etcdHeader
-            var action = subscription.watcher.render(window, partBytes: memory.partBytes, comparisons: &comparisons)
-            scheduler.work += comparisons * FeedCost.comparison
-            // The watcher may have to pass a long stretch of the log without a match.
-            if action == .none, isQuiet(subscription), window.through <= confirmation.index {
-                action = subscription.watcher.reportProgress()
-            }
-            perform(action, for: subscription)
+        case .changes(let subscription, let window): if mayServe(subscription) { render(window, for: subscription) }
         case .progress(let subscription):
             guard subscription.isIdle || subscription.watcher.isPoll, mayServe(subscription) else { return }
             wake(subscription)
@@ -272,6 +267,23 @@ final class ChangeFeed {
             }
         case .resumeHistory: history.resume()
         }
+    }
+
+    private func render(_ window: ChangeWindow, for subscription: Subscription) {
+        // The window may have been read before its values were forgotten.
+        guard subscription.watcher.position ?? .max >= cutoffs.forgotten else { return end(subscription, .gone) }
+        var comparisons = 0
+        defer { scheduler.work += comparisons * FeedCost.comparison }
+        if subscription.watcher.needsPrevious(for: window, comparisons: &comparisons) {
+            return previousValues.add(subscription)
+        }
+        subscription.watcher.etcdHeader = etcdHeader
+        var action = subscription.watcher.render(window, partBytes: memory.partBytes, comparisons: &comparisons)
+        // The watcher may have to pass a long stretch of the log without a match.
+        if action == .none, isQuiet(subscription), window.through <= confirmation.index {
+            action = subscription.watcher.reportProgress()
+        }
+        perform(action, for: subscription)
     }
 
     /// Ends the watch if its token no longer allows it. The node publishes a token change before any later
@@ -339,6 +351,11 @@ final class ChangeFeed {
         while let (subscription, query) = listings.beginRead({ [memory] in $0.nextPage(partBytes: memory.partBytes) }) {
             read(.listing(query), .stale, .page(subscription))
         }
+        while let (subscription, start) = previousValues.beginRead({ $0.isOver ? nil : $0.watcher.position }) {
+            let ranges = subscription.watcher.request.filter.ranges
+            let query = Query.changesWithPrevious(after: start, ranges, maxBytes: memory.windowBytes)
+            read(query, .stale, .previous(subscription, after: start))
+        }
     }
 
     private func receive(_ reply: Reply<ReadOutcome>) {
@@ -368,6 +385,15 @@ final class ChangeFeed {
             enqueue(.resumeTail(after: refusal == .behind ? .zero : TailReader.maxPause))
         case (.history(let start), .served(.changes(let batch), _)): receiveHistory(batch, after: start, or: .gone)
         case (.history(let start), _): receiveHistory(nil, after: start, or: .unavailable)
+        case (.previous(let subscription, let start), let outcome):
+            previousValues.endRead()
+            guard case .served(.changes(let batch), _) = outcome else {
+                return enqueue(.end(subscription, .unavailable, nil))
+            }
+            guard let batch else { return enqueue(.end(subscription, .gone, nil)) }
+            let window = ChangeWindow(batch, after: start, hasPrevious: true)
+            cache.insert(window, for: subscription.indexID, at: now)
+            enqueue(.changes(subscription, window))
         case (.confirmation, .served(.changes(let batch?), _)):
             confirmation = (now, batch.through, isPending: false, isUnreported: true)
             reportConfirmation()

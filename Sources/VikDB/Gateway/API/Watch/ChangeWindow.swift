@@ -11,12 +11,15 @@ package final class ChangeWindow {
     /// In log order, each with the index of its entry.
     let changes: [Change]
     let indexes: [LogIndex]
+    /// Set if it was read for one watcher, and has only that one's changes, with their previous versions.
+    let hasPrevious: Bool
     /// The positions in ``changes``, ordered by key.
     private lazy var byKey: [Int] = changes.indices.sorted { left, right in
         changes[right].key.withUnsafeReadableBytes { Self.precedes(changes[left].key, $0) }
     }
 
-    package init(_ batch: ChangeBatch, after start: LogIndex) {
+    package init(_ batch: ChangeBatch, after start: LogIndex, hasPrevious: Bool = false) {
+        self.hasPrevious = hasPrevious
         self.start = start
         through = batch.through
         bytes = batch.bytes
@@ -80,7 +83,7 @@ struct WindowCache {
 
     private let maxBytes: Int
     /// The most recently used is last.
-    private var entries: [(window: ChangeWindow, usedAt: GatewayInstant)] = []
+    private var entries: [(window: ChangeWindow, owner: UInt64?, usedAt: GatewayInstant)] = []
     private(set) var bytes = 0
 
     /// - Parameter maxBytes: the newest window is kept even if it is larger.
@@ -88,18 +91,24 @@ struct WindowCache {
         self.maxBytes = maxBytes
     }
 
-    mutating func insert(_ window: ChangeWindow, at now: GatewayInstant) {
-        entries.append((window, now))
+    /// - Parameter owner: the only watcher that may use the window; nil for all.
+    mutating func insert(_ window: ChangeWindow, for owner: UInt64? = nil, at now: GatewayInstant) {
+        entries.append((window, owner, now))
         bytes += window.bytes
         if entries.count > Self.maxCount { evict(at: entries.firstIndex { $0.window.bytes < Self.largeBytes } ?? 0) }
         while bytes > maxBytes, entries.count > 1 { evict(at: 0) }
     }
 
-    mutating func window(after position: LogIndex, at now: GatewayInstant) -> ChangeWindow? {
-        guard let place = entries.lastIndex(where: { $0.window.continues(position) }) else { return nil }
-        let window = entries.remove(at: place).window
-        entries.append((window, now))
-        return window
+    /// Prefers the watcher's own window.
+    mutating func window(after position: LogIndex, for watcher: UInt64? = nil, at now: GatewayInstant) -> ChangeWindow?
+    {
+        func place(of owner: UInt64?) -> Int? {
+            entries.lastIndex { $0.owner == owner && $0.window.continues(position) }
+        }
+        guard let place = watcher.flatMap(place) ?? place(of: nil) else { return nil }
+        let entry = entries.remove(at: place)
+        entries.append((entry.window, entry.owner, now))
+        return entry.window
     }
 
     mutating func evict(unusedSince tick: GatewayInstant) {

@@ -97,8 +97,8 @@ package struct HistoryReader<Client> {
     }
 }
 
-/// Queues the watchers that need a page of their initial state. Few pages are read at once, so that other reads get
-/// their turn.
+/// Queues the watchers that need a read of their own, such as a page of their initial state. Few are read at once, so
+/// that other reads get their turn.
 package struct ListingReader<Client> {
     private static var maxReads: Int { 4 }
 

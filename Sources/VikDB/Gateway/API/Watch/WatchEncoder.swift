@@ -4,18 +4,34 @@ import VikWire
 /// Encodes one part of a watch's response. Changes are written in pieces, so a part may end anywhere in them.
 protocol ChangeEncoder {
     var bytes: ByteBuffer { get }
+    /// Whether a change's previous version follows its value.
+    var writesPrevious: Bool { get }
 
     /// - Parameter changes: all that follow before ``finishEntry()``, in this part or a later one.
     mutating func beginEntry(_ id: LogIndex, _ changes: some Sequence<Change>)
     mutating func beginChange(_ change: Change, at id: LogIndex, isFirst: Bool, hasValue: Bool)
     /// - Parameter piece: a multiple of three bytes, unless the value ends with it.
     mutating func value(_ piece: Span<UInt8>)
+    /// Its value follows in pieces too.
+    mutating func beginPrevious(_ previous: StoredValue, of change: Change)
     mutating func finishChange(_ change: Change)
     mutating func finishEntry()
 }
 
 extension ChangeEncoder {
     var count: Int { bytes.readableBytes }
+    var writesPrevious: Bool { false }
+
+    mutating func beginPrevious(_ previous: StoredValue, of change: Change) {}
+
+    /// Writes as much of `whole` from `start` on as takes the part to `limit`.
+    ///
+    /// - Returns: where the rest begins; nil if there is none.
+    mutating func value(_ whole: Span<UInt8>, from start: Int, limit: Int) -> Int? {
+        let end = min(whole.count, start + (max(0, limit - count) / 4 + 1) * 3)
+        value(whole.extracting(start..<end))
+        return end < whole.count ? end : nil
+    }
 }
 
 /// The lines of `GET /kv/watch`. Like changes, the items of an initial state are written in pieces.

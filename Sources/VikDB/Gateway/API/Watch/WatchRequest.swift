@@ -139,11 +139,3 @@ package struct WatchRequest {
         return keys
     }
 }
-
-extension QueryParameters.Parameter {
-    func flag() throws(HTTPFailure) -> Bool {
-        if value.span.isEqual(to: "true") { return true }
-        if value.span.isEqual(to: "false") { return false }
-        throw .malformed("parameter \"\(name)\" is neither true nor false")
-    }
-}

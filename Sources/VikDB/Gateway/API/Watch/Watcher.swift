@@ -39,7 +39,8 @@ package struct Watcher {
         case following(position: LogIndex, OpenLine?)
     }
 
-    /// Where a line continues: at this change of its entry and, if that has begun, at this byte of its value.
+    /// Where a line continues: at this change of its entry and, if that has begun, at this byte of its value. Offsets
+    /// beyond the value are in the previous one.
     private struct OpenLine {
         var change: Int
         var valueOffset: Int?
@@ -66,6 +67,9 @@ package struct Watcher {
     var isPoll: Bool { request.wait != nil }
     /// Whether its stream has no progress lines, which would reveal that the client is gone.
     var isSilent: Bool { request.etcd?.reportsProgress == false }
+
+    /// The last entry that it has seen, once it follows the log.
+    var position: LogIndex? { if case .following(let position, _) = phase { position } else { nil } }
 
     /// Whether it has sent only whole lines.
     var isBetweenLines: Bool {
@@ -180,7 +184,7 @@ package struct Watcher {
                         position: index - 1, isStarted ? OpenLine(change: 0, watch: turn, hasBegun: false) : nil)
                     return send(encoder)
                 }
-                encoder.watchID = watch.id
+                (encoder.watchID, encoder.writesPrevious) = (watch.id, watch.wantsPrevious)
                 let next = write(wanted, of: window, continuing: open, partBytes: partBytes, to: &encoder)
                 if case .following(index - 1, var stop) = next {
                     if stop == nil, isStarted { stop = OpenLine(change: 0, hasBegun: false) }
@@ -223,17 +227,35 @@ package struct Watcher {
             }
             let value = request.isKeysOnly ? nil : change.value
             if valueOffset == nil { encoder.beginChange(change, at: index, isFirst: isFirst, hasValue: value != nil) }
-            if let value {
-                let start = valueOffset ?? 0
-                let end = min(value.readableBytes, start + (max(0, limit - encoder.count) / 4 + 1) * 3)
-                encoder.value(value.readableBytesUInt8Span.extracting(start..<end))
-                guard end == value.readableBytes else { return inLine(valueOffset: end) }
+            let (length, offset) = (value?.readableBytes ?? 0, valueOffset ?? 0)
+            if let value, offset <= length,
+                let rest = encoder.value(value.readableBytesUInt8Span, from: offset, limit: limit)
+            {
+                return inLine(valueOffset: rest)
+            }
+            if encoder.writesPrevious, let previous = change.previous?.stored {
+                if offset <= length { encoder.beginPrevious(previous, of: change) }
+                if let rest = encoder.value(previous.bytes.span, from: max(0, offset - length), limit: limit) {
+                    return inLine(valueOffset: length + rest)
+                }
             }
             valueOffset = nil
             encoder.finishChange(change)
         }
         if open != nil { encoder.finishEntry() }
         return .following(position: window.through, nil)
+    }
+
+    /// Whether it needs the previous versions of changes that `window` has without them. If so, it skips to those.
+    mutating func needsPrevious(for window: ChangeWindow, comparisons: inout Int) -> Bool {
+        guard !window.hasPrevious, request.etcd?.wantsPrevious == true, let position, window.continues(position),
+            let first = window.matches(
+                request.filter, from: window.firstChange(after: position), comparisons: &comparisons
+            )
+            .first
+        else { return false }
+        skip(through: window.indexes[first] - 1)
+        return true
     }
 
     /// No entry up to `index` has changes that this watcher lacks.
@@ -268,8 +290,7 @@ package struct Watcher {
             return .reject(failure ?? .tryAgain(.notReady, why))
         }
         guard isBetweenLines else { return .abort }
-        // A client must not resume in the middle of the initial state.
-        let position: LogIndex? = if case .following(let position, _) = phase { position } else { nil }
+        // In the middle of the initial state there is no position, because a client must not resume there.
         if let options = request.etcd {
             var encoder = EtcdWatchEncoder(options, etcdHeader)
             encoder.end(reason, at: position ?? 0)

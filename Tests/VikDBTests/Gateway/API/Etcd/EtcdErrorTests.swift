@@ -41,7 +41,7 @@ import VikWire
         ("watch", String(repeating: #"{"create_request":\#(put)}"#, count: 65), 8),
         ("lease/grant", #"{"TTL":"9223372036854775807"}"#, 11),
         ("lease/keepalive", #"{"ID":1}{"ID":2}"#, 12), ("watch", "{}", 3),
-        ("watch", #"{"create_request":{"prev_kv":true}}"#, 12), ("kv/compaction", "{}", 12),
+        ("kv/compaction", #"{"revision":-1}"#, 11), ("election/leader", "{}", 12),
         ("auth/authenticate", #"{"name":"root"}"#, 9),
     ])
     func malformedOrUnsupportedRequestChangesNothing(route: String, body: String, expected: Int) throws {

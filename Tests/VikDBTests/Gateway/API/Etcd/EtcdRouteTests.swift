@@ -58,7 +58,8 @@ import VikWire
             for key in ["a", "b"] { try node.put(key, "") }
             for _ in 0..<6 {
                 #expect(
-                    try post(node, "kv/range", #"{"key":"AA==","range_end":"AA==","revision":1}"#)["code"] as? Int == 11
+                    try post(node, "kv/range", #"{"key":"AA==","range_end":"AA==","revision":999}"#)["code"] as? Int
+                        == 11
                 )
             }
         }
@@ -165,13 +166,31 @@ import VikWire
         }
     }
 
-    @Test func onlyTheCurrentRevisionCanBeRead() throws {
+    @Test func compactionLimitsOnlyEtcdRoutes() throws {
         try withNode { node in
-            let revision = try node.put("a", "")
-            for (offset, code) in [(-1, 11), (0, nil), (1_000, 11)] {
-                let response = try post(node, "kv/range", #"{"key":"YQ==","revision":\#(Int(revision) + offset)}"#)
-                #expect(response["code"] as? Int == code)
+            let versions = try ["1", "2", "3"].map { try node.put("a", $0) }
+            func read(_ revision: UInt64) throws -> String {
+                let response = try post(node, "kv/range", #"{"key":"YQ==","revision":\#(revision)}"#)
+                return (response["kvs"] as? [[String: String]])?[0]["value"] ?? "\(response["code"] as? Int ?? 0)"
             }
+            #expect(try (versions + [999]).map(read) == [base64("1"), base64("2"), base64("3"), "11"])
+            let compaction = #"{"revision":\#(versions[1])}"#
+            #expect(try (0..<2).map { _ in try post(node, "kv/compaction", compaction)["code"] as? Int } == [nil, 11])
+            #expect(try versions.map(read) == ["11", base64("2"), base64("3")])
+            #expect(try watch(node, #","start_revision":\#(versions[0])"#).lines(2)[1].contains("compact_revision"))
+            #expect(node.client().request("GET", "/raw/a?at=\(versions[0])")?.text == "1")
+        }
+    }
+
+    @Test func watchGetsPreviousValuesOrIsCancelled() throws {
+        try withNode { node in
+            _ = try node.put("a", "secret")
+            let second = try node.put("a", "rotated")
+            let fields = #","prev_kv":true,"start_revision":\#(second)"#
+            #expect(try watch(node, fields).lines(2)[1].contains(#""value":"\#(base64("secret"))""#))
+            #expect(node.client().request("DELETE", "/history?through=\(second)")?.status == 200)
+            let line = try watch(node, fields).lines(2)[1]
+            #expect(line.contains("compact_revision") && !line.contains(base64("secret")), "\(line)")
         }
     }
 

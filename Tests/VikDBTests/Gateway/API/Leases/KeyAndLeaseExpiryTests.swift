@@ -10,11 +10,22 @@ import VikTestSupport
         try withNode(configure: { $0.expiryClock = { clock.read() } }) { try body($0, clock) }
     }
 
-    /// Waits until there is no such key.
-    private static func waitForEnd(of key: String, _ node: WatchedNode) throws {
-        try poll(within: 10, for: "the expiry of \(key)") {
-            node.client().request("GET", "/raw/\(key)")?.status == 404 ? () : nil
+    /// A node does not count the time in which it could not accept renewals, as on a busy machine. Only that time is
+    /// made up, so an expiry that is late for any other reason still fails.
+    private static func waitForExpiry(_ node: WatchedNode, _ clock: ManualClock, until isOver: () -> Bool) throws {
+        var added: UInt64 = 0
+        try poll(within: 30, for: "the expiry") {
+            if isOver() { return () }
+            let metrics = try #require(node.client().request("GET", "/metrics")).text
+            let seconds = try #require(metrics.firstMatch(of: /\nvikdb_clock_standstill_seconds_total (\S+)/)).1
+            let lost = UInt64(try #require(Double(seconds)) * 1_000)
+            try clock.advance(milliseconds: lost - exchange(&added, with: lost))
+            return nil
         }
+    }
+
+    private static func waitForEnd(of key: String, _ node: WatchedNode, _ clock: ManualClock) throws {
+        try waitForExpiry(node, clock) { node.client().request("GET", "/raw/\(key)")?.status == 404 }
     }
 
     @Test func keyExpiresAfterItsTTL() throws {
@@ -30,7 +41,7 @@ import VikTestSupport
             try clock.advance(milliseconds: 1_800)
             #expect(node.client().request("GET", "/raw/key")?.status == 200)
             try clock.advance(milliseconds: 400)
-            try Self.waitForEnd(of: "key", node)
+            try Self.waitForEnd(of: "key", node, clock)
             #expect(
                 watch.lines(2).last?.hasSuffix(#""changes":[{"op":"delete","key":"a2V5","reason":"expired"}]}"#) == true
             )
@@ -49,7 +60,7 @@ import VikTestSupport
                 #"{"if":[{"key":"ZA==","target":"exists","value":true}],"then":[{"op":"put","key":"ZA==","value":"Mg=="}]}"#
             )
             try clock.advance(milliseconds: 1_300)
-            try Self.waitForEnd(of: "b", node)
+            try Self.waitForEnd(of: "b", node, clock)
             let page = try #require(node.client().request("GET", "/kv/range?keys_only=true"))
             #expect(page.text.components(separatedBy: "\"key\"").count == 4, "\(page.text)")
             #expect(page.text.components(separatedBy: "expires_in").count == 2, "\(page.text)")
@@ -67,7 +78,7 @@ import VikTestSupport
                 try node.write("POST", "/kv/batch", body)
             }
             try clock.advance(milliseconds: 1_300)
-            try poll(within: 10, for: "the expiry of all keys") { Self.isEmpty(node) ? () : nil }
+            try Self.waitForExpiry(node, clock) { Self.isEmpty(node) }
         }
     }
 
@@ -98,7 +109,7 @@ import VikTestSupport
             try clock.advance(milliseconds: 900)
             #expect(node.client().request("GET", "/raw/lock")?.status == 200)
             try clock.advance(milliseconds: 400)
-            try Self.waitForEnd(of: "lock", node)
+            try Self.waitForEnd(of: "lock", node, clock)
             #expect(watch.lines(2).last?.contains(#""reason":"lease""#) == true)
             #expect(node.client().request("GET", "/lease")?.text.hasPrefix(#"{"success":true,"leases":[],"#) == true)
             let late = node.client().request("PUT", "/raw/lock?lease=\(id)", "me")

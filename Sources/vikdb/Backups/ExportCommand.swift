@@ -7,7 +7,7 @@ import VikDB
 struct ExportCommand: Subcommand {
     static let configuration = CommandConfiguration(
         commandName: "export",
-        abstract: "Prints the keys and values of a backup as JSON Lines.",
+        abstract: "Prints the keys and values of a backup or an archive as JSON Lines.",
         discussion: """
             Each line is {"key":"<base64>","value":"<base64>"}, plus "expires_in" for a key with a time to live or \
             "lease" for a key attached to a lease. To export a running cluster, pipe a backup into this command:
@@ -16,9 +16,11 @@ struct ExportCommand: Subcommand {
             """)
 
     @Argument(
-        help: ArgumentHelp("The backup file, or \"-\" for standard input.", valueName: "file"), completion: .file(),
-        transform: FlagValues.file)
+        help: ArgumentHelp("The backup file, \"-\" for standard input, or an archive.", valueName: "file"),
+        completion: .file(), transform: FlagValues.file)
     var file: String
+
+    @OptionGroup var point: PointFlags
 
     @Option(name: .both("prefix"), help: .value("text", "Export only keys with this prefix."))
     var prefix = ""
@@ -30,11 +32,20 @@ struct ExportCommand: Subcommand {
         CommandFailure.report(as: "export") { () throws(CommandFailure) in
             try StandardOutput.requireOpen()
             let prefix = Array(try keyEncoding.bytes(of: prefix))
-            let input = try InputStream(file)
+            let open: () throws(BackupError) -> BackupReader
+            if let (state, _) = try point.state(in: file, for: "export") {
+                StandardError.writeProgress("")
+                open = state.backupReader
+            } else {
+                let input = try InputStream(file)
+                open = { () throws(BackupError) in
+                    try BackupReader { () throws(BackupError) in try input.nextOfBackup() }
+                }
+            }
             let output = try OutputStream("-")
             var failure: CommandFailure?
             do throws(BackupError) {
-                var reader = try BackupReader { () throws(BackupError) in try input.nextOfBackup() }
+                var reader = try open()
                 while true {
                     var lines = ByteBuffer()
                     let records = try reader.next { key, value, expiration in

@@ -1,32 +1,42 @@
 import ArgumentParser
 import Glibc
 import NIOCore
-import NIOPosix
 import VikClient
 import VikDB
 import VikWire
 
-/// `vikdb backup`: writes the state of a running cluster to a file, or verifies such a file.
+/// `vikdb backup`: writes the state of a running cluster to a file or an archive, or inspects either.
 struct BackupCommand: Subcommand {
     static let configuration = CommandConfiguration(
         commandName: "backup",
-        abstract: "Saves a consistent backup of a running cluster.",
+        abstract: "Saves a backup of a running cluster, once or continuously.",
+        usage: """
+            vikdb backup <file>
+            vikdb backup -follow <archive> [-interval <time>] [-full-every <time>] [-keep <time>]
+            vikdb backup -list <archive>
+            vikdb backup -verify <file or archive>
+            """,
         discussion: """
             Any node can provide the backup, and keeps serving while it does. The request must come from the node's \
-            own machine, go to its -admin-addr, or have an admin token. If a node refuses this machine or fails \
-            partway, the backup restarts from the next of the -endpoints, until -timeout has passed. The last of \
-            them may be silent for as long as -timeout, or without that flag for a minute; the others for 20 seconds. \
-            A transfer may take any time.
+            own machine, go to its -admin-addr, or have a token with the right backup. If a node refuses this machine \
+            or fails partway, the backup restarts from the next of the -endpoints, until -timeout has passed. The last \
+            of them may be silent for as long as -timeout, or without that flag for a minute; the others for 20 \
+            seconds. A transfer may take any time.
 
             The backup is verified as it is written, and the file appears only when it is complete. Use vikdb restore \
             to create a new cluster from it.
 
-            The exit status is 1 if the backup fails or is invalid, and 2 if the command could not start.
+            With -follow, the command keeps copying every write to an archive: a directory, or rclone:REMOTE:PATH. It \
+            retries whatever fails, and on SIGTERM stores what it has and exits. rclone may be silent for as long as \
+            the last node, plus the time that its data needs on a slow link.
+
+            The exit status is 1 if the backup fails or is invalid, 2 if the command could not start, and 3 if -verify \
+            finds an archive intact but with gaps.
             """)
 
     @Argument(
-        help: ArgumentHelp("The backup file, or \"-\" for standard output.", valueName: "file"), completion: .file(),
-        transform: FlagValues.file)
+        help: ArgumentHelp("The backup file, \"-\" for standard output, or an archive.", valueName: "file"),
+        completion: .file(), transform: FlagValues.file)
     var file: String
 
     @OptionGroup var cluster: ClusterFlags
@@ -35,41 +45,72 @@ struct BackupCommand: Subcommand {
     var stale = false
 
     @Option(
-        name: .both("rate"), help: .value("size", "Maximum transfer per second, such as 10MiB.", default: "no limit"),
+        name: .both("rate"),
+        help: .value("size", "Maximum transfer of a full backup per second, such as 10MiB.", default: "no limit"),
         transform: FlagValues.size(64 << 10...1 << 40))
     var rate: Int?
 
-    @Flag(name: .both("verify"), help: "Verify an existing backup file without contacting a node.")
+    @Flag(name: .both("verify"), help: "Verify an existing backup file or archive without contacting a node.")
     var verify = false
+
+    @OptionGroup var follow: FollowFlags
+
+    @Flag(name: .both("list"), help: "List the periods that an archive can restore, and its gaps.")
+    var list: Bool = false
+
+    @Option(
+        name: .both("output"),
+        help: .value("text|json", "Format of -list: json has a line for each period."))
+    var output: HistoryFlags.Format?
+
+    @OptionGroup var origin: OriginFlag
+
+    func validate() throws {
+        guard [follow.isOn, list, verify].count(where: \.self) <= 1 else {
+            throw ValidationError("expected only one of -follow, -list and -verify")
+        }
+        guard output == nil || list else { throw ValidationError("-output is for -list") }
+        guard origin.prefix == nil || list || verify else { throw ValidationError("-from is for -list and -verify") }
+        guard !follow.isOn || !stale else { throw ValidationError("an archive cannot be -stale") }
+        guard follow.isOn || list || verify || !file.hasPrefix(ArchiveLocation.rclonePrefix) else {
+            throw ValidationError("rclone is for archives: add -follow, or pipe \"vikdb backup -\" into rclone rcat")
+        }
+    }
 
     func execute() -> Int32 {
         CommandFailure.report(as: "backup") { () throws(CommandFailure) in
-            if verify { try verifyFile() } else { try write() }
+            if list || verify, stale || rate != nil || cluster.endpoints != nil {
+                let flag = list ? "-list" : "-verify"
+                StandardError.warn(
+                    "backup", "\(flag) only reads the file, so -stale, -rate and -endpoints have no effect")
+            }
+            if follow.isOn {
+                let source = ClusterSource(try cluster.client(for: "backup"), silence: longestSilence, rate: rate)
+                try ArchiverProgram.run(from: source, to: try archive, options: follow.options)
+            } else if list {
+                try ArchiveInspection(try archive, origin).list(as: output ?? .text)
+            } else if verify, ArchiveLocation.isArchive(file) {
+                try ArchiveInspection(try archive, origin).verify()
+            } else if verify {
+                try verifyFile()
+            } else {
+                try write()
+            }
         }
     }
 
+    private var archive: ArchiveLocation {
+        get throws(CommandFailure) { try ArchiveLocation(file, silence: longestSilence) }
+    }
+
+    private var longestSilence: Duration { .milliseconds(max(cluster.timeout ?? 60_000, 3_000)) }
+
     private func verifyFile() throws(CommandFailure) {
-        if stale || rate != nil || cluster.endpoints != nil {
-            StandardError.warn("backup", "-verify only reads the file, so -stale, -rate and -endpoints have no effect")
+        guard origin.prefix == nil else {
+            throw CommandFailure("-from is for archives, but \(file) is a file", status: 2)
         }
         let input = try InputStream(file)
         print(try read { () throws(BackupError) in try input.nextOfBackup() })
-    }
-
-    /// How long a node may be silent: before its response begins, and later.
-    private typealias Silence = (atFirst: Duration, later: Duration)
-
-    /// For a node that is not the last to try. One that is waiting for a majority responds sooner.
-    private static let shortSilence: Silence = (.seconds(6), .seconds(20))
-    private static let maxConnectTime = Duration.seconds(5)
-
-    private enum AttemptError: Error {
-        /// Any node may succeed, and this one later.
-        case temporary(CommandFailure)
-        /// Another node may succeed.
-        case rejected(CommandFailure)
-        /// No node would.
-        case final(CommandFailure)
     }
 
     /// Takes the backup from the first node that delivers a complete one. Nodes differ in their state, so each attempt
@@ -78,16 +119,16 @@ struct BackupCommand: Subcommand {
         if isStandardOutput(file) { try StandardOutput.requireOpen() }
         let db = try cluster.client(for: "backup")
         let (targets, deadline) = (db.endpoints, ContinuousClock.now + db.timeout)
-        let longest = Duration.milliseconds(max(cluster.timeout ?? 60_000, 3_000))
+        let (longest, short) = (longestSilence, BackupDownload.shortSilence)
         var schedule = RetrySchedule(endpointCount: targets.count, deadline: deadline, triesEveryEndpoint: true)
         var output = try OutputStream(file)
         while true {
-            let silence: Silence =
+            let silence: BackupDownload.Silence =
                 schedule.hasTriedOthers && !schedule.hasTriedAll || targets.count == 1
-                ? (longest, longest) : (min(Self.shortSilence.atFirst, longest), min(Self.shortSilence.later, longest))
+                ? (longest, longest) : (min(short.atFirst, longest), min(short.later, longest))
             var written = 0
             let summary: String
-            do throws(AttemptError) {
+            do throws(BackupDownload.Failure) {
                 summary = try read(from: targets[schedule.position], db, silence) { piece throws(CommandFailure) in
                     try output.write(piece)
                     written += piece.readableBytes
@@ -109,7 +150,7 @@ struct BackupCommand: Subcommand {
                 }
                 if written > 0 { output = try OutputStream(file) }
                 if case .pause(let time) = step {
-                    try? Self.wait { try await Task.sleep(until: min(.now + time, deadline)) }
+                    try? blockingWait { try await Task.sleep(until: min(.now + time, deadline)) }
                 }
                 continue
             }
@@ -132,61 +173,27 @@ struct BackupCommand: Subcommand {
     ///
     /// - Returns: a summary of the backup.
     private func read(
-        from target: APITarget, _ db: VikClient, _ silence: Silence,
+        from target: APITarget, _ db: VikClient, _ silence: BackupDownload.Silence,
         _ write: @escaping (ByteBuffer) throws(CommandFailure) -> Void
-    ) throws(AttemptError) -> String {
-        let (firstLimit, laterLimit) = (WaitLimit(silence: silence.atFirst), WaitLimit(silence: silence.later))
-        let connectLimit = WaitLimit(silence: min(silence.atFirst, Self.maxConnectTime))
-        let node: NodeConnection
-        let refusal: (status: UInt, body: ByteBuffer)?
-        do {
-            node = try Self.wait { try await db.connect(to: target, connectLimit) }
-        } catch {
-            throw .temporary(CommandFailure("\(error)", status: 2))
-        }
-        do {
-            let request = APIRequest(.get, "/cluster/backup" + (stale ? "?consistency=stale" : ""))
-            refusal = try Self.wait {
-                let status = UInt(try await node.send(request, firstLimit).status)
-                return status == 200 ? nil : (status, try await node.body(firstLimit))
-            }
-        } catch {
-            throw .temporary(CommandFailure("\(error)"))
-        }
-        if let (status, body) = refusal {
-            let reason = body.decoded(as: APIResponse.Refusal.self)?.error ?? String(buffer: body)
-            let failure = CommandFailure("\(target) rejected the request: \(reason)", status: 2)
-            if status == 429 || 502...504 ~= status { throw .temporary(failure) }
-            // A token has the same rights at every node, whereas the next one may accept this machine's address.
-            throw reason.hasPrefix("token \"") ? .final(failure) : .rejected(failure)
-        }
-        var pace = Pace(bytesPerSecond: rate)
-        var cause: AttemptError?
+    ) throws(BackupDownload.Failure) -> String {
+        let download = try BackupDownload(from: target, db, silence, stale ? .stale : nil, rate: rate)
+        var cause: BackupDownload.Failure?
         do throws(CommandFailure) {
             return try read { () throws(BackupError) in
-                do {
-                    let piece = try Self.wait { try await node.nextPiece(laterLimit) } ?? ByteBuffer()
-                    do throws(CommandFailure) {
-                        try write(piece)
-                    } catch {
-                        cause = .final(error)
-                        return ByteBuffer()
-                    }
-                    pace.wait(after: piece.readableBytes)
-                    return piece
+                var piece: ByteBuffer?
+                do throws(CommandFailure) {
+                    let received = try download.next()
+                    piece = received
+                    try write(received)
+                    return received
                 } catch {
-                    cause = .temporary(CommandFailure("\(error)"))
+                    cause = piece == nil ? .temporary(error) : .final(error)
                     return ByteBuffer()
                 }
             }
         } catch {
             throw cause ?? .temporary(error)
         }
-    }
-
-    /// This command blocks the main thread, because ``BackupReader`` pulls its input synchronously.
-    private static func wait<Value: Sendable>(_ body: @escaping @Sendable () async throws -> Value) throws -> Value {
-        try ClusterFlags.eventLoops.next().makeFutureWithTask(body).wait()
     }
 
     /// Verifies a backup and returns its summary.
@@ -207,27 +214,6 @@ struct BackupCommand: Subcommand {
         "\(reader.keyCount) keys, \(reader.bytesRead) bytes, state at index \(reader.offer.index) of cluster "
             + "\(reader.header.clusterID), taken \(WallClock.text(of: reader.header.time))"
             + (reader.header.isStale ? ", possibly stale" : "")
-    }
-}
-
-/// Limits the average rate of a transfer, measured from its start.
-private struct Pace {
-    private let bytesPerSecond: Int?
-    private let start = MonotonicClock.nanoseconds
-    private var bytes = 0
-
-    init(bytesPerSecond: Int?) {
-        self.bytesPerSecond = bytesPerSecond
-    }
-
-    mutating func wait(after count: Int) {
-        guard let bytesPerSecond else { return }
-        bytes += count
-        let due = UInt64(Double(bytes) / Double(bytesPerSecond) * 1e9)
-        let passed = MonotonicClock.nanoseconds - start
-        guard due > passed else { return }
-        var pause = timespec(tv_sec: Int((due - passed) / 1_000_000_000), tv_nsec: Int((due - passed) % 1_000_000_000))
-        nanosleep(&pause, nil)
     }
 }
 

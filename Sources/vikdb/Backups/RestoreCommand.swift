@@ -6,7 +6,7 @@ import VikWire
 struct RestoreCommand: Subcommand {
     static let configuration = CommandConfiguration(
         commandName: "restore",
-        abstract: "Creates a new cluster's directories from a backup.",
+        abstract: "Creates a new cluster's directories from a backup or an archive.",
         discussion: """
             Without -cluster, the command creates the directories of one node. Start that node standalone, or with \
             only its own address in -cluster and then add the other members.
@@ -17,11 +17,17 @@ struct RestoreCommand: Subcommand {
 
             The result is a new cluster, which never mixes with the original. The directories must be empty or not \
             exist. The backup is verified before anything is written, and an interrupted restore can be run again.
+
+            An archive is first replayed in TMPDIR (default: /var/tmp), which needs room for twice the data. If a file \
+            is missing or damaged, the command restores nothing, and names the last state that it could reach.
             """)
 
     @Argument(
-        help: ArgumentHelp("The backup file.", valueName: "file"), completion: .file(), transform: FlagValues.file)
+        help: ArgumentHelp("The backup file, or an archive.", valueName: "file"), completion: .file(),
+        transform: FlagValues.file)
     var file: String
+
+    @OptionGroup var point: PointFlags
 
     @OptionGroup var directories: DataDirectoryFlags
 
@@ -58,10 +64,20 @@ struct RestoreCommand: Subcommand {
                 StandardError.writeProgress(
                     "vikdb restore: \(pass == 0 ? "verifying" : "writing node \(pass)"), \(bytes >> 20) MiB")
             }
+            do throws(StorageError) {
+                if ArchiveLocation.isArchive(file) { try restoration.checkDirectories() }
+            } catch {
+                throw CommandFailure("\(error)")
+            }
+            let replayed = try point.state(in: file, for: "restore")
+            let (state, lastIndex) = (replayed?.state, replayed?.lastIndex ?? 0)
             var system = SystemRandomNumberGenerator()
             do throws(BackupError) {
-                let outcome = try restoration.run(at: WallClock.now, above: succession.floor, using: &system) {
+                let outcome = try restoration.run(
+                    at: WallClock.now, above: succession.floor, after: lastIndex, using: &system
+                ) {
                     () throws(BackupError) in
+                    if let state { return try state.backupReader() }
                     let input: InputStream
                     do throws(CommandFailure) {
                         input = try InputStream(file)
@@ -71,9 +87,10 @@ struct RestoreCommand: Subcommand {
                     return try BackupReader { () throws(BackupError) in try input.nextOfBackup() }
                 }
                 StandardError.writeProgress("")
+                let version = state.map { " as of version \($0.last.index)" } ?? ""
                 print(
-                    "restored \(outcome.keys) keys; the new cluster \(outcome.clusterID) continues after index "
-                        + "\(outcome.index)")
+                    "restored \(outcome.keys) keys\(version); the new cluster \(outcome.clusterID) "
+                        + "continues after index \(outcome.index)")
                 if outcome.tokens > 0 {
                     print(
                         "restored \(outcome.tokens) tokens as they were then; revoke again any that were revoked since")

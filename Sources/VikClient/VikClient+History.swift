@@ -1,0 +1,220 @@
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
+
+extension VikClient {
+    /// A moment in the cluster's past. Reads throw ``VikError/Code/gone`` if it is older than the history of every
+    /// node that responds.
+    public enum Point: Hashable, Sendable {
+        /// The state after the write with this version.
+        case version(UInt64)
+        /// The state at the start of this second.
+        case time(Date)
+
+        package var parameter: String {
+            switch self {
+            case .version(let version): "\(version)"
+            case .time(let time): Date(timeIntervalSince1970: time.timeIntervalSince1970.rounded(.down)).ISO8601Format()
+            }
+        }
+    }
+
+    /// A put or delete of a key.
+    public struct Revision: Hashable, Sendable {
+        public let key: VikBytes
+        /// Nil for a delete.
+        public let value: VikBytes?
+        public let version: UInt64
+        /// The name of the writer's token, if the write had one.
+        public let author: String?
+        /// Whether the key had a time to live or a lease.
+        public let expires: Bool
+        /// In RFC 3339.
+        package let timestamp: String?
+
+        /// The second of the write, by the leader's clock; nil if the cluster no longer knows it.
+        public var time: Date? { timestamp.flatMap { try? Date($0, strategy: .iso8601) } }
+    }
+
+    /// A key whose value differs between two points.
+    public struct Difference: Hashable, Sendable {
+        /// Nil if the key did not exist.
+        public let before: Revision?
+        /// The last change.
+        public let after: Revision
+
+        public var key: VikBytes { after.key }
+    }
+
+    /// Revisions or differences in the byte order of their keys, fetched a page at a time as you iterate. All pages
+    /// cover the same period.
+    public struct HistoryScan<Element: Sendable>: AsyncSequence, Sendable {
+        fileprivate let client: VikClient
+        fileprivate let path: String
+        fileprivate var parameters: [String: String] = [:]
+        fileprivate let element: @Sendable (RevisionBody) throws(VikError) -> Element
+
+        /// Leaves out the values: those of puts are empty.
+        public func keysOnly() -> HistoryScan { setting("keys_only", "true") }
+
+        /// Fetches at most `count` items per request instead of 1,000.
+        public func pageSize(_ count: Int) -> HistoryScan { setting("limit", "\(count)") }
+
+        /// Leaves out the changes after `point`.
+        public func until(_ point: Point) -> HistoryScan { setting("at", point.parameter) }
+
+        package func setting(_ name: String, _ value: String?) -> HistoryScan {
+            var scan = self
+            scan.parameters[name] = value
+            return scan
+        }
+
+        public func makeAsyncIterator() -> AsyncIterator {
+            AsyncIterator(scan: self, path: path + parameters.map { "&\($0)=\($1)" }.joined())
+        }
+
+        public struct AsyncIterator: AsyncIteratorProtocol, Sendable {
+            fileprivate let scan: HistoryScan
+            /// Nil after the last page, and after an error.
+            fileprivate var path: String?
+            fileprivate var items: ArraySlice<Element> = []
+
+            public mutating func next() async throws -> Element? {
+                if Task.isCancelled { items = [] }
+                while items.isEmpty, let page = try await nextPage() { items = page.items[...] }
+                return items.popFirst()
+            }
+
+            package mutating func nextPage() async throws -> HistoryPage<Element>? {
+                guard let path = path.take() else { return nil }
+                try Task.checkCancellation()
+                let body = try await scan.client.send(.history(path), for: HistoryResponse.self)
+                let items = try body.items.map(scan.element)
+                self.path = body.nextPath
+                return HistoryPage(items: items, since: body.since, index: body.index, oldest: body.oldest)
+            }
+        }
+    }
+
+    package struct HistoryPage<Element: Sendable>: Sendable {
+        package let items: [Element]
+        /// The versions that the scan's points stand for.
+        package let since: UInt64?
+        package let index: UInt64
+        /// Where the node's history begins.
+        package let oldest: UInt64
+    }
+
+    /// Reads a key as it was; nil if it did not exist then. The entry has no ``Entry/expiresIn``.
+    public func get(
+        _ key: some VikBytesConvertible, at point: Point, consistency: Consistency = .linearizable
+    ) async throws -> Entry? {
+        do {
+            return try await send(.get(key, consistency, at: point), for: EntryBody.self).entry(key: key.vikBytes)
+        } catch let error as VikError where error.code == .keyNotFound {
+            return nil
+        }
+    }
+
+    /// Lists the changes to a key, newest first. Without `since`, they go back as far as the node's history.
+    public func history(of key: some VikBytesConvertible, since: Point? = nil) -> HistoryScan<Revision> {
+        revisions("key=\(key.urlSafeBase64)", since)
+    }
+
+    /// Lists the changes to the keys that start with `prefix`, by key and newest first.
+    public func history(prefix: some VikBytesConvertible, since: Point? = nil) -> HistoryScan<Revision> {
+        revisions("prefix=\(prefix.urlSafeBase64)", since)
+    }
+
+    /// Yields one difference if the key's value is not what it was at `since`.
+    public func differences(of key: some VikBytesConvertible, since: Point) -> HistoryScan<Difference> {
+        differences("key=\(key.urlSafeBase64)", since)
+    }
+
+    /// Lists the keys that start with `prefix` and were created, deleted or given another value after `since`.
+    public func differences(prefix: some VikBytesConvertible, since: Point) -> HistoryScan<Difference> {
+        differences("prefix=\(prefix.urlSafeBase64)", since)
+    }
+
+    /// Makes every node forget the states before `version`, for all keys and for good. This is for admins.
+    ///
+    /// - Parameter version: By default the current one.
+    /// - Returns: The version of the oldest state that may be left.
+    @discardableResult
+    public func forgetHistory(through version: UInt64? = nil) async throws -> UInt64 {
+        let version = if let version { version } else { try await currentVersion() }
+        var request = APIRequest(.delete, "/history?through=\(version)")
+        request.mayRepeat = true
+        try await send(request)
+        return version
+    }
+
+    /// 0 for a token that may not forget anyway, so that it gets the error which says so.
+    private func currentVersion() async throws -> UInt64 {
+        let request = APIRequest(.get, "/history?key=-&keys_only=true&limit=1&consistency=linearizable")
+        let response = try await response(to: request)
+        return response.status == 403 ? 0 : try response.decoded(HistoryResponse.self, answering: request).index
+    }
+
+    private func revisions(_ keys: String, _ since: Point?) -> HistoryScan<Revision> {
+        HistoryScan(client: self, path: "/history?encoding=base64&consistency=linearizable&\(keys)") {
+            body throws(VikError) in try body.revision()
+        }.setting("since", since?.parameter)
+    }
+
+    private func differences(_ keys: String, _ since: Point) -> HistoryScan<Difference> {
+        HistoryScan(client: self, path: "/history/diff?encoding=base64&consistency=linearizable&\(keys)") {
+            body throws(VikError) in
+            Difference(before: try body.before?.revision(key: body.key), after: try body.revision())
+        }.setting("since", since.parameter)
+    }
+}
+
+extension VikClient.Scan {
+    /// Lists the entries as they were. All pages show that state, without a ``snapshot()``.
+    public func at(_ point: VikClient.Point) -> VikClient.Scan { setting("at", point.parameter) }
+}
+
+extension APIRequest {
+    package static func get(
+        _ key: some VikBytesConvertible, _ consistency: VikClient.Consistency, at point: VikClient.Point
+    ) throws(VikError) -> APIRequest {
+        .history(try get(key, consistency).path + "&at=\(point.parameter)")
+    }
+
+    static func history(_ path: String) -> APIRequest {
+        var request = APIRequest(.get, path)
+        request.readsHistory = true
+        return request
+    }
+}
+
+private struct HistoryResponse: Decodable {
+    let items: [RevisionBody]
+    let index: UInt64
+    let since: UInt64?
+    let oldest: UInt64
+    let nextPath: String?
+}
+
+/// A class, because it contains another one.
+private final class RevisionBody: Decodable, Sendable {
+    let key: Data?
+    let op: String
+    let value: Data?
+    let version: UInt64
+    let time: String?
+    let token: String?
+    let expires: Bool?
+    let lease: UInt64?
+    let before: RevisionBody?
+
+    func revision(key known: Data? = nil) throws(VikError) -> VikClient.Revision {
+        guard let key = known ?? key else { throw .unexpectedResponse() }
+        return VikClient.Revision(
+            key: key.vikBytes, value: op == "delete" ? nil : (value ?? Data()).vikBytes, version: version,
+            author: token, expires: expires == true || lease != nil, timestamp: time)
+    }
+}

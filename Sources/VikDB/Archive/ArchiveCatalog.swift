@@ -1,0 +1,118 @@
+import VikWire
+
+/// One cluster's files in an archive, and the states that they can restore. It does no I/O.
+package struct ArchiveCatalog: Sendable {
+    /// Consecutive states that can all be restored: a backup, and every entry that follows without a hole.
+    package struct Period: Sendable {
+        /// At least one, oldest first.
+        package fileprivate(set) var backups: [ArchiveFile]
+        /// Each begins no later than the one before it ends, and ends later.
+        package fileprivate(set) var runs: [ArchiveFile] = []
+
+        package var first: LogIndex { backups[0].last.index }
+        package var last: LogPlace { (runs.last ?? backups[0]).last }
+        /// The earliest time that can be asked for.
+        package var firstTime: UnixTime { earliestBackupTime.adding(seconds: 1) }
+        /// The time of the last write, or of the backup if none follows it.
+        package var lastTime: UnixTime { runs.last { $0.labels != nil }?.labels?.upperBound ?? earliestBackupTime }
+        /// That of the first backup, unless a clock was ahead.
+        package var earliestBackupTime: UnixTime { backups.lazy.compactMap(\.backupTime).min()! }
+    }
+
+    package let cluster: ClusterID
+    /// The complete ones, by the state that they continue.
+    package private(set) var files: [ArchiveFile]
+    /// Oldest first, with a gap between any two.
+    package private(set) var periods: [Period] = []
+    /// The highest index of any file, whether or not its state can be restored.
+    package let lastIndex: LogIndex
+    /// The files that are being written, or were abandoned halfway.
+    private let partialFiles: [ArchiveFile]
+
+    package init(of cluster: ClusterID, files: [ArchiveFile] = [], partialFiles: [ArchiveFile] = []) {
+        (self.cluster, self.partialFiles) = (cluster, partialFiles)
+        self.files = files.sorted { ($0.previous, $0.last.index) < ($1.previous, $1.last.index) }
+        lastIndex = files.lazy.map(\.last.index).max() ?? 0
+        findPeriods()
+    }
+
+    /// The catalogs of an archive's listing, by cluster id. Paths that are not an archiver's are ignored.
+    package static func all(in paths: [String]) -> [ArchiveCatalog] {
+        var found: [ClusterID: (complete: [ArchiveFile], partial: [ArchiveFile])] = [:]
+        for path in paths {
+            let isPartial = path.hasSuffix(ArchiveFile.partialSuffix)
+            guard let file = ArchiveFile(path: path.dropLast(isPartial ? ArchiveFile.partialSuffix.count : 0)) else {
+                continue
+            }
+            if isPartial {
+                found[file.cluster, default: ([], [])].partial.append(file)
+            } else {
+                found[file.cluster, default: ([], [])].complete.append(file)
+            }
+        }
+        return found.map { ArchiveCatalog(of: $0, files: $1.complete, partialFiles: $1.partial) }
+            .sorted { $0.cluster.description < $1.cluster.description }
+    }
+
+    private mutating func findPeriods() {
+        var runs = files.filter { $0.backupTime == nil }[...]
+        periods = []
+        for backup in files where backup.backupTime != nil {
+            if let end = periods.last?.last.index, end >= backup.last.index {
+                periods[periods.count - 1].backups.append(backup)
+                continue
+            }
+            var period = Period(backups: [backup])
+            while let run = runs.first, run.previous <= period.last.index {
+                if run.last.index > period.last.index { period.runs.append(run) }
+                runs.removeFirst()
+            }
+            periods.append(period)
+        }
+    }
+
+    /// Leaves out a file that turned out to be damaged.
+    mutating func remove(_ file: ArchiveFile) {
+        files.removeAll { $0 == file }
+        findPeriods()
+    }
+
+    /// - Throws: ``ArchiveError/unreachable(_:)`` with the nearest state that can be restored.
+    func period(containing index: LogIndex) throws(ArchiveError) -> Period {
+        let earlier = periods.last { $0.first <= index }
+        guard let earlier, index <= earlier.last.index else { throw unreachable("index \(index)", after: earlier) }
+        return earlier
+    }
+
+    /// - Parameter earlier: the last period that begins before the point.
+    func unreachable(_ point: String, after earlier: Period?) -> ArchiveError {
+        if let earlier {
+            let (last, time) = (earlier.last.index, WallClock.text(of: earlier.lastTime))
+            let cause =
+                last < lastIndex ? "the entries after \(last) are missing or damaged" : "the archive has no later write"
+            return .unreachable(
+                "\(point) cannot be restored, because \(cause); "
+                    + "the last state before it is -at \(last), written \(time)"
+            )
+        }
+        guard let first = periods.first else {
+            return .unreachable("\(point) cannot be restored, because the archive has no intact full backup")
+        }
+        return .unreachable(
+            "\(point) cannot be restored, because no intact full backup is that old; the oldest state is "
+                + "-at \(first.first), or \(WallClock.text(of: first.firstTime))")
+    }
+
+    /// The paths, oldest first, of the files that no state from the time `cutoff` on needs.
+    package func expiredPaths(before cutoff: UnixTime) -> [String] {
+        let backups = periods.flatMap(\.backups)
+        let base = backups.last { $0.backupTime! < cutoff }
+        let expired = files.filter { file in
+            guard let base else { return false }
+            return file.backupTime == nil ? file.last.index <= base.last.index : file.last.index < base.last.index
+        }
+        // Whoever was writing one of these has had the time of a whole backup interval to finish.
+        let abandoned = partialFiles.filter { $0.last.index < backups.dropLast().last?.last.index ?? 0 }
+        return expired.map(\.path) + abandoned.map { $0.path + ArchiveFile.partialSuffix }
+    }
+}

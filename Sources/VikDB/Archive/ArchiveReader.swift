@@ -1,0 +1,148 @@
+import VikWire
+
+/// Rebuilds the states of one cluster from its files in an archive. Calls block.
+package struct ArchiveReader {
+    package enum Report: Equatable {
+        case loading(bytes: UInt64)
+        case replaying(done: Int, total: Int)
+        case checking(done: Int, total: Int)
+        /// The file is left out. Others may make up for it.
+        case skipped(ArchiveError)
+    }
+
+    /// The result of ``verify()``.
+    package struct Verdict {
+        package var problems: [String] = []
+        /// The backups whose state is equal to the replay that leads to them.
+        package var matchedBackups: Int = 0
+    }
+
+    private var catalog: ArchiveCatalog
+    private let storage: any ArchiveStorage
+    private let scratch: () -> any FileSystem
+    private let options: EngineOptions
+    private let report: (Report) -> Void
+
+    /// - Parameter scratch: returns an empty file system for a temporary copy of the state.
+    package init(
+        _ catalog: ArchiveCatalog, in storage: any ArchiveStorage, options: EngineOptions = ReplayedState.engineOptions,
+        scratch: @escaping () -> any FileSystem, report: @escaping (Report) -> Void
+    ) {
+        (self.catalog, self.storage, self.scratch, self.options, self.report) = (
+            catalog, storage, scratch, options, report
+        )
+    }
+
+    // MARK: Restoring
+
+    /// - Parameter point: nil for the newest state of which the archive has any part.
+    /// - Throws: ``ArchiveError/unreachable(_:)`` rather than return another state.
+    package mutating func state(at point: HistoryPoint?) throws(ArchiveError) -> ReplayedState {
+        var target: LogIndex? =
+            if case .index(let index)? = point { index } else { point == nil ? catalog.lastIndex : nil }
+        var state: ReplayedState?
+        while true {
+            do throws(ArchiveError) {
+                if case .time(let time)? = point, target == nil { target = try index(at: time) }
+                let index = target!
+                let period = try catalog.period(containing: index)
+                if state == nil { state = try load(period.backups.last { $0.last.index <= index }!) }
+                try advance(state!, through: index, in: period)
+                return state!
+            } catch {
+                guard case .damaged(let file, _) = error else { throw error }
+                report(.skipped(error))
+                catalog.remove(file)
+            }
+        }
+    }
+
+    /// The last entry before the second `time`. As in history, a lower label caps earlier, higher ones.
+    private func index(at time: UnixTime) throws(ArchiveError) -> LogIndex {
+        let period = catalog.periods.last { $0.firstTime <= time }
+        if let period {
+            let position = period.runs.lastIndex { $0.labels?.lowerBound ?? .latest < time }
+            var start = period.backups.first { $0.backupTime! < time }?.last.index ?? period.first
+            for file in period.runs[(position ?? 0)...] where file.labels != nil {
+                let labels = try storage.run(in: file).entries.compactMap { entry in
+                    entry.timeLabel.map { (index: entry.index, time: $0) }
+                }
+                start = max(start, labels.last { $0.time < time }?.index ?? 0)
+                if let next = labels.first(where: { $0.index > start }) { return next.index - 1 }
+            }
+        }
+        // Without a later write, nothing shows that the archiver was still running at that time.
+        throw catalog.unreachable(WallClock.text(of: time), after: period)
+    }
+
+    private func load(_ backup: ArchiveFile) throws(ArchiveError) -> ReplayedState {
+        try ReplayedState(backup, in: storage, scratch: scratch(), options: options) { report(.loading(bytes: $0)) }
+    }
+
+    /// - Returns: the files that were read.
+    @discardableResult
+    private func advance(_ state: ReplayedState, through index: LogIndex, in period: ArchiveCatalog.Period)
+        throws(ArchiveError) -> [ArchiveFile]
+    {
+        let start = state.last.index
+        guard start < index else { return [] }
+        let rest = period.runs.drop { $0.last.index <= start }
+        let files = Array(rest.prefix(rest.prefix { $0.last.index < index }.count + 1))
+        storage.prefetch(files.map(\.path))
+        for file in files {
+            try state.apply(try storage.run(in: file), through: index)
+            report(.replaying(done: state.last.index - start, total: index - start))
+        }
+        return files
+    }
+
+    // MARK: Verifying
+
+    /// Reads every file, and replays the entries between any two backups of a period.
+    package func verify() throws(ArchiveError) -> Verdict {
+        var (verdict, unread) = (Verdict(), Set(catalog.files))
+        func attempt(_ body: () throws(ArchiveError) -> Void) throws(ArchiveError) -> Bool {
+            do throws(ArchiveError) {
+                try body()
+                return true
+            } catch {
+                switch error {
+                case .damaged(let file, _): unread.remove(file)
+                case .unreachable: break
+                case .storage, .cluster, .scratch, .diverged: throw error
+                }
+                verdict.problems.append("\(error)")
+                return false
+            }
+        }
+        for period in catalog.periods {
+            var state: ReplayedState?
+            for backup in period.backups.map(Optional.some) + [nil] {
+                let isReplayed = try attempt { () throws(ArchiveError) in
+                    guard let state else { return }
+                    unread.subtract(try advance(state, through: backup?.last.index ?? period.last.index, in: period))
+                }
+                guard let backup else { break }
+                // Only one copy of the state exists at a time.
+                let replayed = isReplayed ? try state?.stateHash() : nil
+                state = nil
+                _ = try attempt { () throws(ArchiveError) in state = try load(backup) }
+                unread.remove(backup)
+                guard let replayed, let hash = try state?.stateHash() else { continue }
+                if hash == replayed {
+                    verdict.matchedBackups += 1
+                } else {
+                    verdict.problems.append("\(backup.path) differs from the replay of the entries before it")
+                }
+            }
+        }
+        let others = catalog.files.filter(unread.contains)
+        storage.prefetch(others.map(\.path))
+        for (done, file) in others.enumerated() {
+            report(.checking(done: done, total: others.count))
+            _ = try attempt { () throws(ArchiveError) in _ = try storage.run(in: file) }
+        }
+        _ = try attempt { () throws(ArchiveError) in _ = try catalog.period(containing: catalog.lastIndex) }
+        return verdict
+    }
+}

@@ -1,0 +1,100 @@
+import NIOCore
+import VikWire
+
+/// A cluster's state at one index, rebuilt in an engine of its own from a backup and the entries after it. Used by one
+/// thread.
+package final class ReplayedState {
+    /// Entries are applied in batches of this many, between which flushes and merges run.
+    private static let batchEntries: Int = 1_024
+
+    private let engine: Engine
+    private let header: BackupHeader
+    package private(set) var last: LogPlace
+
+    /// Small enough for any machine, whatever the size of the data.
+    package static var engineOptions: EngineOptions {
+        var options = EngineOptions()
+        (options.memtableMaxBytes, options.blockCacheBytes, options.indexCacheBytes) = (32 << 20, 16 << 20, 16 << 20)
+        return options
+    }
+
+    /// - Parameters:
+    ///   - scratch: an empty file system.
+    ///   - report: called with the bytes read so far.
+    init(
+        _ backup: ArchiveFile, in storage: any ArchiveStorage, scratch: any FileSystem, options: EngineOptions,
+        report: (UInt64) -> Void
+    ) throws(ArchiveError) {
+        let engine: Engine
+        do throws(StorageError) {
+            try scratch.createDirectory("/replay")
+            engine = try Engine.open(directory: "/replay", fileSystem: scratch, options: options)
+        } catch {
+            throw .scratch(error)
+        }
+        try storage.withBackup(in: backup) { reader throws(BackupError) in try engine.install(&reader, report: report) }
+        self.engine = engine
+        header = BackupHeader(clusterID: backup.cluster, time: backup.backupTime!, isStale: false)
+        last = backup.last
+    }
+
+    /// Applies the entries of `run` that follow this state, up to `index`.
+    func apply(_ run: EntryRun, through index: LogIndex) throws(ArchiveError) {
+        var (batch, term) = ([Entry](), run.previous.term)
+        for entry in run.entries.lazy.prefix(while: { $0.index <= index }) {
+            defer { term = entry.term }
+            guard entry.index > last.index else { continue }
+            guard !batch.isEmpty || term == last.term else {
+                throw .unreachable("the archive has two different entries \(last.index), so it mixes two histories")
+            }
+            batch.append(entry)
+            if batch.count == Self.batchEntries { try apply(exchange(&batch, with: [])) }
+        }
+        try apply(batch)
+    }
+
+    private func apply(_ entries: [Entry]) throws(ArchiveError) {
+        guard let newest = entries.last else { return }
+        do throws(StorageError) {
+            var rest = entries[...]
+            while !rest.isEmpty {
+                rest = rest.dropFirst(try engine.apply(Array(rest)).count)
+                // Nobody watches this engine.
+                engine.forgetEffects(through: engine.appliedIndex)
+                while let job = engine.takeBackgroundJob(reclaims: false) { try job.run() }
+            }
+        } catch .incompatible(_, let reason) {
+            throw .unreachable("\(reason); it may need a newer vikdb")
+        } catch {
+            throw .scratch(error)
+        }
+        last = LogPlace(term: newest.term, index: newest.index)
+    }
+
+    /// What `GET /cluster/state-hash` returns at this index.
+    package func stateHash() throws(ArchiveError) -> UInt64 {
+        do throws(StorageError) {
+            return try engine.view().stateHash()
+        } catch {
+            throw .scratch(error)
+        }
+    }
+
+    /// Reads the state as a backup, so that whatever works with a backup file works with any point of an archive.
+    package func backupReader() throws(BackupError) -> BackupReader {
+        let stream = BackupStream(
+            engine.snapshotReader(), header, term: last.term, transfer: 1,
+            chunkBytes: WireLimits.targetSnapshotChunkBytes, compresses: false)
+        var isOver = false
+        return try BackupReader { () throws(BackupError) in
+            guard !isOver else { return ByteBuffer() }
+            do throws(StorageError) {
+                let draft = try stream.next()
+                isOver = draft.isLast
+                return (0..<draft.count).compactMap(draft.encode)[0]
+            } catch {
+                throw .storage(error)
+            }
+        }
+    }
+}

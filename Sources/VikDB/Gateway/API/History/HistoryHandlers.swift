@@ -1,0 +1,42 @@
+import NIOCore
+import VikWire
+
+/// `GET /history` and `GET /history/diff`.
+struct HistoryHandler: RequestHandler {
+    let request: HistoryRequest
+
+    func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
+        let options = try context.readOptions(request.parameters, at: request.at, request.query.since)
+        return .read(.versions(request.query, at: request.at), options) { [request] read, _ in
+            .respond(.versions(read.value, of: request, index: read.index))
+        }
+    }
+}
+
+/// `DELETE /history`.
+struct ForgetHandler: RequestHandler {
+    private let through: LogIndex
+
+    init(query: Span<UInt8>) throws(HTTPFailure) {
+        var (names, point) = (QueryParameters(["through"]), HistoryPoint?.none)
+        while let parameter = try names.next(in: query) { point = try? HistoryPoint(parameter) }
+        guard case .index(let index) = point else {
+            throw .malformed("\"through\" is missing or not an index, expected the oldest state to keep")
+        }
+        through = index
+    }
+
+    var subject: AuditRecord.Subject? { .change("forget the states before \(through)") }
+
+    func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
+        try context.require(.history)
+        return .read(.nothing, .linearizable) { [through] read, context throws(HTTPFailure) in
+            guard through <= read.index else {
+                throw .malformed("\"through\" is in the future, expected at most the current index, \(read.index)")
+            }
+            var proposal = context.forwarding(Proposal(HistoryCommand.forget(through: through)))
+            proposal.mayBeResent = true
+            return .write(proposal) { written, _ in .respond(.changed(index: written.version)) }
+        }
+    }
+}

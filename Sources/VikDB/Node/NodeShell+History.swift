@@ -1,0 +1,55 @@
+import VikWire
+
+/// Time labels, and the limits of this node's history.
+extension NodeShell {
+    /// History leaves this many disk reserves free, so that it has a second to give way before writes are rejected.
+    private static let reservesLeftFree: UInt64 = 2
+    /// How often the extent is looked up although the oldest index is unchanged, since labels are pruned and capped.
+    private static let extentInterval: NodeDuration = .minutes(1)
+
+    /// Logs the time if this second has no label yet and the entries that follow need one.
+    func labelTime(if isNeeded: @autoclosure () -> Bool = true) {
+        guard level >= .history, let time = history.wallClock.map({ min($0(), .latest) }),
+            history.labeled?.time != time || history.labeled?.term != core.term, isNeeded(),
+            core.propose([Proposal(HistoryCommand.label(time, limit: HistoryUpkeep.maxLabels))]) != nil
+        else { return }
+        history.labeled = (core.term, time)
+    }
+
+    /// Called once per round of housekeeping.
+    func keepHistory() {
+        guard phase == .running, level >= .history else { return }
+        let engine = lanes.engine
+        // No time before the first label can be read, so that one must not wait for a write, which may be the mistake.
+        if core.isLeader, history.labeled?.term != core.term, core.termOfEntry(at: applied) == core.term {
+            labelTime(if: !engine.hasTimeLabels && !disk.isFull)
+        }
+        for error in engine.takeHistoryDamage() {
+            status.metrics.damagedHistoryTables += 1
+            events.lostHistory(to: error)
+        }
+        guard let options = engine.options.history else { return }
+        history.age(applied: applied, seconds: options.seconds, now: now)
+        limitHistory()
+        let isCurrent =
+            history.extent.map { ($0.time != nil) == engine.hasTimeLabels && $0.oldest == engine.oldestIndex } ?? false
+        guard !history.isLookingUp, !isCurrent || now.isMultiple(of: Self.extentInterval) else { return }
+        history.isLookingUp = true
+        lanes.run(.fetch) { () throws(StorageError) in .historyExtent(try engine.historyExtent(in: engine.view())) }
+    }
+
+    /// Stands in until the first lookup; nil while no history is kept.
+    var provisionalHistoryExtent: HistoryExtent? {
+        level >= .history && lanes.engine.options.history != nil ? HistoryExtent(oldest: lanes.engine.oldestIndex) : nil
+    }
+
+    func limitHistory() {
+        guard lanes.engine.options.history != nil else { return }
+        var limits = HistoryLimits()
+        (limits.floor, limits.now) = (history.floor, history.steadyTime(at: now))
+        limits.spareBytes =
+            disk.isFull ? 0 : disk.freeBytes - min(disk.freeBytes, Self.reservesLeftFree * disk.budget.reserve)
+        history.spareBytes = limits.spareBytes
+        lanes.engine.limitHistory(limits)
+    }
+}

@@ -1,0 +1,52 @@
+import NIOCore
+import VikWire
+
+/// How far clients have asked the cluster to give up its history.
+package struct HistoryCutoffs: Equatable, Sendable {
+    /// No route serves an earlier state.
+    package var forgotten: LogIndex = 0
+    /// No route under `/v3` does.
+    package var compacted: LogIndex = 0
+
+    package init() {}
+
+    var bytes: [UInt8] { [UInt8](bigEndian: forgotten.rawValue, compacted.rawValue) }
+
+    package init?(_ bytes: some Collection<UInt8>) {
+        guard let (first, second) = numberPair(bytes) else { return nil }
+        (forgotten, compacted) = (LogIndex(rawValue: first), LogIndex(rawValue: second))
+    }
+}
+
+/// The entries from ``index`` up to the next label were written in the second ``time``. Labels are numbered
+/// consecutively, and ascend in both fields, so either can be searched for.
+package struct TimeLabel: Equatable, Sendable {
+    package var index: LogIndex
+    package var time: UnixTime
+
+    var bytes: [UInt8] { [UInt8](bigEndian: index.rawValue, time.seconds) }
+
+    init(index: LogIndex, time: UnixTime) {
+        self.index = index
+        self.time = time
+    }
+
+    package init?(_ bytes: some Collection<UInt8>) {
+        guard let (index, seconds) = numberPair(bytes), index > 0, seconds <= UnixTime.latest.seconds else {
+            return nil
+        }
+        self.init(index: LogIndex(rawValue: index), time: UnixTime(seconds: seconds))
+    }
+
+    /// Decodes the numbers of the labels that are in use.
+    static func range(_ bytes: some Collection<UInt8>) -> Range<UInt64>? {
+        numberPair(bytes).flatMap { $0 <= $1 ? $0..<$1 : nil }
+    }
+}
+
+private func numberPair(_ bytes: some Collection<UInt8>) -> (UInt64, UInt64)? {
+    guard bytes.count == 16, let pair = ByteBuffer(bytes: bytes).getMultipleIntegers(at: 0, as: (UInt64, UInt64).self),
+        max(pair.0, pair.1) <= WireLimits.maxIndex.rawValue
+    else { return nil }
+    return pair
+}

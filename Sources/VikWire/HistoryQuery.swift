@@ -1,0 +1,145 @@
+/// A moment in a cluster's past.
+package enum HistoryPoint: Equatable, Sendable {
+    /// The state after this entry.
+    case index(LogIndex)
+    /// The state at the start of this second.
+    case time(UnixTime)
+}
+
+/// How far back a node's history reaches.
+package struct HistoryExtent: Equatable, Sendable {
+    /// The first index that can be read.
+    package var oldest: LogIndex
+    /// The first time that can be read; nil if no entry has a time.
+    package var time: UnixTime?
+
+    package init(oldest: LogIndex, time: UnixTime? = nil) {
+        self.oldest = oldest
+        self.time = time
+    }
+}
+
+/// A read of earlier states.
+package struct HistoryQuery: Equatable, Sendable {
+    package enum Subject: Equatable, Sendable {
+        case get(key: [UInt8])
+        case range(RangeQuery)
+        case versions(VersionQuery)
+    }
+
+    package enum Reach: Equatable, Sendable {
+        /// Everything that the node has.
+        case all
+        /// What etcd's clients have not compacted.
+        case uncompacted
+        /// The part of that which watchers can still read in the log.
+        case recent
+    }
+
+    package var subject: Subject
+    /// The newest state to read. Nil, or a point that the node has not reached, stands for the current one.
+    package var point: HistoryPoint?
+    package var reach: Reach
+    /// For a range whose pages the gateway collects in memory. Pins are few, so holding one limits such scans.
+    package var pin: Pin?
+
+    package init(_ subject: Subject, at point: HistoryPoint?, reach: Reach = .all) {
+        self.subject = subject
+        self.point = point
+        self.reach = reach
+    }
+
+    package var isPaged: Bool { if case .get = subject { false } else { true } }
+
+    package var keys: KeyRange {
+        switch subject {
+        case .get(let key): KeyRange(start: key, end: key + [0])
+        case .range(let range): KeyRange(start: range.start, end: range.end)
+        case .versions(let versions): versions.keys
+        }
+    }
+}
+
+/// Asks for a page of the changes to some keys, by key and newest first.
+package struct VersionQuery: Equatable, Sendable {
+    package enum Selection: Equatable, Sendable {
+        case all
+        /// The last change of each key that is deleted.
+        case deleted
+        /// The last change of each key that differs from its state at ``VersionQuery/since``, with that state.
+        case differences
+    }
+
+    package var keys: KeyRange
+    /// Set if the page continues within the first key, at this version.
+    package var from: LogIndex?
+    /// Only later changes count. Nil also includes the versions of the oldest state.
+    package var since: HistoryPoint?
+    package var selection = Selection.all
+    package var isKeysOnly = false
+    package var limit: Int
+    /// The approximate limit on a page's keys and values.
+    package var maxBytes: Int
+
+    package init(_ keys: KeyRange, limit: Int, maxBytes: Int) {
+        self.keys = keys
+        self.limit = limit
+        self.maxBytes = maxBytes
+    }
+}
+
+/// A put or delete of a key.
+package struct KeyVersion: Equatable, Sendable {
+    package var version: LogIndex
+    /// Nil for a delete, and empty if only keys were asked for.
+    package var value: [UInt8]?
+    package var expiration: Expiration?
+    package var author: TokenID?
+    /// Nil if the cluster does not know them.
+    package var authorName: String?
+    package var time: UnixTime?
+
+    package init(version: LogIndex, value: [UInt8]?, expiration: Expiration? = nil, author: TokenID? = nil) {
+        self.version = version
+        self.value = value
+        self.expiration = expiration
+        self.author = author
+    }
+}
+
+package struct VersionPage: Equatable, Sendable {
+    package struct Item: Equatable, Sendable {
+        package var key: [UInt8]
+        package var change: KeyVersion
+        /// For a difference, the earlier version; nil if the key did not exist.
+        package var before: KeyVersion?
+
+        package init(key: [UInt8], _ change: KeyVersion, before: KeyVersion? = nil) {
+            self.key = key
+            self.change = change
+            self.before = before
+        }
+    }
+
+    package struct Position: Equatable, Sendable {
+        package var key: [UInt8]
+        package var from: LogIndex?
+
+        package init(key: [UInt8], from: LogIndex? = nil) {
+            self.key = key
+            self.from = from
+        }
+    }
+
+    package var items: [Item] = []
+    /// Nil if there are no more. A page may be empty although there are.
+    package var next: Position?
+    /// The index that ``VersionQuery/since`` stands for.
+    package var since: LogIndex?
+    package var extent: HistoryExtent
+
+    package init(_ extent: HistoryExtent, since: LogIndex?) {
+        self.extent = extent
+        self.since = since
+    }
+}

@@ -1,0 +1,77 @@
+import NIOCore
+import Synchronization
+import VikClient
+import VikDB
+import VikWire
+
+/// An archiver's requests to the nodes.
+final class ClusterSource: ArchiveSource {
+    private let db: VikClient
+    private let silence: Duration
+    private let rate: Int?
+    /// Backups start at each node in turn, so that one which always fails halfway cannot prevent them.
+    private let backupCount: Atomic<Int> = Atomic(0)
+
+    /// - Parameters:
+    ///   - silence: how long a node may be silent during a backup.
+    ///   - rate: the bytes per second of a backup.
+    init(_ db: VikClient, silence: Duration, rate: Int?) {
+        (self.db, self.silence, self.rate) = (db, silence, rate)
+    }
+
+    func entries(after index: LogIndex?) throws(ArchiveError) -> (page: EntryRun, newest: LogIndex)? {
+        var request = APIRequest(.get, "/cluster/log?consistency=linearizable" + (index.map { "&after=\($0)" } ?? ""))
+        request.readsHistory = true
+        let response = try send(request, accepting: [200, 410])
+        guard response.status == 200 else { return nil }
+        do throws(WireError) {
+            guard let newest = response.index else { throw .invalid("no Vik-Index") }
+            return (try EntryRun(from: response.body), LogIndex(rawValue: newest))
+        } catch {
+            throw .cluster("a node's log cannot be read: \(error.asReasonAboutRun)")
+        }
+    }
+
+    func backup() throws(ArchiveError) -> ArchiveStorage.Bytes {
+        let (targets, first) = (db.endpoints, backupCount.add(1, ordering: .relaxed).oldValue)
+        var reasons: [String] = []
+        for target in targets.indices.map({ targets[(first + $0) % targets.count] }) {
+            let limits = (min(BackupDownload.shortSilence.atFirst, silence), silence)
+            do throws(BackupDownload.Failure) {
+                let download = try BackupDownload(from: target, db, limits, .linearizable, rate: rate)
+                return { () throws(ArchiveError) in
+                    do throws(CommandFailure) {
+                        return try download.next()
+                    } catch {
+                        throw .cluster(error.sentence)
+                    }
+                }
+            } catch {
+                reasons.append(error.cause.sentence)
+            }
+        }
+        throw .cluster(reasons.joined(separator: "; "))
+    }
+
+    func report(_ cluster: ClusterID, archivedThrough index: LogIndex) throws(ArchiveError) {
+        var request = APIRequest(.put, "/cluster/archive?cluster=\(cluster)&through=\(index)")
+        request.mayRepeat = true
+        _ = try send(request, accepting: [200])
+    }
+
+    private func send(_ request: APIRequest, accepting statuses: [Int]) throws(ArchiveError) -> APIResponse {
+        let response: APIResponse
+        do {
+            response = try blockingWait { [db] in try await db.response(to: request) }
+        } catch {
+            throw .cluster((error as? VikError)?.message ?? "\(error)")
+        }
+        guard !statuses.contains(response.status) else { return response }
+        // This machine may be an admin only to another node, and that one may run a newer version.
+        db.moveOn()
+        guard response.status != 404 else {
+            throw .cluster("a node has no continuous backup; upgrade all members to 0.5.0 or later")
+        }
+        throw .cluster(response.refusal?.error ?? "the node responded with status \(response.status)")
+    }
+}

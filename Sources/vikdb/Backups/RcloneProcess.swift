@@ -1,0 +1,158 @@
+@preconcurrency import Glibc
+import NIOCore
+import Synchronization
+import VikDB
+
+/// One run of the installed `rclone`, which is killed if it stays silent or is abandoned. Used by one thread.
+final class RcloneProcess {
+    static let program: String = "rclone"
+    private static let pieceBytes: Int = 256 << 10
+    private static let maxErrorBytes: Int = 8 << 10
+    /// Nil once the program is exiting.
+    private static let running: Mutex<Set<pid_t>?> = Mutex([])
+    /// The caller retries by itself, and wants to know the cause soon. The user's own settings take precedence.
+    private static let defaults: [String: String] = [
+        "RCLONE_RETRIES": "1", "RCLONE_LOW_LEVEL_RETRIES": "2", "RCLONE_CONTIMEOUT": "10s",
+    ]
+
+    /// How long it may take to accept or produce the next bytes, or to exit.
+    var patience: Duration
+    private let command: String
+    private var process: pid_t?
+    /// Sockets, to which a write never raises SIGPIPE. One is standard input and output, the other standard error.
+    private let data: Int32
+    private let errors: Int32
+    private var areErrorsOpen: Bool = true
+    private var errorText: [UInt8] = []
+
+    /// - Parameter paths: passed as arguments, after which no flag is recognized.
+    init(_ command: String, flags: [String] = [], paths: [String], patience: Duration) throws(ArchiveError) {
+        var (data, errors): ([Int32], [Int32]) = ([-1, -1], [-1, -1])
+        let kind = Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue)
+        defer { for end in [data[1], errors[1]] { close(end) } }
+        do throws(Launch.Failure) {
+            guard socketpair(AF_UNIX, kind, 0, &data) == 0, socketpair(AF_UNIX, kind, 0, &errors) == 0 else {
+                throw Launch.Failure(code: errno)
+            }
+            // Each of these settings would make it wait for a person, print elsewhere, hide files, or pretend.
+            let fixed = [
+                "--ask-password=false", "--interactive=false", "--progress=false", "--dry-run=false", "--log-file=",
+                "--min-age=off", "--max-age=off",
+            ]
+            let launch = Launch(
+                arguments: ([Self.program, command] + fixed + flags + ["--"] + paths).map { Array($0.utf8) },
+                variables: Self.defaults.filter { getenv($0.key) == nil }.mapValues { Array($0.utf8) },
+                descriptors: [(data[1], STDIN_FILENO), (data[1], STDOUT_FILENO), (errors[1], STDERR_FILENO)],
+                hasOwnGroup: true)
+            process = try Self.running.withLock { running throws(Launch.Failure) in
+                guard running != nil else { throw Launch.Failure(code: ECANCELED) }
+                let process = try launch.start()
+                running?.insert(process)
+                return process
+            }
+        } catch {
+            for end in [data[0], errors[0]] { close(end) }
+            throw .storage(error.sentence(for: [Array(Self.program.utf8)]))
+        }
+        (self.command, self.patience, self.data, self.errors) = (command, patience, data[0], errors[0])
+    }
+
+    deinit {
+        if let process { kill(-process, SIGKILL) }
+        _ = reap()
+        close(data)
+        close(errors)
+    }
+
+    /// For a program that is about to exit. No other rclone starts afterwards.
+    static func killAll() {
+        running.withLock { running in
+            for process in running.take() ?? [] { kill(-process, SIGKILL) }
+        }
+    }
+
+    func write(_ bytes: ByteBuffer) throws(ArchiveError) {
+        var rest = bytes
+        while rest.readableBytes > 0 {
+            try wait(for: POLLOUT)
+            let count = rest.withUnsafeReadableBytes {
+                send(data, $0.baseAddress, $0.count, Int32(MSG_NOSIGNAL | MSG_DONTWAIT))
+            }
+            guard count >= 0 || errno == EAGAIN || errno == EINTR else {
+                try finish()
+                throw failure("ended before it had read its input")
+            }
+            rest.moveReaderIndex(forwardBy: max(count, 0))
+        }
+    }
+
+    /// The next bytes of its output; empty at the end.
+    func read() throws(ArchiveError) -> ByteBuffer {
+        var piece = ByteBuffer()
+        try wait(for: POLLIN)
+        piece.writeWithUnsafeMutableBytes(minimumWritableBytes: Self.pieceBytes) {
+            max(recv(data, $0.baseAddress, $0.count, Int32(MSG_DONTWAIT)), 0)
+        }
+        return piece
+    }
+
+    /// Ends its input, and waits for it to exit.
+    ///
+    /// - Returns: the rest of its output.
+    /// - Throws: unless its exit status is 0 or one of `accepted`.
+    @discardableResult
+    func finish(accepting accepted: [Int32] = [], maxOutput: Int = 1 << 20) throws(ArchiveError) -> ByteBuffer {
+        shutdown(data, Int32(SHUT_WR))
+        var output = ByteBuffer()
+        while case var piece = try read(), piece.readableBytes > 0 {
+            output.writeBuffer(&piece)
+            guard output.readableBytes <= maxOutput else { throw failure("printed more than \(maxOutput >> 20) MiB") }
+        }
+        try wait(for: nil)
+        let status = reap()
+        guard status == 0 || accepted.contains(status) else { throw failure("failed with status \(status)") }
+        return output
+    }
+
+    /// Collects its messages meanwhile.
+    ///
+    /// - Parameter events: of the data socket; nil to wait for the end of the messages.
+    private func wait(for events: Int32?) throws(ArchiveError) {
+        let deadline = ContinuousClock.now + patience
+        while events != nil || areErrorsOpen {
+            guard .now < deadline else { throw failure("made no progress for \(patience.components.seconds) s") }
+            var watched = [
+                pollfd(fd: events == nil ? -1 : data, events: Int16(events ?? 0), revents: 0),
+                pollfd(fd: areErrorsOpen ? errors : -1, events: Int16(POLLIN), revents: 0),
+            ]
+            guard poll(&watched, 2, 500) > 0 else { continue }
+            if watched[1].revents != 0 {
+                var bytes = [UInt8](repeating: 0, count: Self.maxErrorBytes)
+                let count = recv(errors, &bytes, bytes.count, Int32(MSG_DONTWAIT))
+                areErrorsOpen = count > 0
+                errorText = (errorText + bytes.prefix(max(count, 0))).suffix(Self.maxErrorBytes)
+            }
+            if watched[0].revents != 0 { return }
+        }
+    }
+
+    private func reap() -> Int32 {
+        guard let process = process.take() else { return 0 }
+        var status: Int32 = 0
+        while waitpid(process, &status, 0) < 0, errno == EINTR {}
+        Self.running.withLock { _ = $0?.remove(process) }
+        return Launch.exitStatus(status)
+    }
+
+    /// Quotes its last message, which may have several lines. Each message begins with the date and time.
+    private func failure(_ what: String) -> ArchiveError {
+        let lines = String(decoding: errorText, as: UTF8.self).split(whereSeparator: \.isNewline)
+        let stamp = #/[0-9]{4}/[0-9]{2}/[0-9]{2} [0-9:.]+ /#
+        let start = lines.lastIndex { $0.starts(with: stamp) } ?? max(lines.count - 1, 0)
+        let message = lines[start...].joined(separator: " ").trimmingPrefix(stamp).split(whereSeparator: \.isWhitespace)
+        // The cause comes last, after paths and URLs.
+        let text = message.joined(separator: " ")
+        let quote = text.count > 600 ? "\(text.prefix(200)) … \(text.suffix(400))" : text
+        return .storage("rclone \(command) \(what)" + (quote.isEmpty ? "" : ": \(quote)"))
+    }
+}

@@ -1,0 +1,54 @@
+import FoundationEssentials
+import VikClient
+import VikDB
+
+/// The `history` field of a node's health and status.
+struct HistoryStatus: Decodable {
+    let oldest: UInt64
+    let oldestTime: String?
+    let maxSize: Int
+
+    var text: String {
+        "history reaches back to version \(oldest)" + (oldestTime.map { ", \(LogText.escaped($0))" } ?? "")
+    }
+}
+
+/// Estimates whether a deletion can be undone.
+enum HistoryCapacity {
+    private static let sampleKeys: Int = 100
+    /// A value and its tombstone, besides the key and the value themselves.
+    private static let overheadPerKey: Int = 40
+    /// For each request: a struggling node must not hold up a deletion that may be meant to relieve it.
+    private static let timeout: Duration = .seconds(2)
+
+    /// Nil if the node keeps no history.
+    static func status(_ db: VikClient) async throws -> HistoryStatus? {
+        struct Health: Decodable {
+            let history: HistoryStatus?
+        }
+        var request = APIRequest(.get, "/health")
+        request.isPatient = false
+        return try await db.withTimeout(timeout).send(request, for: Health.self).history
+    }
+
+    private static func size(_ bytes: Int) -> String {
+        bytes < 10 << 20 ? "\((bytes + 1_023) >> 10) KiB" : "\(bytes >> 20) MiB"
+    }
+
+    /// Nil if the keys fit, or if that cannot be told, as with a token that may only write.
+    static func warning(beforeDeleting prefix: Data, _ db: VikClient) async -> String? {
+        do {
+            guard let status = try await status(db) else { return "this node keeps no history, so there is no undo" }
+            let scan = db.withTimeout(timeout).scan(prefix: prefix, consistency: .stale)
+            var pages = scan.pageSize(sampleKeys).pages.makeAsyncIterator()
+            guard let sample = try await pages.next(), !sample.isEmpty else { return nil }
+            let average = sample.reduce(0) { $0 + $1.key.data.count + $1.value.data.count } / sample.count
+            let bytes = try await scan.count() * (average + overheadPerKey)
+            guard bytes > status.maxSize else { return nil }
+            return "these keys take about \(size(bytes)), but -history-max and the free disk space leave "
+                + "\(size(status.maxSize)) for history, so an undo may be impossible"
+        } catch {
+            return nil
+        }
+    }
+}

@@ -1,0 +1,200 @@
+import Foundation
+import Glibc
+import Testing
+import VikTestSupport
+
+extension ProcessTests {
+    /// `vikdb backup -follow`, and restores from its archives.
+    @Suite struct ContinuousBackupTests {
+        private static let follow = "exec vikdb backup -follow -interval 1s "
+
+        private static func metric(_ name: String, of node: NodeProcess) -> Int? {
+            let text = (try? node.client().request("GET", "/metrics"))?.text ?? ""
+            return text.split(separator: "\n").first { $0.hasPrefix(name + " ") }.flatMap {
+                Int($0.dropFirst(name.count + 1))
+            }
+        }
+
+        private static func put(_ key: String, _ value: String, at node: NodeProcess) throws -> Int {
+            let answer = try node.client(timeout: 5).request("PUT", "/raw/\(key)", body: value)
+            return Int(try #require(answer.json().version, "\(answer.text)"))
+        }
+
+        private static func waitUntilArchived(_ version: Int, at node: NodeProcess) throws {
+            try poll(within: 60, for: "version \(version) in the archive") {
+                metric("vikdb_archive_index", of: node) ?? 0 >= version ? () : nil
+            }
+        }
+
+        private static func export(_ arguments: String, _ shell: CommandShell) throws -> [String: String] {
+            let run = try shell.run("vikdb export " + arguments)
+            try #require(run.exit == .code(0), "\(run.errors)")
+            return try run.output.split(separator: "\n").reduce(into: [:]) { pairs, line in
+                let pair = try JSONDecoder().decode([String: Data].self, from: Data(line.utf8))
+                pairs[String(decoding: pair["key"]!, as: UTF8.self)] = String(decoding: pair["value"]!, as: UTF8.self)
+            }
+        }
+
+        @Test func everyReportedWriteSurvivesTheLossOfAllDisks() throws {
+            let cluster = ClusterProcess()
+            defer { extendLifetime(cluster) }
+            try cluster.start()
+            let shell = CommandShell(endpoints: cluster.nodes.map { "127.0.0.1:\($0.apiPort)" })
+            let (versions, isWriting) = (Shared<[String: Int]>([:]), Shared(true))
+            let writers = Workers(3) { [ports = cluster.nodes.map(\.apiPort)] writer in
+                for number in 0... {
+                    guard isWriting.value else { return }
+                    let key = "\(writer)-\(number)"
+                    let answer = try? HTTPClient(port: ports[writer], timeout: 2).request(
+                        "PUT", "/raw/\(key)", body: key)
+                    if let version = try? answer?.json().version { versions.change { $0[key] = Int(version) } }
+                    usleep(10_000)
+                }
+            }
+            defer { isWriting.change { $0 = false } }
+            var reported = 0
+            for round in 0..<3 {
+                let archiver = try shell.start("archiver\(round)", Self.follow + "-full-every 2s archive")
+                defer { archiver.kill() }
+                let leader = try cluster.waitForLeader()
+                leader.kill()
+                try leader.start()
+                try leader.waitUntilServing()
+                try Self.waitUntilArchived(versions.value.values.max() ?? 1, at: leader)
+                reported = try #require(Self.metric("vikdb_archive_index", of: leader))
+            }
+            isWriting.change { $0 = false }
+            try writers.wait(within: 20)
+            for node in cluster.nodes {
+                node.kill()
+                node.wipe()
+            }
+
+            let verified = try shell.run("vikdb backup -verify archive")
+            // The last archiver may have been killed between a backup and the entries that lead to it.
+            #expect([.code(0), .code(3)].contains(verified.exit), "\(verified.output)\(verified.errors)")
+            let members = cluster.replicationAddresses
+            let directory = cluster.nodes[0].directory.dropLast() + "%"
+            let restored = try shell.run(
+                "vikdb restore archive -cluster \(members) -wal-path \(directory)/wal -sstable-dir \(directory)/sstables"
+            )
+            try #require(restored.exit == .code(0), "\(restored.errors)")
+            try cluster.start()
+            let keys = Set(try shell.run("vikdb scan -keys-only").output.split(separator: "\n").map(String.init))
+            let expected = versions.value.filter { $0.value <= reported }.keys
+            #expect(keys.isSuperset(of: expected) && expected.count > 10)
+
+            // The restored cluster gets a folder of its own.
+            let former = try FileManager.default.contentsOfDirectory(atPath: shell.path("archive"))[0]
+            let version = try Self.put("new", "1", at: try cluster.waitForLeader())
+            #expect(version > versions.value.values.max()!)
+            #expect(Self.metric("vikdb_archive_index", of: try cluster.waitForLeader()) == nil)
+            let archiver = try shell.start("archiver", Self.follow + "archive")
+            defer { archiver.kill() }
+            try Self.waitUntilArchived(version, at: cluster.nodes[0])
+            let unclear = try shell.run("vikdb export archive")
+            #expect(unclear.exit == .code(2) && unclear.errors.contains("-from") && unclear.errors.contains(former))
+            #expect(Set(try Self.export("archive -from \(former.prefix(8))", shell).keys) == keys)
+        }
+
+        @Test(arguments: ["archive", "rclone::local:'an archive; $(touch x)'"])
+        func aRestoreStopsAtAVersionOrTime(archive: String) throws {
+            let single = try SingleNode()
+            defer { extendLifetime(single) }
+            let (node, shell) = (single.process, CommandShell(single))
+            let archiver = try shell.start("archiver", Self.follow + archive)
+            defer { archiver.kill() }
+            try Self.waitUntilArchived(1, at: node)
+            let first = try Self.put("k", "1", at: node)
+            try Self.waitUntilArchived(try Self.put("k", "2", at: node), at: node)
+            sleep(1)
+            let time = Date.now.ISO8601Format()
+            let last = try Self.put("k", "3", at: node)
+            archiver.signal(SIGTERM)
+            #expect(try archiver.wait(within: 30) == .code(0), "\(archiver.errors)")
+            #expect(!archiver.errors.contains("warning"))
+
+            #expect(try Self.export("\(archive) -at \(first)", shell) == ["k": "1"])
+            #expect(try Self.export("\(archive) -at \(time)", shell) == ["k": "2"])
+            #expect(try Self.export(archive, shell) == ["k": "3"])
+            #expect(try shell.run("vikdb backup -list -output json \(archive)").output.contains(#""last":\#(last),"#))
+            let beyond = try shell.run("vikdb restore \(archive) -at \(last + 100) -data-dir new")
+            #expect(beyond.exit == .code(1) && beyond.errors.contains("-at \(last),"), "\(beyond.errors)")
+            #expect(
+                try shell.run("mkdir tmp; TMPDIR=tmp vikdb backup -verify \(archive) && rmdir tmp").exit == .code(0))
+            #expect(!FileManager.default.fileExists(atPath: shell.path("x")))
+            #expect(!FileManager.default.fileExists(atPath: shell.path("new")))
+        }
+
+        @Test func aRestartedNodeStillNoticesAStoppedArchiver() throws {
+            let single = try SingleNode()
+            defer { extendLifetime(single) }
+            let (node, shell) = (single.process, CommandShell(single))
+            let archiver = try shell.start("archiver", Self.follow + "archive")
+            try Self.waitUntilArchived(try Self.put("k", "1", at: node), at: node)
+            archiver.kill()
+            sleep(1)
+            _ = try Self.put("k", "2", at: node)
+            _ = try node.client().request("POST", "/maintenance/merge")
+            sleep(3)
+            node.kill()
+            try node.start()
+            let lag = try poll(within: 30, for: "a lag") {
+                Self.metric("vikdb_archive_lag_seconds", of: node).flatMap { $0 > 0 ? $0 : nil }
+            }
+            #expect(lag >= 3, "it counts from the write, not from the restart")
+            #expect(try shell.run("vikdb status").output.contains("the oldest write that it lacks is"))
+        }
+
+        @Test func failedUploadIsLoggedAndNeverReportedAsArchived() throws {
+            let single = try SingleNode()
+            defer { extendLifetime(single) }
+            let (node, shell) = (single.process, CommandShell(single))
+            let script = """
+                #!/bin/sh
+                case $1-$(cat mode) in
+                    rcat-hang) exec sleep 100 ;;
+                    rcat-fail) echo '2026/01/01 00:00:00 Failed to rcat: quota exceeded' >&2; exit 1 ;;
+                    moveto-pretend) exit 0 ;;
+                    rcat-truncate) cat >/dev/null; : | PATH=${PATH#*:} rclone "$@"; exit ;;
+                esac
+                PATH=${PATH#*:} exec rclone "$@"
+                """
+            try shell.run("mkdir bin")
+            TextFile.write(script, to: shell.path("bin/rclone"))
+            chmod(shell.path("bin/rclone"), 0o700)
+            for (mode, message) in [
+                ("hang", "no progress for 6 s"), ("fail", "quota exceeded"), ("pretend", "lsjson"),
+                ("truncate", "wrong size"),
+            ] {
+                TextFile.write(mode, to: shell.path("mode"))
+                let archiver = try shell.start(
+                    mode, "PATH=$PWD/bin:$PATH; " + Self.follow + "-timeout 6 rclone::local:archive")
+                defer { archiver.kill() }
+                try poll(within: 60, for: "a warning") {
+                    archiver.errors.contains("full backup, will retry") ? () : nil
+                }
+                #expect(archiver.errors.contains(message), "\(archiver.errors)")
+                archiver.signal(SIGTERM)
+                #expect(try archiver.wait(within: 30) == .code(1))
+                #expect(Self.metric("vikdb_archive_index", of: node) == nil)
+            }
+        }
+
+        @Test(arguments: [
+            ("PATH=/nowhere $(command -v vikdb) backup -follow rclone:s3:bucket", 2, "rclone is not installed"),
+            ("RCLONE_CONFIG=none vikdb backup -follow rclone:unknown:bucket", 2, "config file"),
+            ("vikdb backup -follow s3://bucket", 2, "rclone:REMOTE:PATH"),
+            ("vikdb backup -list rclone:bucket", 2, "rclone:REMOTE:PATH"),
+            ("vikdb backup -list .", 2, "no backups"),
+            ("touch file; vikdb restore file -at 5", 2, "are for archives"),
+            ("vikdb backup file -keep 1d", 64, "are for -follow"),
+            ("vikdb backup -follow archive -keep 14", 64, "a unit"),
+            ("vikdb backup -follow -verify archive", 64, "only one of"),
+        ])
+        func misuseGetsAMessageThatNamesTheCause(command: String, status: Int32, message: String) throws {
+            let run = try CommandShell(endpoints: ["127.0.0.1:\(Ports.take())"]).run(command)
+            #expect(run.exit == .code(status) && run.errors.contains(message), "\(run.errors)")
+        }
+    }
+}

@@ -1,0 +1,61 @@
+import Testing
+import VikDB
+import VikTestSupport
+import VikWire
+
+/// Archivers under faults, against a model that knows every state.
+@Suite struct ArchiveModelTests {
+    @Test(arguments: Seeds.list(24)) func everyListedStateIsRestoredExactly(seed: UInt64) throws {
+        try withArchive(seed: seed) { harness in
+            harness.faults = harness.draw(0...25)
+            harness.start()
+            var offered: [ClosedRange<LogIndex>] = []
+            for _ in 0..<16 {
+                try harness.run(seconds: harness.draw(1...6), writes: harness.draw(0...3))
+                switch harness.draw(0...7) {
+                case 0: harness.start(archivers: harness.draw(0...2))
+                case 1:
+                    harness.cluster.base = max(
+                        harness.cluster.base, harness.cluster.last.rewound(by: harness.draw(0...40)))
+                case 2:
+                    harness.disk.crash(keep: .allCases.randomElement(using: &harness.random)!, using: &harness.random)
+                    harness.start()
+                default: break
+                }
+                try harness.checkOffers()
+                // What was offered stays so for as long as it is retained.
+                let periods = try harness.catalog.periods.map { $0.first...$0.last.index }
+                let cutoff = UnixTime(seconds: harness.time.seconds - 30)
+                for label in harness.cluster.labels where label.time >= cutoff {
+                    let index = label.index - 1
+                    try #require(
+                        !offered.contains { $0 ~= index } || periods.contains { $0 ~= index }, "\(index) is gone")
+                }
+                offered = periods
+            }
+            harness.start()
+            try harness.checkRecovery()
+        }
+    }
+
+    @Test(arguments: MemoryFileSystem.Keep.allCases)
+    func powerLossAtAnyCallKeepsWhatWasReported(keep: MemoryFileSystem.Keep) throws {
+        var (calls, hasCrashed, hasDeleted) = (0, true, false)
+        while hasCrashed {
+            try withArchive { harness in
+                (harness.options.backupInterval, harness.options.retention) = (.seconds(3), .seconds(2))
+                harness.disk.crashAfter(calls: calls)
+                harness.start()
+                try harness.run(seconds: 8, writes: 1)
+                hasCrashed = harness.disk.hasReachedCrashPoint
+                hasDeleted = harness.events.contains { if case .deleted = $0 { true } else { false } }
+                harness.disk.crash(keep: keep, using: &harness.random)
+                try harness.checkOffers()
+                harness.start()
+                try harness.checkRecovery()
+            }
+            calls += 1
+        }
+        #expect(calls > 50 && hasDeleted)
+    }
+}

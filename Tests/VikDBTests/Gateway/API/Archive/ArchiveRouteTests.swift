@@ -1,0 +1,71 @@
+import NIOCore
+import Testing
+import VikDB
+import VikTestSupport
+import VikWire
+
+/// Reading the log and reporting on an archive, on a real node.
+@Suite(.serialized, .ownThreads) struct ArchiveRouteTests {
+    private func page(_ node: WatchedNode, _ query: String = "") throws -> EntryRun {
+        let response = try #require(node.client().request("GET", "/cluster/log" + query))
+        try #require(response.status == 200, "\(response.text)")
+        return try EntryRun(from: ByteBuffer(bytes: response.body))
+    }
+
+    private func archive(_ node: WatchedNode) -> [String: Int]? {
+        node.client().request("GET", "/cluster/archive")?.json["archive"] as? [String: Int]
+    }
+
+    @Test func pagesAreBoundedAndContinueEachOther() throws {
+        try withNode { node in
+            var run = try page(node)
+            #expect(run.isEmpty)
+            let versions = try (0..<5).map { try node.put("k\($0)", String(repeating: "v", count: 400_000)) }
+            var pages = 0
+            while case let next = try page(node, "?after=\(run.last.index)"), !next.isEmpty {
+                #expect(next.byteCount <= 1 << 20)
+                run.append(contentsOf: next)
+                pages += 1
+            }
+            #expect(pages == 3 && run.entries.filter { $0.kind == .command }.map(\.index.rawValue) == versions)
+            #expect(try page(node, "?after=999999").previous == run.last)
+            #expect(try page(node, "?after=0").entries.first { _ in true }?.kind == .configuration)
+            #expect(node.client().request("GET", "/cluster/log?after=x")?.status == 400)
+        }
+    }
+
+    @Test func theLagGrowsOnlyWhileAWriteIsNotArchived() throws {
+        try withNode { node in
+            let (version, cluster) = (try node.put("k", "1"), try page(node).clusterID)
+            #expect(archive(node) == nil)
+            try node.write("PUT", "/cluster/archive?cluster=\(cluster)&through=\(version)")
+            _ = try poll(within: 20, for: "the report") { archive(node) }
+            let later = try node.put("k", "2")
+            try poll(within: 20, for: "a lag") { archive(node)?["lag_seconds"] ?? 0 > 0 ? () : nil }
+            #expect(node.client().request("GET", "/metrics")?.text.contains("vikdb_archive_index \(version)\n") == true)
+
+            // A report is no write, and a late one does not take the newer one back.
+            for index in [later, version] {
+                try node.write("PUT", "/cluster/archive?cluster=\(cluster)&through=\(index)")
+            }
+            let current = ["index": Int(later), "lag_seconds": 0]
+            try poll(within: 20, for: "the report") { archive(node) == current ? () : nil }
+            #expect((try? poll(within: 3, for: "a change") { archive(node) == current ? nil : true }) == nil)
+
+            try node.write("DELETE", "/cluster/archive")
+            try poll(within: 20, for: "the end of monitoring") { archive(node) == nil ? () : nil }
+        }
+    }
+
+    @Test func aReportAboutAnotherHistoryIsRejected() throws {
+        try withNode { node in
+            let cluster = try page(node).clusterID
+            for (query, status) in [
+                ("cluster=\(cluster)&through=999", 409), ("cluster=\(ClusterID(high: 1, low: 2))&through=1", 409),
+                ("through=1", 400), ("cluster=\(cluster)", 400),
+            ] {
+                #expect(node.client().request("PUT", "/cluster/archive?" + query)?.status == status, "\(query)")
+            }
+        }
+    }
+}

@@ -8,6 +8,9 @@ static const unsigned char openapi_yaml[] = {
 static const unsigned char access_js[] = {
 #embed "ui/access.js"
 };
+static const unsigned char address_js[] = {
+#embed "ui/address.js"
+};
 static const unsigned char api_js[] = {
 #embed "ui/api.js"
 };
@@ -35,6 +38,9 @@ static const unsigned char curves_js[] = {
 static const unsigned char diagnosis_js[] = {
 #embed "ui/diagnosis.js"
 };
+static const unsigned char diff_js[] = {
+#embed "ui/diff.js"
+};
 static const unsigned char dom_js[] = {
 #embed "ui/dom.js"
 };
@@ -44,8 +50,14 @@ static const unsigned char editor_js[] = {
 static const unsigned char expiry_js[] = {
 #embed "ui/expiry.js"
 };
+static const unsigned char folder_js[] = {
+#embed "ui/folder.js"
+};
 static const unsigned char formats_js[] = {
 #embed "ui/formats.js"
+};
+static const unsigned char history_dialog_js[] = {
+#embed "ui/history-dialog.js"
 };
 static const unsigned char icon_svg[] = {
 #embed "ui/icon.svg"
@@ -83,6 +95,12 @@ static const unsigned char rows_js[] = {
 static const unsigned char style_css[] = {
 #embed "ui/style.css"
 };
+static const unsigned char undo_js[] = {
+#embed "ui/undo.js"
+};
+static const unsigned char versions_js[] = {
+#embed "ui/versions.js"
+};
 static const unsigned char watch_js[] = {
 #embed "ui/watch.js"
 };
@@ -96,6 +114,7 @@ static const unsigned char words_js[] = {
 static const vik_document documents[] = {
     DOCUMENT("openapi.yaml", "application/yaml", openapi_yaml),
     DOCUMENT("access.js", SCRIPT, access_js),
+    DOCUMENT("address.js", SCRIPT, address_js),
     DOCUMENT("api.js", SCRIPT, api_js),
     DOCUMENT("app.js", SCRIPT, app_js),
     DOCUMENT("bytes.js", SCRIPT, bytes_js),
@@ -105,10 +124,13 @@ static const vik_document documents[] = {
     DOCUMENT("condition.js", SCRIPT, condition_js),
     DOCUMENT("curves.js", SCRIPT, curves_js),
     DOCUMENT("diagnosis.js", SCRIPT, diagnosis_js),
+    DOCUMENT("diff.js", SCRIPT, diff_js),
     DOCUMENT("dom.js", SCRIPT, dom_js),
     DOCUMENT("editor.js", SCRIPT, editor_js),
     DOCUMENT("expiry.js", SCRIPT, expiry_js),
+    DOCUMENT("folder.js", SCRIPT, folder_js),
     DOCUMENT("formats.js", SCRIPT, formats_js),
+    DOCUMENT("history-dialog.js", SCRIPT, history_dialog_js),
     DOCUMENT("icon.svg", "image/svg+xml", icon_svg),
     DOCUMENT("index.html", "text/html; charset=utf-8", index_html),
     DOCUMENT("keys.js", SCRIPT, keys_js),
@@ -121,6 +143,8 @@ static const vik_document documents[] = {
     DOCUMENT("reads.js", SCRIPT, reads_js),
     DOCUMENT("rows.js", SCRIPT, rows_js),
     DOCUMENT("style.css", "text/css; charset=utf-8", style_css),
+    DOCUMENT("undo.js", SCRIPT, undo_js),
+    DOCUMENT("versions.js", SCRIPT, versions_js),
     DOCUMENT("watch.js", SCRIPT, watch_js),
     DOCUMENT("words.js", SCRIPT, words_js),
     {0},

@@ -19,6 +19,7 @@ import signal
 import sys
 import time
 
+import history
 import leases
 import tokens
 from browser import CONTROL, END, ENTER, NO_MODIFIER, TAB, Browser, WebDriverError
@@ -254,7 +255,7 @@ def needs_no_mouse(page, cluster):
     node = cluster.nodes[0]
     put(node, b"check/keyboard", b"typed")
     page.load()
-    page.wait("#list-state", "keys")
+    page.wait("#list-state", "folders and")
 
     def tab_to(place):
         for _ in range(60):
@@ -348,10 +349,18 @@ def check(options, page, cluster):
         for step in steps:
             report(page, step, cluster)
         report(page, leases.shows_lock_holders, cluster, options.images)
-        for prefix in ("check", "expiry", "follow", "page", "~gone"):
+        report(page, history.folders_have_addresses, cluster)
+        report(page, history.restores_a_version, cluster, options.images)
+        report(page, history.brings_back_a_deleted_key, cluster)
+        report(page, history.undoes_a_deleted_folder, cluster, options.images)
+        for step in (history.exports_a_folder, history.creates_a_key_with_a_ttl, history.ends_a_lease):
+            report(page, step, cluster)
+        for prefix in ("check", "expiry", "follow", "page", "tree", "~gone"):
             cluster.wait_for_leader().request("DELETE", f"/kv/range?prefix={prefix}/")
         page.load()
         time.sleep(options.seconds)
+        page.press("#list", "config/\nfolder")
+        page.wait("#list", "config/checkout")
         page.browser.click("#list li:nth-child(1) button")
         wait_for("the key", lambda: page.value("#key") == "config/checkout", PATIENCE)
         page.browser.run("scrollTo(0, 0)")

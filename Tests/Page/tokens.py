@@ -130,7 +130,7 @@ def takes_only_a_valid_token(page, cluster):
     page.save("by the typist")
     expect({request["token"] for request in page.browser.run("return sent")}, {f"Bearer {token}"})
     expect(page.browser.run("return [localStorage.length, sessionStorage.length, document.cookie, location.href]"),
-           [0, 0, "", page.url])
+           [0, 0, "", page.url + "#keys?prefix=&key=tokens/typed"])
     expect(page.value("#token-field"), "")
     expect(token.split(".")[1] in page.browser.run("return document.documentElement.outerHTML"), False)
 
@@ -143,7 +143,7 @@ def offers_what_a_token_allows(page, cluster):
     send(cluster, "PUT", path(b"app/jobs/held"), {"value": encoded(b"me"), "lease": lease}, token)
     start_with(page, token)
     expect(page.texts("#rights li"), ["read app/", "write app/jobs/"])
-    page.wait("#list-state", "3 keys.")
+    page.wait("#list-state", "2 folders and 0 keys.")
     expect(page.value("#prefix"), "app/")
     expect([page.is_seen(part) for part in (".if-no-metrics", ".if-no-admin", "#new-key")], [True] * 3)
     expect([page.is_seen(part) for part in ("#charts", "#add-member", ".member button")], [False] * 3)
@@ -219,7 +219,7 @@ def follows_changes_with_a_token(page, cluster):
     page.wait("#connection", "Stopped")
     expect([request for request in requests_during(page, 3) if "watch" in request["url"]], [])
     page.browser.devtools("Network.setBlockedURLs", urls=[])
-    page.wait("#list", "app/config/a")
+    page.wait("#list", "app/config/")
     page.wait("#connection", "Connected")
     expect(page.texts("#rights li"), ["read app/"])
 
@@ -234,7 +234,7 @@ def takes_a_token_without_a_leader(page, cluster):
     enter(page, token)
     page.wait("#verdict", "node1 can reach 1 of 3 voters")
     page.press("#list-state", "Allow stale reads")
-    page.wait("#list", "app/config/a")
+    page.wait("#list", "app/config/")
     for node in cluster.nodes[1:]:
         cluster.start(node)
     page.wait("#verdict", "Healthy")

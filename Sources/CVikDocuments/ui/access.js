@@ -24,16 +24,19 @@ export const isEnforced = () => rights !== null;
 /**
  * Whether the token has a right. This only decides what the page offers; the node checks every request.
  *
- * @param {'read' | 'write' | 'metrics' | 'admin'} wanted
+ * @param {'read' | 'write' | 'history' | 'metrics' | 'admin'} wanted
  * @param {Uint8Array} [key] a key or a prefix; without it, a right to any keys will do
  */
 export function may(wanted, key) {
     return rights?.some(({ kind, prefix }) => kind === 'admin'
-        || (kind === wanted && (!key || !prefix || areEqual(prefix, key.subarray(0, prefix.length))))) ?? true;
+        || (grants(kind, wanted) && (!key || !prefix || areEqual(prefix, key.subarray(0, prefix.length))))) ?? true;
 }
 
+/** @type {(kind: string, wanted: string) => boolean} */
+const grants = (kind, wanted) => kind === wanted || (kind === 'history' && wanted === 'read');
+
 /** The first prefix that the token may read, if it names any. */
-export const readablePrefix = () => rights?.find(({ kind }) => kind === 'read')?.prefix;
+export const readablePrefix = () => rights?.find(({ kind }) => grants(kind, 'read'))?.prefix;
 
 /**
  * The page's writes are conditional, so they need both rights.

@@ -1,19 +1,26 @@
 import { Access } from './access.js';
+import { currentAddress, visit } from './address.js';
 import { credentials } from './api.js';
+import { areEqual } from './bytes.js';
 import { Changes } from './changes.js';
 import { look } from './cluster.js';
 import { Curves } from './curves.js';
 import { diagnose } from './diagnosis.js';
 import { byId, element, fill, isVisible } from './dom.js';
 import { Editor } from './editor.js';
+import { FolderActions } from './folder.js';
+import { reachOf } from './history-dialog.js';
 import { KeyList } from './keys.js';
 import { LeaseList } from './leases.js';
 import { addMember, changeMember } from './operations.js';
 import { Picture } from './picture.js';
 import { readUpToDate } from './reads.js';
-import { whole } from './words.js';
+import { duration, whole } from './words.js';
 
 const period = 2000;
+
+/** While the page catches up with its URL, it must not add entries to the browser's history. */
+let isFollowingURL = true;
 
 const picture = new Picture(changeMember);
 const curves = new Curves();
@@ -21,11 +28,25 @@ const keys = new KeyList({
     chosen: (key) => editor.open(key),
     listed: (prefix, index) => changes.follow(prefix, index),
     refused: () => changes.suspend(),
+    moved: () => {
+        folder.show(keys.prefix);
+        recordAddress();
+    },
 });
 const editor = new Editor({
-    opened: (key) => keys.mark(key),
+    opened: (key) => {
+        keys.mark(key);
+        recordAddress();
+    },
     written: () => keys.refresh(),
     leaseChosen: (id) => leases.reveal(id),
+});
+const folder = new FolderActions({
+    written: () => keys.refresh(),
+    historyChosen: async (key) => {
+        await editor.open(key);
+        if (areEqual(editor.key, key)) editor.showHistory();
+    },
 });
 const leases = new LeaseList(async (key) => {
     await editor.open(key);
@@ -35,14 +56,19 @@ const leases = new LeaseList(async (key) => {
 const changes = new Changes(keys);
 const access = new Access(() => {
     changes.suspend();
+    // A link to a key can only be followed once there is a token.
+    const linked = editor.key.length === 0 ? currentAddress()?.key : undefined;
     keys.restart();
     leases.restart();
     editor.showRights();
+    if (linked?.length > 0) editor.open(linked);
 });
 
 byId('add-member').addEventListener('click', addMember);
 byId('new-key').addEventListener('click', () => editor.open());
-keys.refresh();
+addEventListener('hashchange', followURL);
+followURL();
+if (!currentAddress()) keys.list(keys.prefix);
 
 let view = {};
 for (;;) {
@@ -56,6 +82,28 @@ for (;;) {
     await new Promise((resolve) => setTimeout(resolve, period - (Date.now() - began)));
     await access.isGranted();
     await isVisible();
+}
+
+async function followURL() {
+    const address = currentAddress();
+    isFollowingURL = address !== null;
+    if (!address) return;
+    keys.list(address.prefix);
+    if (address.key.length === 0) {
+        if (editor.key.length > 0) editor.close();
+    } else if (!areEqual(address.key, editor.key)) {
+        await editor.open(address.key);
+    }
+    if (location.hash) byId('keys').scrollIntoView();
+    isFollowingURL = false;
+}
+
+function recordAddress() {
+    if (!isFollowingURL) visit({ prefix: keys.prefix, key: editor.key });
+}
+
+function archiveText({ index, lag_seconds }) {
+    return `Archived up to version ${whole(index)}${lag_seconds > 0 ? `, ${duration(lag_seconds)} behind` : ''}`;
 }
 
 function show(view) {
@@ -76,6 +124,8 @@ function show(view) {
     }
     const { status } = view;
     byId('add-member').hidden = !status.members?.length;
+    byId('reach').textContent = status.history ? reachOf(status.history) : '';
+    byId('archive').textContent = view.archive ? archiveText(view.archive) : '';
     byId('served').textContent = `served by ${status.node_id ?? location.host}`;
     byId('facts').textContent = status.replication
         ? `term ${whole(status.term)}, ${whole(status.commit_index)} entries committed` : '';

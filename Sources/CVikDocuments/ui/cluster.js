@@ -27,7 +27,9 @@ export async function look(previous) {
     }
     shown.sort((one, other) => one.node_id.localeCompare(other.node_id, 'en', { numeric: true }));
     const members = await Promise.all(shown.map((member) => ask(member, status)));
-    return { time, status, ...withLeader(members, status) };
+    // The request fails while members run an earlier version.
+    const { archive } = await json('cluster/archive', { patience }).catch(() => ({}));
+    return { time, status, archive, ...withLeader(members, status) };
 }
 
 /** A member without its live data, for when the serving node is unreachable. */

@@ -1,5 +1,8 @@
 import { condition, isFull, isLeading, isPresent } from './condition.js';
-import { count, list, whole } from './words.js';
+import { count, duration, list, whole } from './words.js';
+
+/** In seconds, as in the alert rule. */
+const maxArchiveLag = 900;
 
 /**
  * The state of the whole cluster.
@@ -10,6 +13,9 @@ export function diagnose(view) {
     if (view.failure) return unreachable(view);
     const serving = view.members.find((member) => member.isServing);
     const problems = view.members.map((member) => complaint(member, view)).filter(Boolean);
+    if (view.archive?.lag_seconds > maxArchiveLag) {
+        problems.push(`The archive is ${duration(view.archive.lag_seconds)} behind: check vikdb backup -follow`);
+    }
     if (!view.status.replication) {
         const works = `${whatWorks(serving, serving)}. No other machine has a copy of the data.`;
         return { ...health(problems, 'This is a standalone node'), works };

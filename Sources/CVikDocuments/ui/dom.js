@@ -1,6 +1,9 @@
 /** The element with this id. */
 export const byId = (id) => document.getElementById(id);
 
+/** The same for an element that the page is known to have. */
+export const required = (id) => /** @type {HTMLElement} */ (byId(id));
+
 /** A new element with text and attributes; text never becomes markup. */
 export function element(name, text = '', attributes = {}) {
     const made = document.createElement(name);

@@ -1,4 +1,4 @@
-import { mayEdit } from './access.js';
+import { may, mayEdit } from './access.js';
 import { areEqual, escaped, fromBase64, toBase64, toPath, unescaped } from './bytes.js';
 import { json } from './api.js';
 import { byId, notify, warn } from './dom.js';
@@ -6,6 +6,7 @@ import { Expiry, keepCurrent, timeToLive } from './expiry.js';
 import { bestFormat, formats, isJSON } from './formats.js';
 import { awaitedLock } from './lease-row.js';
 import { caveat, read, remedies } from './reads.js';
+import { showVersions } from './versions.js';
 import { size } from './words.js';
 
 const empty = new Uint8Array();
@@ -45,6 +46,8 @@ export class Editor {
     #formerExpiry = null;
     /** That key's name, as the user may change it before saving. */
     #formerName = '';
+    /** The key that was last opened or saved; empty for a new one. */
+    key = empty;
 
     /**
      * @param on `opened` is called with the key that is shown, `written` after each change, `leaseChosen` with the
@@ -57,7 +60,8 @@ export class Editor {
             this.#save();
         });
         byId('delete').addEventListener('click', () => this.#delete());
-        byId('close').addEventListener('click', () => this.#close());
+        byId('close').addEventListener('click', () => this.close());
+        byId('show-history').addEventListener('click', () => this.showHistory());
         byId('formats').addEventListener('change', (event) => this.#switchTo(event.target.value));
         byId('show-lease').addEventListener('click', () => on.leaseChosen(this.#expiry.state.lease));
         byId('touch').addEventListener('click', () => this.#touch());
@@ -93,6 +97,24 @@ export class Editor {
         if (byId('editor').getBoundingClientRect().top > innerHeight) byId('editor').scrollIntoView();
     }
 
+    /** Lists the versions of the open key. Only permanent ones can be restored, and they stay permanent. */
+    showHistory() {
+        const { key } = this;
+        showVersions(key, (value) => {
+            if (this.#isSending || !this.#mayDrop()) return;
+            byId('key').value = escaped(key);
+            if (this.#expiry.state.lease !== undefined) {
+                warn(byId('notice'), 'Nothing was changed: the key now belongs to a lease.');
+                return;
+            }
+            this.#write(value, bestFormat(value));
+            this.#expiry.show(key, { version: this.#version });
+            this.#formerExpiry = null;
+            byId('ttl').value = '';
+            this.#save();
+        });
+    }
+
     /** Disables the buttons that change a stored key if the token may not use them. */
     showRights() {
         const key = toBase64(this.#expiry.key);
@@ -100,14 +122,15 @@ export class Editor {
         const isAllowed = this.#version === null || mayEdit(fromBase64(awaitedLock(key) ?? key));
         for (const id of ['save', 'delete', 'touch', 'increment']) byId(id).disabled = !isAllowed;
         byId('read-only').hidden = isAllowed;
+        byId('show-history').hidden = this.key.length === 0 || !may('history', this.key);
     }
 
-    #close() {
+    close() {
         if (this.#isSending || !this.#mayDrop()) return;
         this.#wanted = null;
         byId('editor').hidden = true;
         this.#show(empty, missing);
-        byId('new-key').focus();
+        byId('new-key').focus({ preventScroll: true });
     }
 
     /** Whether there are no unsaved changes, or the user agrees to discard them. */
@@ -118,6 +141,8 @@ export class Editor {
     #show(key, stored) {
         const { value } = stored;
         byId('key').value = escaped(key);
+        byId('ttl').value = '';
+        this.key = key;
         this.#before = value;
         this.#follow(key, stored);
         this.#formerExpiry = null;
@@ -142,6 +167,7 @@ export class Editor {
         byId('touch').hidden = version === null || lease !== undefined;
         byId('increment').hidden = version === null || !counter.test(escaped(this.#before.subarray(0, 21)));
         byId('key').readOnly = version !== null;
+        byId('new-ttl').hidden = version !== null;
         byId('delete').hidden = version === null;
         byId('version').textContent = version === null ? 'new' : `version ${version}`;
         this.showRights();
@@ -199,11 +225,14 @@ export class Editor {
         const text = byId('value').value;
         const { state, canExpire } = this.#expiry;
         // A plain put would make the key permanent, and a lock would then never be released.
-        const former = byId('key').value === this.#formerName ? this.#formerExpiry : null;
+        const ttl = this.#version === null ? byId('ttl').value.trim() : '';
+        const former = ttl ? { ttl: Number(ttl) } : byId('key').value === this.#formerName ? this.#formerExpiry : null;
         const body = { value: toBase64(value), keep_ttl: canExpire || undefined, ...former };
         const restored = former && { expires_in: former.ttl, lease: former.lease };
         await this.#send('PUT', key, body, ({ version }) => {
             [this.#before, this.#bytes, this.#shown] = [value, value, text];
+            this.key = key;
+            byId('ttl').value = '';
             this.#follow(key, { ...state, ...restored, version });
             this.on.opened(key);
             notify(byId('notice'), 'Saved.');

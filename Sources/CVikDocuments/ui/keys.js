@@ -1,4 +1,5 @@
 import { may, readablePrefix } from './access.js';
+import { folderOf, showBreadcrumbs } from './address.js';
 import { comesBefore, escaped, fromBase64, preview, toPath, unescaped } from './bytes.js';
 import { byId, notify, warn } from './dom.js';
 import { caveat, isStale, read, remedies } from './reads.js';
@@ -8,7 +9,7 @@ import { count } from './words.js';
 const pageSize = 50;
 const largestPage = 1000;
 
-/** A paginated list of the keys with the prefix that the user typed. */
+/** A paginated list of the keys and folders with a prefix. */
 export class KeyList {
     #prefix = new Uint8Array();
     #rows;
@@ -28,20 +29,30 @@ export class KeyList {
     /**
      * @param on `chosen` is called with the key that the user selects; `listed` is called on each reload, with the
      * prefix in URL-safe Base64 and the log index at which the list was read; `refused` is called instead if the token
-     * may not read the keys
+     * may not read the keys; `moved` is called when the prefix changes
      */
     constructor(on) {
         this.on = on;
-        this.#rows = new Rows(on.chosen);
+        this.#rows = new Rows((key, isFolder) => isFolder ? this.list(key) : on.chosen(key));
         byId('search').addEventListener('submit', (event) => {
             event.preventDefault();
-            this.#search((prefix) => {
-                this.#prefix = prefix;
-                this.#load(pageSize);
-            });
+            this.#search((prefix) => this.list(prefix));
         });
         byId('go-to').addEventListener('click', () => this.#search(on.chosen));
         byId('more').addEventListener('click', () => this.#append(this.#next));
+    }
+
+    get prefix() {
+        return this.#prefix;
+    }
+
+    /** Lists the keys and folders with this prefix. */
+    list(prefix) {
+        this.#prefix = prefix;
+        byId('prefix').value = escaped(prefix);
+        showBreadcrumbs(prefix);
+        this.on.moved();
+        this.#load(pageSize);
     }
 
     /** Call this while there is a leader. */
@@ -56,12 +67,8 @@ export class KeyList {
 
     /** Lists the keys afresh for new rights, at another prefix if the token may not read the current one. */
     restart() {
-        if (!may('read', this.#prefix)) {
-            this.#prefix = readablePrefix() ?? new Uint8Array();
-            byId('prefix').value = escaped(this.#prefix);
-        }
         this.#clear('Loading…');
-        this.#load(pageSize);
+        this.list(may('read', this.#prefix) ? this.#prefix : readablePrefix() ?? new Uint8Array());
     }
 
     /** Marks the key that is open. */
@@ -71,13 +78,16 @@ export class KeyList {
 
     /** Applies changes to the list in the order the node sent them. Each has the `id` of its log entry. */
     follow(changes) {
+        let mayHaveEmptyFolder = false;
         for (const { id, op, key: name, value, created, writes } of changes) {
             if (id <= this.#index) continue;
             const key = fromBase64(name);
+            const folder = folderOf(key, this.#prefix);
             if (op === 'delete') {
-                this.#rows.delete(key);
+                if (folder) mayHaveEmptyFolder = true;
+                else this.#rows.delete(key);
             } else if (this.#end === null || comesBefore(key, this.#end)) {
-                this.#rows.put({ key, text: preview(value), state: { created, writes } });
+                this.#rows.put(folder ? folderItem(folder) : { key, text: preview(value), state: { created, writes } });
             }
         }
         if (!byId('list-state').dataset.kind) {
@@ -86,6 +96,8 @@ export class KeyList {
             sentence.setAttribute('aria-live', 'off');
             sentence.textContent = this.#number();
         }
+        // Only a reload tells whether a folder has keys left, and a busy folder must not cause one for each batch.
+        if (mayHaveEmptyFolder) this.#isUncertain = true;
         // Changes can grow the list without bound, or empty it.
         if (this.#rows.count > 2 * largestPage || (this.#rows.count === 0 && this.#next)) this.refresh();
     }
@@ -99,7 +111,7 @@ export class KeyList {
     }
 
     #load(limit) {
-        this.#append(`kv/range?prefix=${toPath(this.#prefix)}&encoding=base64&limit=${limit}`, true);
+        this.#append(`kv/range?prefix=${toPath(this.#prefix)}&separator=Lw&encoding=base64&limit=${limit}`, true);
     }
 
     async #append(path, isFirst = false) {
@@ -110,7 +122,9 @@ export class KeyList {
         try {
             let page = await read(path);
             // A page before the last can be empty if the node skipped many deleted keys.
-            while (page.more && page.items.length === 0) page = await read(relative(page.next_path));
+            while (page.more && page.items.length + page.prefixes.length === 0) {
+                page = await read(relative(page.next_path));
+            }
             if (turn !== this.#turn) return;
             this.#show(page, isFirst);
         } catch (failure) {
@@ -137,6 +151,8 @@ export class KeyList {
     #show(page, isFirst) {
         const items = page.items.map(({ key, value, ...state }) => (
             { key: fromBase64(key), text: preview(value), state }));
+        items.push(...page.prefixes.map((prefix) => folderItem(fromBase64(prefix))));
+        items.sort((one, other) => comesBefore(one.key, other.key) ? -1 : 1);
         this.#next = page.more ? relative(page.next_path) : null;
         this.#end = page.more ? fromBase64(page.next) : null;
         byId('more').hidden = !page.more;
@@ -151,10 +167,14 @@ export class KeyList {
 
     /** A sentence stating how many keys are listed. */
     #number() {
-        const number = count(this.#rows.count, 'key');
+        const folders = byId('list').querySelectorAll('.folder').length;
+        const keys = count(this.#rows.count - folders, 'key');
+        const number = folders > 0 ? `${count(folders, 'folder')} and ${keys}` : keys;
         return (this.#next ? `The first ${number}.` : `${number}.`) + caveat();
     }
 }
+
+const folderItem = (key) => ({ key, text: 'folder', isFolder: true });
 
 /** The node's paths start at its root, which may be behind a proxy's prefix. */
 const relative = (path) => path.replace(/^\//, '');

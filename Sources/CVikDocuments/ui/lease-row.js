@@ -20,7 +20,7 @@ const waiterKey = /^\.vikdb\/waiters\/(\d+):(.*)\/\d{20}(?:-\d+)?$/s;
 export class LeaseRow {
     element = /** @type {HTMLElement} */ (fromTemplate('lease-template'));
     #list = /** @type {HTMLElement} */ (this.element.querySelector('ul'));
-    #more = /** @type {HTMLElement} */ (this.element.querySelector('button'));
+    #more = /** @type {HTMLElement} */ (this.element.querySelector('ul + button'));
     #id;
     #chosen;
     /** @type {string[]} in Base64 */
@@ -35,11 +35,14 @@ export class LeaseRow {
     /**
      * @param {number} id
      * @param {(key: Uint8Array) => void} chosen is called with the key that the user chooses
+     * @param {() => void} end is called if the user wants to end the lease
      */
-    constructor(id, chosen) {
+    constructor(id, chosen, end) {
         this.#id = id;
         this.#chosen = chosen;
         fill(this.element, { id: `Lease ${id}` });
+        this.element.querySelector('.end')?.setAttribute('aria-label', `End lease ${id}`);
+        this.element.querySelector('.end')?.addEventListener('click', end);
         this.#more.addEventListener('click', () => {
             const first = this.#rows.size;
             this.#limit += keysPerPage;

@@ -1,6 +1,6 @@
 // @ts-check
 import { may } from './access.js';
-import { Failure } from './api.js';
+import { Failure, json } from './api.js';
 import { arrange, byId, notify, warn } from './dom.js';
 import { patience } from './expiry.js';
 import { LeaseRow } from './lease-row.js';
@@ -77,6 +77,22 @@ export class LeaseList {
         this.#poller.runNow();
     }
 
+    /** @param {number} id */
+    async #end(id) {
+        if (!confirm(`End lease ${id}? Its keys are deleted, and its locks released.`)) return;
+        const notice = /** @type {HTMLElement} */ (byId('lease-notice'));
+        try {
+            await json(`lease/${id}`, { method: 'DELETE' });
+            notify(notice, `Lease ${id} has ended.`);
+        } catch (failure) {
+            if (!(failure instanceof Failure)) throw failure;
+            warn(notice, `Lease ${id} ${failure.outcome === 'unknown' ? 'may not have been' : 'was not'} ended: `
+                + `${failure.message}.`);
+        }
+        field.focus({ preventScroll: true });
+        this.#poller.runNow();
+    }
+
     async #refresh() {
         const position = this.#position;
         try {
@@ -105,7 +121,7 @@ export class LeaseList {
     #show(leases) {
         const { from, isSought = false } = this.#position;
         this.#rows = new Map(leases.map((lease) => {
-            const row = this.#rows.get(lease.id) ?? new LeaseRow(lease.id, this.#chosen);
+            const row = this.#rows.get(lease.id) ?? new LeaseRow(lease.id, this.#chosen, () => this.#end(lease.id));
             row.show(lease);
             row.element.classList.toggle('sought', isSought && lease.id === from);
             return [lease.id, row];

@@ -12,7 +12,7 @@ export class Rows {
     /** @type {WeakMap<Element, Expiry>} by row */
     #expiries = new WeakMap();
 
-    /** @param chosen is called with the key that the user chooses */
+    /** @param chosen is called with the key that the user chooses, and whether it is a folder */
     constructor(chosen) {
         this.chosen = chosen;
         list.addEventListener('keydown', moveFocus);
@@ -46,6 +46,7 @@ export class Rows {
         const place = this.#placeOf(item.key);
         const row = list.children[place];
         if (this.#isAt(place, item.key)) {
+            if (item.isFolder) return;
             row.querySelector('span + span').textContent = item.text;
             row.firstElementChild.title = history(item.state);
             this.#expiries.get(row).show(item.key, {});
@@ -98,13 +99,14 @@ export class Rows {
         return place < this.count && areEqual(this.#keys[place], key);
     }
 
-    #row({ key, text, state = {} }) {
+    #row({ key, text, isFolder = false, state = isFolder ? { version: null } : {} }) {
         const expiry = new Expiry(element('small'));
         expiry.show(key, state);
         const button = element('button', '', { 'type': 'button', 'data-key': toPath(key), 'tabindex': -1 });
         button.title = history(state);
         button.append(element('span', escaped(key)), element('span', text), expiry.element);
-        button.addEventListener('click', () => this.chosen(key));
+        button.addEventListener('click', () => this.chosen(key, isFolder));
+        button.classList.toggle('folder', isFolder);
         this.#showMark(button);
         const row = element('li');
         row.append(button);

@@ -1,0 +1,105 @@
+// @ts-check
+import { may, mayEdit } from './access.js';
+import { Failure, json } from './api.js';
+import { escaped, toPath } from './bytes.js';
+import { element, notify, required, warn } from './dom.js';
+import { read } from './reads.js';
+import { offerUndo } from './undo.js';
+import { showDeletedKeys } from './versions.js';
+import { count } from './words.js';
+
+/** An export is collected in memory; `vikdb scan` has no such limit. */
+const maxExportBytes = 128 << 20;
+
+const notice = required('folder-notice');
+
+/** The buttons that act on all keys with the listed prefix. */
+export class FolderActions {
+    #prefix = new Uint8Array();
+    #isBusy = false;
+
+    /** @param {{ written: () => void, historyChosen: (key: Uint8Array) => void }} on */
+    constructor(on) {
+        required('show-deleted').addEventListener('click', () => showDeletedKeys(this.#prefix, on.historyChosen));
+        required('undo').addEventListener('click', () => offerUndo(this.#prefix, on.written));
+        required('export').addEventListener('click', () => this.#run(exportKeys, 'Could not export the keys'));
+        required('delete-folder').addEventListener('click',
+            () => this.#run(deleteKeys, 'Not all keys may have been deleted').then(on.written));
+    }
+
+    /** @param {Uint8Array} prefix */
+    show(prefix) {
+        if (toPath(prefix) !== toPath(this.#prefix)) notify(notice, '');
+        this.#prefix = prefix;
+        required('show-deleted').hidden = !may('history', prefix);
+        required('undo').hidden = !may('history', prefix) || !mayEdit(prefix);
+        required('export').hidden = !may('read', prefix);
+        required('delete-folder').hidden = prefix.length === 0 || !mayEdit(prefix);
+    }
+
+    /**
+     * @param {(prefix: Uint8Array) => Promise<string>} action returns what to tell the user
+     * @param {string} trouble
+     */
+    async #run(action, trouble) {
+        if (this.#isBusy) return;
+        this.#isBusy = true;
+        try {
+            notify(notice, await action(this.#prefix));
+        } catch (failure) {
+            if (!(failure instanceof Failure)) throw failure;
+            warn(notice, `${trouble}: ${failure.message}.`);
+        } finally {
+            this.#isBusy = false;
+        }
+    }
+}
+
+/**
+ * Yields the responses for all pages of a range.
+ *
+ * @param {Uint8Array} prefix
+ * @param {string} parameters
+ * @param {(path: string) => Promise<any>} request
+ */
+async function* pages(prefix, parameters, request = read) {
+    for (let path = `kv/range?prefix=${toPath(prefix)}&encoding=base64&${parameters}`; path;) {
+        const page = await request(path);
+        yield page;
+        path = page.next_path?.replace(/^\//, '');
+    }
+}
+
+/** @param {Uint8Array} prefix */
+async function exportKeys(prefix) {
+    const parts = [];
+    let [keys, bytes] = [0, 0];
+    for await (const { items } of pages(prefix, 'snapshot=true')) {
+        const text = items.map((/** @type {object} */ item) => `${JSON.stringify(item)}\n`).join('');
+        parts.push(text);
+        [keys, bytes] = [keys + items.length, bytes + text.length];
+        if (bytes > maxExportBytes) return 'Nothing was exported: for more than 128 MiB, use vikdb scan -output json.';
+        notify(notice, `Exporting: ${count(keys, 'key')}…`);
+    }
+    const href = URL.createObjectURL(new Blob(parts, { type: 'application/x-ndjson' }));
+    const name = escaped(prefix).replace(/[^\w-]+/g, '-').replace(/^-|-$/g, '').slice(0, 100) || 'keys';
+    element('a', '', { href, download: `${name}.jsonl` }).click();
+    setTimeout(() => URL.revokeObjectURL(href), 60_000);
+    return `Exported ${count(keys, 'key')}, in the format that vikdb import reads.`;
+}
+
+/** @param {Uint8Array} prefix */
+async function deleteKeys(prefix) {
+    let [total, deleted] = [0, 0];
+    for await (const page of pages(prefix, 'count_only=true')) total += page.count;
+    if (total === 0) return 'There are no keys to delete.';
+    if (!confirm(`Delete ${count(total, 'key')} starting with ${escaped(prefix)}?`)) return '';
+    /** @type {number | undefined} */
+    let before;
+    for await (const page of pages(prefix, 'forward=true', (path) => json(path, { method: 'DELETE' }))) {
+        deleted += page.deleted;
+        before ??= page.version - 1;
+        notify(notice, `Deleting: ${count(deleted, 'key')}…`);
+    }
+    return `Deleted ${count(deleted, 'key')}. While history lasts, an undo since ${before} takes this back.`;
+}

@@ -1,0 +1,133 @@
+// @ts-check
+import { Failure } from './api.js';
+import { element, notify, required, warn } from './dom.js';
+import { read } from './reads.js';
+import { sentence, whole } from './words.js';
+
+/**
+ * An item of `/history` or `/history/diff`.
+ *
+ * @typedef {{ key: string, op: string, value?: string, version: number, time?: string, token?: string,
+ *     expires?: boolean, lease?: number, before?: Revision }} Revision
+ * @typedef {{ oldest: number, oldest_time?: string }} Extent
+ * @typedef {Extent & { items: Revision[], index: number, since?: number, next_path?: string }} Page
+ */
+
+const dialog = /** @type {HTMLDialogElement} */ (required('history'));
+export const notice = required('history-notice');
+export const list = required('history-list');
+const main = required('history-action');
+
+/** Incremented whenever the content is replaced, so that late responses are dropped. */
+let turn = 0;
+
+let isLocked = false;
+
+required('history-close').addEventListener('click', () => isLocked || dialog.close());
+dialog.addEventListener('cancel', (event) => isLocked && event.preventDefault());
+
+/**
+ * Keeps the dialog open and unchanged until `work` is done, so that the user sees its result.
+ *
+ * @param {Promise<void>} work
+ */
+export async function lockedDuring(work) {
+    isLocked = required('undo-form').inert = true;
+    await work.finally(() => isLocked = required('undo-form').inert = false);
+}
+
+export const close = () => dialog.close();
+
+/**
+ * Shows the dialog without content.
+ *
+ * @param {string} title
+ */
+export function open(title, asksForPoint = false) {
+    required('history-title').textContent = title;
+    required('undo-form').hidden = !asksForPoint;
+    clear();
+    if (!dialog.open) dialog.showModal();
+}
+
+export function clear() {
+    turn += 1;
+    list.replaceChildren();
+    notify(notice, '');
+    main.hidden = true;
+}
+
+/**
+ * Offers the dialog's main button, for one click.
+ *
+ * @param {string} label
+ * @param {() => void} action
+ */
+export function offer(label, action) {
+    main.textContent = label;
+    main.hidden = false;
+    main.onclick = () => {
+        required('history-close').focus();
+        main.hidden = true;
+        action();
+    };
+}
+
+/**
+ * Reads the next page that has items, and shows any failure.
+ *
+ * @param {string} path
+ * @returns {Promise<Page | null>} null after a failure, or if the dialog has moved on
+ */
+export async function readPage(path) {
+    const mine = turn;
+    notify(notice, 'Loading…');
+    try {
+        for (;;) {
+            /** @type {Page} */
+            const page = await read(path.replace(/^\//, ''));
+            if (mine !== turn || !dialog.open) return null;
+            if (page.items.length > 0 || !page.next_path) return page;
+            path = page.next_path;
+        }
+    } catch (failure) {
+        if (!(failure instanceof Failure)) throw failure;
+        if (mine === turn) warn(notice, sentence(failure.message));
+        return null;
+    }
+}
+
+/** @param {string} time */
+const localTime = (time) => new Date(time).toLocaleString();
+
+/** @param {Extent} extent */
+export const reachOf = ({ oldest, oldest_time }) =>
+    `History reaches back to ${oldest_time ? localTime(oldest_time) : `version ${whole(oldest)}`}`;
+
+/** @param {Revision} revision */
+export const originOf = ({ version, time, token }) =>
+    [`version ${version}`, time && localTime(time), token && `by ${token}`].filter(Boolean).join(', ');
+
+/** @param {Revision | undefined} revision */
+export const canExpire = (revision) => revision?.expires === true || revision?.lease !== undefined;
+
+/**
+ * Adds a row to the list.
+ *
+ * @param {string} title
+ * @param {string} detail
+ * @param {[string, () => void]} [action] a button's label and handler
+ */
+export function addRow(title, detail, action) {
+    const heading = element('div', '', { class: 'heading' });
+    heading.append(element('h3', title), element('p', detail, { class: 'quiet' }));
+    if (action) {
+        const button = element('button', action[0], { 'type': 'button', 'aria-label': `${action[0]}: ${title}` });
+        button.addEventListener('click', action[1]);
+        heading.append(button);
+    }
+    const row = element('li');
+    row.append(heading);
+    list.append(row);
+    return row;
+}

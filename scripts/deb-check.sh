@@ -99,7 +99,7 @@ step "install"
 apt install /tmp/vikdb.deb procps
 expect "vikdb:vikdb 750" stat -c "%U:%G %a" "$data"
 expect "root:vikdb 640" stat -c "%U:%G %a" "$secret"
-inside systemd-analyze verify --man=no vikdb.service
+inside systemd-analyze verify --man=no vikdb.service vikdb-backup.service
 inside systemd-analyze security --offline=true --threshold=20 --no-pager vikdb.service | tail -n 1
 
 step "run"

@@ -80,7 +80,7 @@ for program in vikdb vikbench; do
 done
 scripts/manual.py "$programs/vikdb" >"$prefix/share/man/man1/vikdb.1"
 scripts/manual.py "$programs/vikbench" storage >"$prefix/share/man/man1/vikbench.1"
-cp deploy/service/vikdb.service "$prefix/lib/systemd/system/"
+cp deploy/service/vikdb.service deploy/service/vikdb-backup.service "$prefix/lib/systemd/system/"
 cp deploy/service/sysusers.conf "$prefix/lib/sysusers.d/vikdb.conf"
 cp -r LICENSE README.md CHANGELOG.md docs deploy/service/vikdb.conf "$prefix/share/doc/vikdb/"
 print_licences >"$prefix/share/doc/vikdb/LICENSES-OF-LIBRARIES"

@@ -524,3 +524,22 @@ tests:
         exp_samples:
           - labels: '{alertname="VikDBRequestsRejected",severity="warning",cluster="main",reason="unauthorized"}'
             value: 1
+
+  - name: an archiver has stopped, unlike one whose reports a single node misses
+    interval: 1m
+    input_series:
+      - series: vikdb_archive_lag_seconds{cluster="main",instance="a"}
+        values: 0+60x20
+      - series: vikdb_archive_lag_seconds{cluster="test",instance="b"}
+        values: 0+60x20
+      - series: vikdb_archive_lag_seconds{cluster="test",instance="c"}
+        values: 5x20
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 14m
+        exp_samples: []
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 17m
+        exp_samples:
+          - labels: ALERTS{alertname="VikDBArchiveBehind",alertstate="firing",severity="warning",cluster="main"}
+            value: 1

@@ -302,6 +302,17 @@ groups:
             If the network is inherently slow, raise -election-timeout.
           runbook: 'docs/operations.md, "A slow or failed disk"'
 
+      # The lowest value counts, because a node that is cut off does not hear the archiver's reports.
+      - alert: VikDBArchiveBehind
+        expr: min by (cluster) (vikdb_archive_lag_seconds) > 900
+        labels:
+          severity: warning
+        annotations:
+          summary: "The archive of cluster {{ $labels.cluster }} lacks the writes of {{ $value | humanizeDuration }}"
+          description: >-
+            They would be lost with the nodes' disks. Check that vikdb backup -follow is running, and read its log.
+          runbook: 'docs/backup-and-recovery.md, "Check it"'
+
       - alert: VikDBPlainPeers
         expr: vikdb_plain_peers > 0
         for: 2h

@@ -1,0 +1,62 @@
+# Continuous backup of the cluster in vikdb.yaml. Create a token with the right "backup", and a secret with the settings:
+#
+#     kubectl exec vikdb-0 -- vikdb token create archiver -allow backup
+#     kubectl create secret generic vikdb-backup --from-env-file=backup.env
+#     kubectl apply -f deploy/kubernetes/backup.yaml
+#
+# backup.env has ARCHIVE, VIKDB_TOKEN and rclone's variables, as shown in deploy/service/vikdb-backup.service.
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: vikdb-backup
+  labels: &labels
+    app.kubernetes.io/name: vikdb-backup
+spec:
+  # During an update two archivers share the archive, which is harmless.
+  replicas: 1
+  selector:
+    matchLabels: *labels
+  template:
+    metadata:
+      labels: *labels
+    spec:
+      terminationGracePeriodSeconds: 30
+      automountServiceAccountToken: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10001
+        runAsGroup: 10001
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+        - name: archiver
+          # docker build -f deploy/Containerfile --build-arg PACKAGES="rclone ca-certificates" -t vikdb-backup dist
+          image: vikdb-backup
+          args: [backup, -follow, $(ARCHIVE)]
+          envFrom:
+            - secretRef:
+                name: vikdb-backup
+          env:
+            - name: VIKDB_ENDPOINTS
+              value: http://vikdb-0.vikdb-nodes:8080,http://vikdb-1.vikdb-nodes:8080,http://vikdb-2.vikdb-nodes:8080
+            - name: HOME
+              value: /tmp
+            - name: TMPDIR
+              value: /tmp
+          resources:
+            requests:
+              cpu: 100m
+              memory: 512Mi
+            limits:
+              memory: 512Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          volumeMounts:
+            - name: tmp
+              mountPath: /tmp
+      volumes:
+        - name: tmp
+          emptyDir: {}

@@ -54,7 +54,7 @@ package struct WatchRequest {
     var wait: Int?
     /// The caller only needs a wake-up, and then reads the data itself. It is also woken if the changes are
     /// unavailable.
-    var isHint = false
+    package var isHint = false
 
     var etcd: EtcdWatchOptions? { if case .etcd(let options) = format { options } else { nil } }
 

@@ -265,6 +265,8 @@ package struct Watcher {
 
     /// Tells the client that nothing has changed: a stream with a progress line, a long poll with an empty response.
     package mutating func reportProgress() -> Action {
+        // A lock's waiter may wait for only a second. An error would cost it its place whenever the node is that slow.
+        if case .starting = phase, request.isHint { return .respond(WatchResult(id: 0, lines: ByteBuffer())) }
         guard case .following(let position, nil) = phase else { return isPoll ? end(.unavailable, pause: 0) : .none }
         guard !isPoll else { return .respond(WatchResult(id: position, lines: ByteBuffer())) }
         if let options = request.etcd {

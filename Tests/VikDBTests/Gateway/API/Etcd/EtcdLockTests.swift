@@ -23,7 +23,8 @@ import VikTestSupport
         node.client().request("GET", "/kv/range?prefix=.vikdb/waiters/1:a/0&count_only=true")?.json["count"] as? Int
     }
 
-    private func key(_ client: TestClient) -> String? { client.response()?.json["key"] as? String }
+    /// An error's text stands in for the key, so that a failure shows its cause.
+    private func key(_ client: TestClient) -> String? { client.response().map { $0.json["key"] as? String ?? $0.text } }
 
     private func holder(_ node: WatchedNode) -> String? {
         node.client().request("GET", "/raw/a").flatMap { $0.status == 200 ? $0.text : nil }

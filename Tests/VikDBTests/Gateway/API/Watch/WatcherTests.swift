@@ -32,6 +32,17 @@ import VikWire
         return parts
     }
 
+    @Test(arguments: [true, false]) func timeoutBeforeTheStartFailsAPollButWakesALockWaiter(isHint: Bool) throws {
+        var request = try WatchRequest(query: Array("key=a&since=1&wait=1".utf8).span)
+        request.isHint = isHint
+        var watcher = Watcher(request)
+        switch watcher.reportProgress() {
+        case .respond(let result): #expect(isHint && result.lines.readableBytes == 0)
+        case .reject(let failure): #expect(!isHint && failure.code == .notReady)
+        case let action: Issue.record("unexpected \(action)")
+        }
+    }
+
     @Test(arguments: [WatchFormat.objects, .events]) func theStreamIsTheSameForEveryPartSize(format: WatchFormat) throws
     {
         let long = String(repeating: "value", count: 60)

@@ -102,6 +102,8 @@ def start(job: Job, command: list[str]) -> Running:
     directory = tempfile.mkdtemp(prefix="vikdb-")
     os.chmod(directory, 0o755)
     environment = {**os.environ, "TMPDIR": directory}
+    # Otherwise hundreds of nodes start at once, and starve each other past their timeouts.
+    environment["SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH"] = str(4 * len(os.sched_getaffinity(0)))
     process = subprocess.Popen(
         arguments, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=environment, preexec_fn=prepare
     )

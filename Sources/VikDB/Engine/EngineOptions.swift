@@ -36,6 +36,10 @@ package struct EngineOptions: Sendable {
     package var minGapSteps = 64
     /// Bytes that a merge reads in one slice. A pending flush can run between slices.
     package var mergeSliceBytes = 16 << 20
+    /// The most key ranges into which a merge is divided, each with a thread.
+    package var mergeThreads: Int = 1
+    /// Whether those ranges take turns on the calling thread instead, which makes a simulation repeatable.
+    package var mergesSerially: Bool = false
     /// Nil keeps no history tables.
     package var history: HistoryOptions?
 
@@ -43,6 +47,12 @@ package struct EngineOptions: Sendable {
 
     /// The memory budget in bytes for the active memtable and those waiting to be flushed.
     package var allMemtablesBytes: Int { (1 + maxSealedMemtables) * memtableMaxBytes }
+
+    /// Each thread holds the filter and index of the table that it writes, and a few descriptors.
+    package static let maxMergeThreads: Int = 8
+
+    /// Leaves half of the cores to requests.
+    package static func mergeThreads(cores: Int) -> Int { min(max(cores / 2, 1), 4) }
 
     package static let minMemtableBytes = 65_536
     static let maxBlockBytes = 1 << 20
@@ -57,6 +67,6 @@ package struct EngineOptions: Sendable {
         precondition(level0StallTables >= level0SlowdownTables)
         precondition(history?.maxTables ?? 1 >= 1)
         precondition(minReclaimedBytes >= 1 && minGapSteps >= 1)
-        precondition(level1Bytes >= 1 && levelRatio >= 2 && mergeSliceBytes >= 1)
+        precondition(level1Bytes >= 1 && levelRatio >= 2 && mergeSliceBytes >= 1 && mergeThreads >= 1)
     }
 }

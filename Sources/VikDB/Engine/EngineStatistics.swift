@@ -46,6 +46,8 @@ package struct EngineCounters: Equatable, Sendable {
     package var mergeReadBytes: UInt64 = 0
     package var mergeWrittenBytes: UInt64 = 0
     package var mergesByCause: [MergeCause: UInt64] = [:]
+    /// Those that were divided among threads.
+    package var parallelMerges: UInt64 = 0
     /// The number of times tables were moved to another level without being rewritten.
     package var moves: UInt64 = 0
     package var historyWrittenBytes: UInt64 = 0

@@ -53,7 +53,7 @@ struct TableMaintenance {
     }
 
     /// Applies an edit that continues the current state, and with it the history.
-    private mutating func apply(_ edit: VersionEdit, discarded: HistoryWriter.Output?) throws(StorageError) {
+    private mutating func apply(_ edit: VersionEdit, discarded: [HistoryWriter.Output]) throws(StorageError) {
         var edit = edit
         history.complete(&edit, of: version.metadata, discarded: discarded)
         try apply(edit)
@@ -70,14 +70,14 @@ struct TableMaintenance {
     /// Drops the history that is beyond its limits.
     mutating func trimHistory() throws(StorageError) {
         try versions.renewManifestIfNeeded()
-        try apply(VersionEdit(nextFileNumber: storage.nextNumber), discarded: nil)
+        try apply(VersionEdit(nextFileNumber: storage.nextNumber), discarded: [])
     }
 
     /// - Returns: why a history table could not be read, if so. It has been dropped.
     mutating func runHistoryMergeSlice() throws(StorageError) -> StorageError? {
         try versions.renewManifestIfNeeded()
         let (edit, damage) = try history.runMergeSlice(of: version)
-        if let edit { try apply(edit, discarded: nil) }
+        if let edit { try apply(edit, discarded: []) }
         return damage
     }
 
@@ -88,7 +88,7 @@ struct TableMaintenance {
         guard !version.history.isEmpty || history.policy?.maxBytes ?? 0 > 0 && !history.isPaused else { return false }
         history.isPaused = true
         history.abandonMerge()
-        merge?.history?.abandon()
+        for writer in merge?.history ?? [] { writer.abandon() }
         versions.dropHistory()
         return true
     }
@@ -103,7 +103,7 @@ struct TableMaintenance {
         try versions.renewManifestIfNeeded()
         let historyWriter = history.writer(for: version.metadata)
         defer { historyWriter?.abandon() }
-        try history.limit(historyWriter, leaving: sealed.memtable.bytes)
+        try history.limit([historyWriter].compactMap(\.self), leaving: sealed.memtable.bytes)
         let table = try FlushJob(
             memtable: sealed.memtable, storage: storage, trimsEffects: scheduler.trimsEffects, history: historyWriter
         ).run()
@@ -112,7 +112,7 @@ struct TableMaintenance {
                 flushed: sealed.last, nextFileNumber: storage.nextNumber,
                 removed: outdatedEffects(except: merge.map { $0.plan.upper + $0.plan.lower } ?? []),
                 added: table.map { [VersionEdit.AddedTable(level: 0, table: $0)] } ?? []),
-            discarded: historyWriter?.finish())
+            discarded: [historyWriter?.finish()].compactMap(\.self))
         history.isPaused = false
         scheduler.noteFlush()
         counters.flushes += 1
@@ -170,11 +170,10 @@ struct TableMaintenance {
     }
 
     private mutating func begin(_ plan: MergePlan, isDryRun: Bool) {
-        let historyWriter = history.writer(for: version.metadata)
-        if isDryRun { historyWriter?.abandon() }
         merge = MergeJob(
             plan, in: version, storage, options, effectsFloor: effectsFloor, trimsEffects: scheduler.trimsEffects,
-            isDryRun: isDryRun, history: historyWriter)
+            isDryRun: isDryRun, history: { history.writer(for: version.metadata) })
+        for writer in merge?.history ?? [] where isDryRun { writer.abandon() }
     }
 
     /// Runs a whole merge, if there is one that fits on the disk.
@@ -184,7 +183,7 @@ struct TableMaintenance {
 
     private mutating func move(_ plan: MergePlan) throws(StorageError) {
         let tables = version.metadata.levels[plan.level].filter { plan.upper.contains($0.number) }
-        try replace(plan, by: tables, discarded: nil)
+        try replace(plan, by: tables, discarded: [])
         counters.moves += 1
     }
 
@@ -192,10 +191,12 @@ struct TableMaintenance {
         let (plan, inputBytes) = (merge.plan, scheduler.inputBytes(of: merge.plan))
         // History may have been enabled since the merge began.
         let unknown = HistoryWriter.Output(until: version.metadata.flushed.index)
-        try replace(plan, by: outputs, discarded: merge.history.map { $0.finish() } ?? unknown)
+        let discarded = merge.history.isEmpty ? [unknown] : merge.history.compactMap { $0.finish() }
+        try replace(plan, by: outputs, discarded: discarded)
         history.isPaused = false
         scheduler.noteFinished(plan)
         counters.merges += 1
+        if merge.rangeCount > 1 { counters.parallelMerges += 1 }
         counters.mergesByCause[plan.cause, default: 0] += 1
         counters.mergeReadBytes += inputBytes
         counters.mergeWrittenBytes += outputs.fileBytes
@@ -204,7 +205,7 @@ struct TableMaintenance {
             writtenBytes: outputs.fileBytes)
     }
 
-    private mutating func replace(_ plan: MergePlan, by tables: [TableMetadata], discarded: HistoryWriter.Output?)
+    private mutating func replace(_ plan: MergePlan, by tables: [TableMetadata], discarded: [HistoryWriter.Output])
         throws(StorageError)
     {
         let merged = plan.upper + plan.lower

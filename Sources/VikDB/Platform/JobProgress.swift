@@ -24,9 +24,11 @@ package final class JobProgress: Sendable {
         return try body()
     }
 
-    /// Counts a step of the calling thread's job, if it has one.
-    package static func noteStep() {
-        guard let current = pthread_getspecific(slot) else { return }
-        Unmanaged<JobProgress>.fromOpaque(current).takeUnretainedValue().counter.wrappingAdd(1, ordering: .relaxed)
+    /// That of the calling thread's job, if it has one.
+    static var current: JobProgress? {
+        pthread_getspecific(slot).map { Unmanaged.fromOpaque($0).takeUnretainedValue() }
     }
+
+    /// Counts a step of the calling thread's job, if it has one.
+    package static func noteStep() { _ = current?.counter.wrappingAdd(1, ordering: .relaxed) }
 }

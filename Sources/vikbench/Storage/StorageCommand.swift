@@ -49,6 +49,8 @@ struct StorageCommand: ParsableCommand {
     var indexCacheSize: Int = EngineOptions().indexCacheBytes
     @Option(help: ArgumentHelp("Size of a memtable.", valueName: "bytes"))
     var memtableSize = EngineOptions().memtableMaxBytes
+    @Option(help: ArgumentHelp("Threads that share a large merge.", valueName: "count"))
+    var mergeThreads: Int = EngineOptions().mergeThreads
     @Option(help: ArgumentHelp("Table compression.", valueName: "none|zlib"))
     var compression = "\(EngineOptions().compression)"
     @Flag(
@@ -110,12 +112,14 @@ struct StorageCommand: ParsableCommand {
         try check("--seek-nexts", seekNexts, 0...StoragePlan.maximumKeys)
         try check("--cache-size", cacheSize, 0...Int.max)
         try check("--index-cache-size", indexCacheSize, 0...Int.max)
+        try check("--merge-threads", mergeThreads, 1...EngineOptions.maxMergeThreads)
         try check("--memtable-size", memtableSize, EngineOptions.minMemtableBytes...Memtable.maxCapacity)
         if db != nil, dir != nil { throw ValidationError("--dir is for a temporary store: it has no effect with --db") }
         var engine = EngineOptions()
         engine.blockCacheBytes = cacheSize
         engine.indexCacheBytes = indexCacheSize
         engine.memtableMaxBytes = memtableSize
+        engine.mergeThreads = mergeThreads
         engine.compression = try blockCompression()
         return StoragePlan(
             workloads: try workloads.split(separator: ",", omittingEmptySubsequences: false).map(workload),

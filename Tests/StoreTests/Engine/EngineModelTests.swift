@@ -37,6 +37,7 @@ struct EngineModelTests {
             options.history?.maxBytes = [3_000, 40_000, 1 << 30].randomElement(using: &random)!
             options.history?.maxTables = [2, 5, 32].randomElement(using: &random)!
         }
+        (options.mergeThreads, options.mergesSerially) = ([1, 2, 8].randomElement(using: &random)!, true)
         return options
     }
 

@@ -4,6 +4,7 @@ struct ModelCoverage {
         case flushes
         case moves
         case merges = "merges finished"
+        case parallelMerges = "merges divided into ranges"
         case deepLevels = "jobs with tables below level 1"
         case tombstonesDropped = "tombstones dropped"
         case level0Stalls = "writes held up by level 0"

@@ -227,6 +227,7 @@ struct ModelRun {
         acknowledged = engine.flushed.index
         if manifestNumber != manifest { covered[.manifestsRenewed] += 1 }
         if after.levels[2...].contains(where: { $0.tables > 0 }) { covered[.deepLevels] += 1 }
+        if after.counters.parallelMerges > before.counters.parallelMerges { covered[.parallelMerges] += 1 }
         if after.flushed != before.flushed {
             covered[.flushes] += 1
         } else if after.levels != before.levels {

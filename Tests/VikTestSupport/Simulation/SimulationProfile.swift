@@ -101,6 +101,7 @@ package struct SimulationProfile: Sendable {
         engineOptions.level1Bytes = 64 << 10
         engineOptions.levelRatio = 2
         engineOptions.mergeSliceBytes = 16 << 10
+        (engineOptions.mergeThreads, engineOptions.mergesSerially) = (1 + Int(seed % 3), true)
         nodeOptions.raft.electionTimeouts = 10...20
         nodeOptions.raft.heartbeatInterval = 2
         nodeOptions.raft.usedStoreTimeout = 200

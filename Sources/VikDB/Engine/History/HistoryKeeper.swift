@@ -1,6 +1,6 @@
 import VikWire
 
-/// Keeps history in step with the live tables: it completes every manifest edit with the history table of that edit
+/// Keeps history in step with the live tables: it completes every manifest edit with the history tables of that edit
 /// and the oldest readable state. Used only by the background lane.
 struct HistoryKeeper {
     /// Nil while no history is kept.
@@ -23,30 +23,34 @@ struct HistoryKeeper {
         }
     }
 
-    /// Keeps `writer` out of the disk reserve, and out of the `needed` bytes that its job is about to write.
-    func limit(_ writer: HistoryWriter?, leaving needed: Int) throws(StorageError) {
-        guard let writer else { return }
-        // It may already hold a value that has been forgotten since.
-        if writer.oldest < policy?.limits.forgotten ?? 0 { writer.abandon() }
+    /// Keeps a job's writers out of the disk reserve, and out of the `needed` bytes that it is about to write.
+    func limit(_ writers: [HistoryWriter], leaving needed: Int) throws(StorageError) {
+        guard !writers.isEmpty else { return }
         let available = try storage.availableBytes()
-        writer.limitGrowth(to: available - min(available, options.space.reserve + UInt64(needed)))
+        let spare = available - min(available, options.space.reserve + UInt64(needed))
+        let isTooLarge = writers.reduce(0) { $0 + $1.fileBytes } > policy?.options.maxBytes ?? .max
+        for writer in writers {
+            // It may already hold a value that has been forgotten since.
+            if isTooLarge || writer.oldest < policy?.limits.forgotten ?? 0 { writer.abandon() }
+            writer.limitGrowth(to: spare / UInt64(writers.count))
+        }
     }
 
     /// Adds history to `edit`, and applies the limits.
     ///
     /// - Parameter discarded: the versions that the edit removes from memtables or live tables.
-    func complete(_ edit: inout VersionEdit, of metadata: VersionMetadata, discarded: HistoryWriter.Output?) {
+    func complete(_ edit: inout VersionEdit, of metadata: VersionMetadata, discarded: [HistoryWriter.Output]) {
         guard let policy else {
-            if let table = discarded?.table { storage.discard(table.number) }
+            for table in discarded.compactMap(\.table) { storage.discard(table.number) }
             return
         }
         var oldest = max(metadata.oldest, edit.oldest ?? 0)
-        if let discarded {
-            let until = max(discarded.until, metadata.history.last?.until ?? 0)
-            if let table = discarded.table {
-                edit.addedHistory = [
-                    HistoryTable(table: table, first: discarded.first, until: until, time: policy.limits.now)
-                ]
+        // The tables of one edit are dropped together.
+        let until = discarded.reduce(metadata.history.last?.until ?? 0) { max($0, $1.until) }
+        for output in discarded {
+            if let table = output.table {
+                edit.addedHistory.append(
+                    HistoryTable(table: table, first: output.first, until: until, time: policy.limits.now))
             } else {
                 oldest = max(oldest, until)
             }
@@ -73,7 +77,7 @@ struct HistoryKeeper {
             merge = HistoryMerge(version.history[run], writer)
         }
         guard let merge else { return (nil, nil) }
-        try limit(merge.writer, leaving: 0)
+        try limit([merge.writer], leaving: 0)
         var damage: StorageError?
         do throws(StorageError) {
             guard try merge.runSlice(bytes: options.mergeSliceBytes) else { return (nil, nil) }

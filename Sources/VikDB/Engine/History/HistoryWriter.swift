@@ -1,7 +1,7 @@
 import VikWire
 
-/// Writes the versions that one flush or merge discards into a history table. It never fails: if the table cannot be
-/// written, the versions are lost. Used by one job.
+/// Writes the versions that a flush, or one range of a merge, discards into a history table. It never fails: if the
+/// table cannot be written, the versions are lost. Used by one thread at a time.
 final class HistoryWriter {
     /// What a job has discarded.
     struct Output {
@@ -25,10 +25,11 @@ final class HistoryWriter {
         self.maxBytes = maxBytes
     }
 
+    var fileBytes: UInt64 { table?.writer.fileBytes ?? 0 }
+
     /// Allows the table to grow by at most this much.
     func limitGrowth(to bytes: UInt64) {
-        let written = table?.writer.fileBytes ?? 0
-        maxBytes = min(maxBytes, written + min(bytes, .max - written))
+        maxBytes = min(maxBytes, fileBytes + min(bytes, .max - fileBytes))
     }
 
     /// Adds a version that a later one hides.

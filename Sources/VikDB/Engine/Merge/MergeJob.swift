@@ -1,70 +1,59 @@
-import Glibc
 import VikWire
 
-/// A merge in progress: reads the tables of a plan, and writes the newest version of each key into new tables. Runs in
-/// slices, so that flushes can run in between. Used only by the background lane.
+/// A merge in progress. It runs in slices, so that flushes can run in between. Used only by the background lane.
 ///
-/// A *rewrite* stays on its level, and also looks up each key in the tables outside its plan. So it drops what they
-/// hide without writing any of them, and its output holds only newest versions, which are correct on any level.
+/// A large merge is divided into key ranges, like RocksDB's subcompactions. Their slices run on a thread each, and all
+/// their tables take effect in one edit.
 final class MergeJob {
     let plan: MergePlan
     /// A dry run writes nothing. It only counts ``readBytes`` and ``keptBytes``.
     let isDryRun: Bool
-    /// The entries so far, and those of them that are still needed, before compression.
-    private(set) var readBytes: UInt64 = 0
-    private(set) var keptBytes: UInt64 = 0
-    /// Receives the versions that are not needed.
-    let history: HistoryWriter?
-    private let cursor: MergeCursor
-    /// The sorted runs that may have other versions of a key, newest first: for a rewrite all others, and otherwise the
-    /// levels below the output.
-    private let others: [[Table]]
-    private let isRewrite: Bool
-    private let sliceBytes: UInt64
-    /// The effects of transactions up to this log index are no longer needed.
-    private let effectsFloor: LogIndex
-    private let trimsEffects: Bool
-    private var output: MultiTableWriter
-    private let stemStorage = UnsafeMutableRawPointer.allocate(byteCount: InternalKey.maxBytes, alignment: 8)
-    /// The stem of the last key seen; further versions of it are older.
-    private var seen: UnsafeRawBufferPointer
-    /// The index of the last version seen.
-    private var newer: LogIndex = 0
-    private var isStarted = false
+    private let ranges: [RangeMerge]
+    private let storage: TableStorage
+    private let options: EngineOptions
 
+    /// - Parameter history: makes the writer for the versions that one range discards.
     init(
         _ plan: MergePlan, in version: Version, _ storage: TableStorage, _ options: EngineOptions,
-        effectsFloor: LogIndex, trimsEffects: Bool, isDryRun: Bool, history: HistoryWriter?
+        effectsFloor: LogIndex, trimsEffects: Bool, isDryRun: Bool, history: () -> HistoryWriter?
     ) {
-        self.history = history
         self.plan = plan
         self.isDryRun = isDryRun
-        isRewrite = plan.isRewrite
-        let (upper, lower) = (Set(plan.upper), Set(plan.lower))
-        let lowerTables = version.levels[plan.outputLevel].filter { lower.contains($0.metadata.number) }
-        var cursors: [Cursor] = version.levels[plan.level]
-            .filter { upper.contains($0.metadata.number) }
-            .map { TableCursor($0, .once) }
-        if !lowerTables.isEmpty { cursors.append(LevelCursor(lowerTables, .once)) }
-        cursor = MergeCursor(cursors)
-        if plan.isRewrite {
-            let rest = version.levels.map { $0.filter { !upper.contains($0.metadata.number) } }
-            others = rest[0].map { [$0] } + rest.dropFirst().filter { !$0.isEmpty }
-        } else {
-            others = Array(version.levels.dropFirst(plan.outputLevel + 1))
+        self.storage = storage
+        self.options = options
+        let lower = Set(plan.lower)
+        let boundaries: [[UInt8]?] = Self.boundaries(
+            among: version.metadata.levels[plan.outputLevel].filter { lower.contains($0.number) }, options)
+        ranges = zip([nil] + boundaries, boundaries + [nil]).map { start, end in
+            RangeMerge(
+                plan, from: start, to: end, in: version, storage, options, effectsFloor: effectsFloor,
+                trimsEffects: trimsEffects, isDryRun: isDryRun, history: history())
         }
-        output =
-            plan.outputLevel == 0 && !isDryRun
-            ? MultiTableWriter(forLevel0: storage) : MultiTableWriter(storage, maxTableBytes: options.maxTableBytes)
-        sliceBytes = UInt64(options.mergeSliceBytes)
-        self.effectsFloor = effectsFloor
-        self.trimsEffects = trimsEffects
-        seen = UnsafeRawBufferPointer(start: stemStorage, count: 0)
     }
 
-    deinit {
-        stemStorage.deallocate()
+    /// The stems that divide the output level's tables into runs of about equal size. Each range ends with a partly
+    /// filled table, so there are no more of them than full tables.
+    private static func boundaries(among tables: [TableMetadata], _ options: EngineOptions) -> [[UInt8]] {
+        let total = tables.fileBytes
+        let count = min(UInt64(options.mergeThreads), total / options.maxTableBytes)
+        var stems: [[UInt8]] = []
+        var before: UInt64 = 0
+        for table in tables {
+            let next = UInt64(stems.count + 1)
+            if next < count, before > 0, before + table.fileBytes / 2 >= total * next / count {
+                stems.append(table.smallest.dropLast(InternalKey.trailerBytes))
+            }
+            before += table.fileBytes
+        }
+        return stems
     }
+
+    var rangeCount: Int { ranges.count }
+    /// The entries so far, and those of them that are still needed, before compression.
+    var readBytes: UInt64 { ranges.reduce(0) { $0 + $1.readBytes } }
+    var keptBytes: UInt64 { ranges.reduce(0) { $0 + $1.keptBytes } }
+    /// Empty if no history was kept when the merge began.
+    var history: [HistoryWriter] { ranges.compactMap(\.history) }
 
     /// Merges the next slice.
     ///
@@ -73,77 +62,23 @@ final class MergeJob {
     ///   directory entries are not yet.
     /// - Throws: ``StorageError`` if a table cannot be read or written. The caller must then call ``abandon()``.
     func runSlice(writingAtMost maxBytes: UInt64) throws(StorageError) -> [TableMetadata]? {
-        if !isStarted {
-            let first = SearchKey.first()
-            try cursor.seek(first.bytes)
-            isStarted = true
+        let unfinished = ranges.filter { $0.tables == nil }
+        let count = UInt64(unfinished.count)
+        let (reading, writing) = (max(1, UInt64(options.mergeSliceBytes) / count), max(1, maxBytes / count))
+        let errors = ForkJoin.run(unfinished, onThreads: !options.mergesSerially) { range throws(StorageError) in
+            try range.runSlice(reading: reading, writingAtMost: writing)
         }
-        var (read, kept): (UInt64, UInt64) = (0, 0)
-        while cursor.isValid && read < sliceBytes && (kept < maxBytes || isDryRun) {
-            let (key, value) = (cursor.key, cursor.value)
-            let overhead = UInt64(key.count) + TableProperties.entryBytes
-            read += overhead + UInt64(value.count)
-            if try isNeeded(key, value) { kept += overhead + UInt64(try write(key, value)) }
-            try cursor.next()
-        }
-        (readBytes, keptBytes) = (readBytes + read, keptBytes + kept)
-        return try cursor.isValid ? nil : output.finish()
+        // A full disk is survivable, so it must not hide another range's failed sync (invariant 23).
+        let fatal = errors.first { if case .full = $0 { false } else { true } }
+        if let error = fatal ?? errors.first { throw error }
+        return ranges.allSatisfy { $0.tables != nil } ? ranges.flatMap { $0.tables ?? [] } : nil
     }
 
-    /// Removes the new tables.
+    /// Removes the new tables. Not to be called once ``runSlice(writingAtMost:)`` has returned them.
     func abandon() {
-        output.abandon()
-        history?.abandon()
-    }
-
-    /// - Returns: the size of the value as written.
-    private func write(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) throws(StorageError) -> Int {
-        guard trimsEffects, TransactionEffects.isLarge(key, value) else {
-            if !isDryRun { try output.add(key, value) }
-            return value.count
-        }
-        let trimmed = TransactionEffects.trimmed
-        if !isDryRun { try trimmed.span.withUnsafeBytes { mark throws(StorageError) in try output.add(key, mark) } }
-        return trimmed.count
-    }
-
-    /// Passes a version that is not needed on to ``history``.
-    private func isNeeded(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) throws(StorageError) -> Bool {
-        let (stem, index) = (InternalKey.stem(key), InternalKey.index(key))
-        defer { newer = index }
-        if !seen.isEmpty, InternalKey.compareStems(stem, seen) == 0 {
-            history?.add(key, value, hiddenBy: newer)
-            return false
-        }
-        memcpy(stemStorage, stem.baseAddress!, stem.count)
-        seen = UnsafeRawBufferPointer(start: stemStorage, count: stem.count)
-        if key[0] == KeySpace.effects.rawValue { return index > effectsFloor }
-        if isRewrite, let other = try newestOtherVersion(of: stem) {
-            if other > index { history?.add(key, value, hiddenBy: other) }
-            return other < index
-        }
-        guard InternalKey.isDelete(key), isRewrite || !mayExistBelow(key, stem) else { return true }
-        history?.add(key, value, until: index)
-        return false
-    }
-
-    private func newestOtherVersion(of stem: UnsafeRawBufferPointer) throws(StorageError) -> LogIndex? {
-        // With a higher bound it could equal an index block's separator, and lead to the block before the key.
-        let target = SearchKey(stem: stem, bound: WireLimits.maxIndex)
-        let hash = Hash64.hash(stem)
-        for run in others {
-            let position = run.firstTable(endingNotBefore: target.bytes)
-            guard position < run.count, run[position].covers(stem) else { continue }
-            if let index = try run[position].reader(.waiting).index(of: target, hash: hash) { return index }
-        }
-        return nil
-    }
-
-    private func mayExistBelow(_ key: UnsafeRawBufferPointer, _ stem: UnsafeRawBufferPointer) -> Bool {
-        others.contains { level in
-            // Older versions sort after `key`, so a table that ends with one of them is found too.
-            let position = level.firstTable(endingNotBefore: key)
-            return position < level.count && level[position].covers(stem)
+        for range in ranges {
+            range.abandon()
+            for table in range.tables ?? [] { storage.discard(table.number) }
         }
     }
 }

@@ -159,7 +159,7 @@ package struct MergePlan: Equatable, Sendable {
     package var isMove: Bool
     package var cause: MergeCause
 
-    /// Whether the tables stay on their level: see ``MergeJob``.
+    /// Whether the tables stay on their level: see ``RangeMerge``.
     var isRewrite: Bool { level == outputLevel }
 
     /// - Parameter outputLevel: nil for the level after `level`.

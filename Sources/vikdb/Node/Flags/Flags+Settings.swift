@@ -18,6 +18,7 @@ extension Flags {
         settings.engine.memtableMaxBytes = storage.memtableMaxSize
         settings.engine.blockCacheBytes = storage.blockCacheSize
         settings.engine.indexCacheBytes = storage.indexCacheSize
+        settings.engine.mergeThreads = storage.mergeThreads ?? EngineOptions.mergeThreads(cores: usableCores())
         settings.engine.compression = storage.sstableCompression
         settings.engine.history?.seconds = (storage.history + 999) / 1_000
         settings.engine.history?.maxBytes = UInt64(storage.historyMax)

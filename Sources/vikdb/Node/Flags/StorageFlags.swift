@@ -41,6 +41,15 @@ struct StorageFlags: ParsableArguments {
     var indexCacheSize: Int = EngineOptions().indexCacheBytes
 
     @Option(
+        name: .both("merge-threads"),
+        help: .value(
+            "count",
+            "Threads that share a large merge. At most \(EngineOptions.maxMergeThreads). Without this flag there is "
+                + "one for every two cores, up to four.", default: "automatic"),
+        transform: FlagValues.number(1...EngineOptions.maxMergeThreads))
+    var mergeThreads: Int?
+
+    @Option(
         name: .both("log-segment-size"),
         help: .value("size", "Log segment size.", default: FlagValues.text(ofSize: LogOptions().segmentBytes)),
         transform: FlagValues.size(4_096...1 << 30))

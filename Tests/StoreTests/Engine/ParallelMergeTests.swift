@@ -1,0 +1,69 @@
+import Glibc
+import Testing
+import VikDB
+import VikTestSupport
+import VikWire
+
+/// Merges that are divided into key ranges.
+@Suite struct ParallelMergeTests {
+    private func open(_ disk: MemoryFileSystem, onThreads: Bool, historyBytes: UInt64 = 1 << 30) throws -> Engine {
+        var options = EngineOptions.tinyWithHistory(maxBytes: historyBytes, maxTables: 8)
+        (options.blockBytes, options.maxTableBytes, options.level1Bytes) = (64, 64, 1 << 20)
+        (options.mergeThreads, options.mergesSerially) = (4, !onThreads)
+        return try Engine.open(directory: "/db", fileSystem: disk, options: options)
+    }
+
+    @Test(arguments: Seeds.list(3), [1 << 30, 4_000] as [UInt64])
+    func threadsPreserveThePresentAndEveryKeptState(seed: UInt64, historyBytes: UInt64) throws {
+        var log = try HistoryLog(seed: seed)
+        let engine = try open(MemoryFileSystem(), onThreads: true, historyBytes: historyBytes)
+        for _ in 0..<12 {
+            try log.write(12, to: engine)
+            try log.expectEveryState(in: engine)
+        }
+        try expectEqual(engine, log.log.model)
+        #expect(engine.statistics.counters.parallelMerges > 0)
+        #expect(engine.statistics.historyBytes <= historyBytes)
+        #expect((engine.oldestIndex(in: engine.view()) == 0) == (historyBytes > 4_000))
+    }
+
+    /// Calls `body` for each file operation of a flush and a divided merge, until it returns false.
+    private func forEachOperation(_ body: (Int, MemoryFileSystem, Engine, inout HistoryLog) throws -> Bool) throws {
+        for calls in 0... {
+            let disk = MemoryFileSystem()
+            var log = try HistoryLog(seed: 1)
+            let engine = try open(disk, onThreads: false)
+            for _ in 0..<3 { try log.write(12, to: engine) }
+            guard try !body(calls, disk, engine, &log) else { continue }
+            return #expect(engine.statistics.counters.parallelMerges == 1)
+        }
+    }
+
+    @Test func aCrashAtAnyFileOperationLosesNoState() throws {
+        try forEachOperation { calls, disk, engine, log in
+            disk.crashAfter(calls: calls)
+            try? log.write(12, to: engine)
+            guard disk.hasReachedCrashPoint else { return false }
+            disk.crash(keep: .none, using: &log.random)
+            let restarted = try open(disk, onThreads: false)
+            try log.write(1, to: restarted)
+            try #require(restarted.oldestIndex(in: restarted.view()) == 0)
+            try log.expectEveryState(in: restarted, "crash after \(calls) calls")
+            return true
+        }
+    }
+
+    @Test func aFailureInOneRangeLeavesNoTablesOfTheOthers() throws {
+        try forEachOperation { calls, disk, engine, log in
+            let before = disk.callCount
+            disk.failCall(after: calls, code: ENOSPC)
+            try? log.write(12, to: engine)
+            guard disk.callCount > before + calls else { return false }
+            try log.write(1, to: engine)
+            try log.expectEveryState(in: engine, "failure after \(calls) calls")
+            let files = try disk.list("/db").count { $0.hasSuffix(".sst") }
+            try #require(files == engine.statistics.tableCount + engine.statistics.historyTables, "\(calls) calls")
+            return true
+        }
+    }
+}

@@ -20,6 +20,11 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
         /// Sends a large read that waits in the page queue.
         var sendPage: (() -> Void)?
         var request = Request.none
+
+        mutating func finishRequest() -> (HTTPConnection?, Request) {
+            generation += 1
+            return (connection, exchange(&request, with: .none))
+        }
     }
 
     /// The state of a slot's read or write, as far as the node can drop it.
@@ -126,6 +131,8 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     /// The event loop's clock, which a simulation controls.
     private var nanoseconds: UInt64 { eventLoop.now.uptimeNanoseconds }
 
+    var browserRules: BrowserRules { options.browserRules }
+
     /// Whether this serves `-admin-addr`.
     var isAdmin: Bool { options.adminAccess == .everyone }
 
@@ -221,9 +228,9 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
             abandoned.remove(token)
             return nil
         }
-        if case .abandoned = exchange(&slots[slot].request, with: .none) { abandoned.remove(token) }
-        slots[slot].generation += 1
-        return slots[slot].connection
+        let (connection, request) = slots[slot].finishRequest()
+        if case .abandoned = request { abandoned.remove(token) }
+        return connection
     }
 
     /// Nil: the request with this token is no longer in progress.

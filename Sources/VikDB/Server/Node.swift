@@ -97,6 +97,7 @@ package final class Node: KeyValueService {
     package func observeLostWatcher() { board.observeLostWatcher() }
 
     package var status: NodeStatus { board.status }
+    package var isLeading: Bool { board.isLeading }
     package var metrics: NodeMetrics {
         var metrics = board.metrics
         let (api, peers) = (certificates.api?.current.ends, certificates.peers?.current.ends)

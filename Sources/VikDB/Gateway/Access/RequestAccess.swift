@@ -12,7 +12,7 @@ final class RequestAccess {
 
     /// For an operator's request: why it is refused by the rule that applies without tokens, and why even with an admin
     /// token.
-    var operatorRefusals: (byAddress: HTTPFailure?, byToken: HTTPFailure?)
+    @Boxed var operatorRefusals: (byAddress: HTTPFailure?, byToken: HTTPFailure?)?
     private(set) var identity = Identity.anonymous
     /// Who acted. A request may outlast its token, which must not make it anonymous afterwards.
     private(set) var actor = Identity.anonymous
@@ -21,7 +21,7 @@ final class RequestAccess {
     /// How often the node has caught up for this request.
     var catchUps = 0
     /// Set once the request has failed because of its token.
-    private(set) var denial: HTTPFailure?
+    @Boxed private(set) var denial: HTTPFailure?
 
     private let endpoint: Endpoint
     private let context: RequestContext
@@ -32,7 +32,7 @@ final class RequestAccess {
     /// The tokens that last allowed the route. It is checked with the head and again with the body.
     private var routeAllowedIn: Authenticator.Generation?
     /// The denial that stands unless the node turns out to be behind.
-    private var openDenial: HTTPFailure?
+    @Boxed private var openDenial: HTTPFailure?
     private var isUseNoted = false
     private var isObserved = false
 
@@ -77,11 +77,11 @@ final class RequestAccess {
             if !exchange(&isObserved, with: true) { note(denial, isRejected: false) }
         }
         // An admin token counts in every mode, or a remote admin who ends enforcement could not begin it again.
-        let needsToken = policy.mode == .enforce || operatorRefusals.byAddress != nil
+        let needsToken = policy.mode == .enforce || operatorRefusals?.byAddress != nil
         if policy.mode == .enforce || needsToken && (identity.isAdmin || identity.token.map(mayBackUp) == true) {
-            if let refusal = operatorRefusals.byToken { throw refusal }
-        } else if let refusal = operatorRefusals.byAddress {
-            guard operatorRefusals.byToken == nil else { throw refusal }
+            if let refusal = operatorRefusals?.byToken { throw refusal }
+        } else if let refusal = operatorRefusals?.byAddress {
+            guard operatorRefusals?.byToken == nil else { throw refusal }
             return try verdict(on: refusal)
         }
         if endpoint.traits.contains(.concernsTokens) {
@@ -149,9 +149,12 @@ final class RequestAccess {
     private func mayBackUp(_ token: Token) -> Bool { token.rights.mayBackUp && endpoint.traits.contains(.isForBackups) }
 
     private func denialByRights(_ step: RequestStep?, _ handler: (any RequestHandler)?) -> HTTPFailure? {
+        guard identity.kind == .valid else { return .unauthorized(identity) }
+        guard !identity.isAdmin else { return nil }
+        // Only the steps of most routes need rights.
+        if case .token = endpoint.access, step == nil, handler == nil { return nil }
         guard let token = identity.token else { return .unauthorized(identity) }
         let rights = token.rights
-        guard !rights.isAdmin else { return nil }
         let missing: String? =
             switch endpoint.access {
             case .admin where endpoint.traits.contains(.isForBackups): mayBackUp(token) ? nil : "take backups"
@@ -165,8 +168,7 @@ final class RequestAccess {
     }
 
     /// Adds what the leader and the state machine need to know about the token.
-    func seal(_ proposal: Proposal) throws(HTTPFailure) -> Proposal {
-        var proposal = proposal
+    func seal(_ proposal: consuming Proposal) throws(HTTPFailure) -> Proposal {
         proposal.stamp = stamp
         guard proposal.kind != .command, let principal, proposal.dependsOnPrincipal else { return proposal }
         guard proposal.payload.readableBytes + Principal.encodedBytes <= WireLimits.maxEntryPayloadBytes else {
@@ -207,6 +209,19 @@ final class RequestAccess {
         let host = context.host
         host.accessLog.note(
             failure, isRejected: isRejected, of: identity, route: endpoint.path, from: address, at: host.now)
+    }
+}
+
+/// Keeps a large value that is rarely present on the heap, so that its absence costs nothing to store or destroy.
+@propertyWrapper enum Boxed<Value> {
+    case none
+    indirect case some(Value)
+
+    init() { self = .none }
+
+    var wrappedValue: Value? {
+        @inline(__always) get { if case .some(let value) = self { value } else { nil } }
+        @inline(__always) set { self = newValue.map(Self.some) ?? .none }
     }
 }
 

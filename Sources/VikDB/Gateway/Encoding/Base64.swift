@@ -74,7 +74,7 @@ enum Base64 {
     }
 
     private static func decode(
-        _ text: Span<UInt8>, _ digits: Int, _ values: Span<UInt8>, into output: inout OutputSpan<UInt8>
+        _ text: Span<UInt8>, _ digits: Int, _ values: Span<Int8>, into output: inout OutputSpan<UInt8>
     ) throws(Failure) {
         let offset = decodeGroups(text.extracting(first: digits), values, into: &output)
         guard offset + 4 > digits else { throw firstInvalidCharacter(text, from: offset, values) }
@@ -82,11 +82,11 @@ enum Base64 {
         let a = values[Int(text[offset])]
         let b = values[Int(text[offset + 1])]
         let c = offset + 2 < digits ? values[Int(text[offset + 2])] : 0
-        guard (a | b | c) & notADigit == 0 else { throw firstInvalidCharacter(text, from: offset, values) }
-        output.append(a << 2 | b >> 4)
+        guard a | b | c >= 0 else { throw firstInvalidCharacter(text, from: offset, values) }
+        output.append(UInt8(bitPattern: a << 2 | b >> 4))
         if offset + 2 < digits {
             guard c & 0b11 == 0 else { throw .trailingBits }
-            output.append(b << 4 | c >> 2)
+            output.append(UInt8(bitPattern: b << 4 | c >> 2))
         } else {
             guard b & 0b1111 == 0 else { throw .trailingBits }
         }
@@ -97,19 +97,24 @@ enum Base64 {
     ///
     /// - Returns: the number of digits decoded.
     private static func decodeGroups(
-        _ text: Span<UInt8>, _ values: Span<UInt8>, into output: inout OutputSpan<UInt8>
+        _ text: Span<UInt8>, _ values: Span<Int8>, into output: inout OutputSpan<UInt8>
     ) -> Int {
         let groups = text.count / 4
         precondition(values.count == 256 && output.freeCapacity >= groups * 3)
         return output.withUnsafeMutableBufferPointer { target, count in
+            guard let target = UnsafeMutableRawPointer(target.baseAddress) else { return 0 }
             var (from, to) = (0, count)
             for _ in 0..<groups {
-                let a = values[unchecked: Int(text[unchecked: from])]
-                let b = values[unchecked: Int(text[unchecked: from &+ 1])]
-                let c = values[unchecked: Int(text[unchecked: from &+ 2])]
-                let d = values[unchecked: Int(text[unchecked: from &+ 3])]
-                guard (a | b | c | d) & notADigit == 0 else { break }
-                (target[to], target[to &+ 1], target[to &+ 2]) = (a << 2 | b >> 4, b << 4 | c >> 2, c << 6 | d)
+                let a = Int32(values[unchecked: Int(text[unchecked: from])])
+                let b = Int32(values[unchecked: Int(text[unchecked: from &+ 1])])
+                let c = Int32(values[unchecked: Int(text[unchecked: from &+ 2])])
+                let d = Int32(values[unchecked: Int(text[unchecked: from &+ 3])])
+                // A character that is no digit sets the sign.
+                let bits = a << 18 | b << 12 | c << 6 | d
+                guard bits >= 0 else { break }
+                target.storeBytes(of: UInt8(truncatingIfNeeded: bits >> 16), toByteOffset: to, as: UInt8.self)
+                target.storeBytes(
+                    of: UInt16(truncatingIfNeeded: bits).bigEndian, toByteOffset: to &+ 1, as: UInt16.self)
                 (from, to) = (from &+ 4, to &+ 3)
             }
             count = to
@@ -117,9 +122,9 @@ enum Base64 {
         }
     }
 
-    private static func firstInvalidCharacter(_ text: Span<UInt8>, from start: Int, _ values: Span<UInt8>) -> Failure {
+    private static func firstInvalidCharacter(_ text: Span<UInt8>, from start: Int, _ values: Span<Int8>) -> Failure {
         var offset = start
-        while values[Int(text[offset])] & notADigit == 0 { offset += 1 }
+        while values[Int(text[offset])] != notADigit { offset += 1 }
         return .character(offset: offset)
     }
 
@@ -138,43 +143,43 @@ enum Base64 {
 
     /// Appends the standard, padded encoding of `bytes`.
     static func encode(_ bytes: Span<UInt8>, into buffer: inout ByteBuffer) {
-        encode(bytes, standardDigits.span, isPadded: true, into: &buffer)
+        encode(bytes, standardPairs.span, isPadded: true, into: &buffer)
     }
 
     /// Appends the URL-safe, unpadded encoding of `bytes`, which needs no percent-encoding anywhere in a target.
     static func encodeForURL(_ bytes: Span<UInt8>, into buffer: inout ByteBuffer) {
-        encode(bytes, urlSafeDigits.span, isPadded: false, into: &buffer)
+        encode(bytes, urlSafePairs.span, isPadded: false, into: &buffer)
     }
 
     private static func encode(
-        _ bytes: Span<UInt8>, _ digits: Span<UInt8>, isPadded: Bool, into buffer: inout ByteBuffer
+        _ bytes: Span<UInt8>, _ pairs: Span<UInt16>, isPadded: Bool, into buffer: inout ByteBuffer
     ) {
-        precondition(digits.count == 64)
-        buffer.writeWithOutputRawSpan(minimumWritableBytes: encodedCount(bytes.count)) { output in
-            let (bytes, digits, left) = (bytes, digits, bytes.count % 3)
-            var offset = 0
-            for _ in 0..<bytes.count / 3 {
-                let group =
-                    Int(bytes[unchecked: offset]) << 16 | Int(bytes[unchecked: offset &+ 1]) << 8
-                    | Int(bytes[unchecked: offset &+ 2])
-                let first = UInt32(digits[unchecked: group >> 18]) | UInt32(digits[unchecked: group >> 12 & 63]) << 8
-                let second = UInt32(digits[unchecked: group >> 6 & 63]) | UInt32(digits[unchecked: group & 63]) << 8
-                output.append((first | second << 16).littleEndian, as: UInt32.self)
-                offset &+= 3
+        precondition(pairs.count == 1 << 12)
+        let (groups, left) = bytes.count.quotientAndRemainder(dividingBy: 3)
+        buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: encodedCount(bytes.count)) { target in
+            let (bytes, pairs) = (bytes, pairs)
+            @inline(__always) func write(_ bits: Int, asGroup group: Int) {
+                target.storeBytes(of: pairs[unchecked: bits >> 12], toByteOffset: 4 &* group, as: UInt16.self)
+                target.storeBytes(of: pairs[unchecked: bits & 0xFFF], toByteOffset: 4 &* group &+ 2, as: UInt16.self)
             }
-            guard left > 0 else { return }
-            let group = UInt32(bytes[offset]) << 16 | (left == 2 ? UInt32(bytes[offset + 1]) << 8 : 0)
-            output.append(digits[Int(group >> 18)])
-            output.append(digits[Int(group >> 12 & 63)])
-            if left == 2 { output.append(digits[Int(group >> 6 & 63)]) }
-            if isPadded { output.append(repeating: padding, count: 3 - left, as: UInt8.self) }
+            for group in 0..<groups {
+                let first = bytes.bytes.unsafeLoadUnaligned(fromUncheckedByteOffset: 3 &* group, as: UInt16.self)
+                write(Int(first.bigEndian) << 8 | Int(bytes[unchecked: 3 &* group &+ 2]), asGroup: group)
+            }
+            guard left > 0 else { return 4 * groups }
+            write(Int(bytes[3 * groups]) << 16 | (left == 2 ? Int(bytes[3 * groups + 1]) << 8 : 0), asGroup: groups)
+            let (end, paddedEnd) = (4 * groups + left + 1, 4 * groups + 4)
+            for offset in end..<paddedEnd { target[offset] = padding }
+            return isPadded ? paddedEnd : end
         }
     }
 
     private static let padding = UInt8(ascii: "=")
-    private static let notADigit: UInt8 = 0x80
+    private static let notADigit: Int8 = -1
     private static let standardDigits = digits("+/")
     private static let urlSafeDigits = digits("-_")
+    private static let standardPairs: [UInt16] = pairs(of: standardDigits)
+    private static let urlSafePairs: [UInt16] = pairs(of: urlSafeDigits)
     private static let standardValues = values(of: standardDigits)
     private static let urlSafeValues = values(of: urlSafeDigits)
 
@@ -182,11 +187,16 @@ enum Base64 {
         Array(("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789" + last).utf8)
     }
 
+    /// Maps twelve bits to their two digits, in the order in which they are stored.
+    private static func pairs(of digits: [UInt8]) -> [UInt16] {
+        digits.flatMap { first in digits.map { (UInt16(first) << 8 | UInt16($0)).bigEndian } }
+    }
+
     /// Maps each byte to its digit value, or to ``notADigit``.
-    private static func values(of digits: [UInt8]) -> [UInt8] {
-        var values = [UInt8](repeating: notADigit, count: 256)
+    private static func values(of digits: [UInt8]) -> [Int8] {
+        var values = [Int8](repeating: notADigit, count: 256)
         for (value, digit) in digits.enumerated() {
-            values[Int(digit)] = UInt8(value)
+            values[Int(digit)] = Int8(value)
         }
         return values
     }

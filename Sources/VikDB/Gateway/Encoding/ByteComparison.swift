@@ -1,3 +1,5 @@
+import Glibc
+
 /// Comparing bytes with names known at build time, without creating Strings.
 extension Span<UInt8> {
     func isEqual(to name: StaticString) -> Bool {
@@ -55,12 +57,12 @@ extension Span<UInt8> {
 
     /// The offset of the first `byte` at or after `start`.
     func firstOffset(of byte: UInt8, from start: Int = 0) -> Int? {
-        var offset = start
-        while offset < count {
-            if self[offset] == byte { return offset }
-            offset += 1
+        guard start < count else { return nil }
+        return extracting(start..<count).withUnsafeBytes { rest in
+            memchr(rest.baseAddress!, Int32(byte), rest.count).map {
+                start + (UnsafeRawPointer($0) - rest.baseAddress!)
+            }
         }
-        return nil
     }
 }
 

@@ -77,19 +77,10 @@ struct JSONReader {
         throw unexpected("the end of a string", in: bytes)
     }
 
-    /// Skips eight bytes at a time, for as long as none of them is a quote or a backslash.
+    /// Skips to the next quote or backslash.
     private static func skipPlainText(_ bytes: Span<UInt8>, from start: Int) -> Int {
-        let ones: UInt64 = 0x0101_0101_0101_0101
-        var offset = start
-        while offset <= bytes.count - 8 {
-            let word = bytes.bytes.unsafeLoadUnaligned(fromByteOffset: offset, as: UInt64.self)
-            let (quotes, backslashes) = (word ^ (ones &* 0x22), word ^ (ones &* 0x5C))
-            // Subtracting one sets a byte's clear top bit only if that byte, or a lower one, is zero.
-            let zeros = (quotes &- ones) & ~quotes | (backslashes &- ones) & ~backslashes
-            guard zeros & (ones << 7) == 0 else { break }
-            offset += 8
-        }
-        return offset
+        let quote = bytes.firstOffset(of: UInt8(ascii: "\""), from: start) ?? bytes.count
+        return bytes.extracting(..<quote).firstOffset(of: UInt8(ascii: "\\"), from: start) ?? quote
     }
 
     /// Reads a whole number of any length, clamped to `largestNumber`.

@@ -69,13 +69,20 @@ extension Response {
     }
 
     mutating func write(_ text: StaticString) {
-        body.writeStaticString(text)
+        body.writeText(atMost: text.utf8CodeUnitCount) { $0.write(text) }
+    }
+
+    mutating func write(_ label: StaticString, _ index: LogIndex) {
+        body.writeText(atMost: label.utf8CodeUnitCount + TextWriter.maxDigits) { text in
+            text.write(label)
+            text.write(decimal: index.rawValue)
+        }
     }
 
     mutating func write(_ number: some WireInteger<UInt64>) { write(number.rawValue) }
 
     mutating func write(_ number: UInt64) {
-        body.writeString(String(number))
+        body.writeDecimal(number)
     }
 
     mutating func writeQuoted(_ text: String?) {
@@ -88,9 +95,9 @@ extension Response {
 extension ByteBuffer {
     mutating func writeMetadata(_ metadata: KeyMetadata) {
         writeStaticString(#","created":"#)
-        writeString(String(metadata.created))
+        writeDecimal(metadata.created.rawValue)
         writeStaticString(#","writes":"#)
-        writeString(String(metadata.writes))
+        writeDecimal(metadata.writes)
         writeExpiration(metadata.expiration)
     }
 

@@ -43,15 +43,17 @@ enum ClientSocket {
     /// newer writes. The kernel knows that the client has closed its side before the node reads the EOF. Some clients
     /// half-close right after a request and still wait for the response, so a half-close counts only if the request has
     /// been unread for a while.
-    static func hasGivenUp(_ channel: any Channel) -> Bool {
-        guard let socket = channel as? any SocketOptionProvider else { return false }
-        var hasGivenUp = false
-        socket.getTCPInfo().assumeIsolated().whenSuccess { info in
-            hasGivenUp =
-                info.tcpi_state == closed
-                || info.tcpi_state != established && info.tcpi_last_data_recv > halfClosedPatience
-        }
-        return hasGivenUp
+    static func hasGivenUp(_ descriptor: NIOBSDSocket.Handle) -> Bool {
+        var (info, length) = (tcp_info(), socklen_t(MemoryLayout<tcp_info>.size))
+        guard getsockopt(descriptor, Int32(IPPROTO_TCP), TCP_INFO, &info, &length) == 0 else { return false }
+        return info.tcpi_state == closed
+            || info.tcpi_state != established && info.tcpi_last_data_recv > halfClosedPatience
+    }
+
+    /// For ``hasGivenUp(_:)``, which would take 10,000 instructions through NIO's futures. Valid while the channel is
+    /// active.
+    static func descriptor(of channel: any Channel) -> NIOBSDSocket.Handle? {
+        try? channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) { $0 }
     }
 
     /// Call this before closing, so that the kernel soon discards unacknowledged data.

@@ -63,9 +63,9 @@ extension HTTPConnection {
     }
 
     /// Takes the request's next step, if it has one, and then continues with queued input.
-    private func advance(_ next: (inout ClientRequest) throws(HTTPFailure) -> RequestStep?) {
+    private func advance(_ next: (ClientRequest) throws(HTTPFailure) -> RequestStep?) {
         do throws(HTTPFailure) {
-            if request != nil, let step = try next(&request!) { try take(step) }
+            if let request, let step = try next(request) { try take(step) }
         } catch {
             answer(error)
         }
@@ -117,7 +117,7 @@ extension HTTPConnection {
         request = nil
         (isRefusedWrite, isEtcd) = (false, false)
         allowedOrigin = nil
-        _ = takeBody()
+        dropBody()
     }
 
     /// Sends part of a response, and requests the next part once the kernel has accepted this one.
@@ -194,7 +194,7 @@ extension HTTPConnection {
         request = nil
         queue.removeAll()
         if exchange.ignoresInput { decoder.ignoreRest() }
-        _ = takeBody()
+        dropBody()
         guard let context else { return }
         needsFlush = false
         hasHadTurn = false

@@ -13,9 +13,13 @@ final class HTTPConnection: ChannelDuplexHandler {
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
+    private static let noBody: ByteBuffer = ByteBuffer()
+
     let loop: GatewayLoop
     let decoder: RequestDecoder
     var context: ChannelHandlerContext?
+    /// Nil in a simulation.
+    private var descriptor: NIOBSDSocket.Handle?
     /// Nil: the connection was not admitted, or is closed.
     var slot: Int?
     /// The connection is in the reserve, which is for probes and operators.
@@ -26,7 +30,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     var exchange: HTTPExchange
     /// The request in progress. Nil until its method and target are known to be valid.
     var request: ClientRequest?
-    /// The id of its valid token, or 0. It is kept here because the loop needs it while `request` is being changed.
+    /// The id of its valid token, or 0, under which the loop counts what the connection holds.
     var tokenID: TokenID = 0
     /// Whether the node is catching up to check the request's token while the body arrives.
     var isCheckingToken = false
@@ -83,6 +87,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     }
 
     func checkDeadline() {
+        guard loop.now >= exchange.deadline.tick else { return }
         let action = report(.tick)
         guard action != .none else { return }
         if action == .close, untakenBytes > 0, !loop.isStopping {
@@ -136,6 +141,7 @@ final class HTTPConnection: ChannelDuplexHandler {
 
     func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
+        descriptor = ClientSocket.descriptor(of: context.channel)
         if loop.auditLog != nil {
             client = AuditRecord.Client(address: context.channel.remoteAddress?.ipAddress ?? "")
         }
@@ -160,7 +166,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         }
         if case .backup(let id)? = source { loop.service.abandonBackup(id) }
         if isEtcd { request?.cleanUp() }
-        _ = takeBody()
+        dropBody()
         if let slot { loop.remove(slot: slot) }
         slot = nil
         self.context = nil
@@ -321,7 +327,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         isEtcd = loop.options.servesEtcdRoutes && EtcdRoutes.contains(head.uri)
         pieces = (0, 0)
         stopCheckingToken()
-        var framing = ResponseFraming(omitsBody: head.method == .HEAD)
+        var framing = ResponseFraming(omitsBody: RequestMethod(head.method) == .head)
         framing.connection = head.isKeepAlive ? (isHTTP10 ? .keepAlive : .keep) : .close
         if isReserved, let slot {
             // The connection may stay if there is room again.
@@ -331,27 +337,32 @@ final class HTTPConnection: ChannelDuplexHandler {
         if loop.options.slowNanoseconds != nil {
             timer = RequestTimer(traceparent: head.headers.first(name: "traceparent"))
         }
-        let fields = Result { () throws(HTTPFailure) in try RequestFields(head.headers, isHTTP10: isHTTP10) }
-        var awaitsContinue = false
-        if case .success(let fields) = fields {
-            decoder.dueBodyBytes = fields.contentLength ?? 0
-            // No tunnel is opened, but the client may send tunnel data without waiting for the response.
-            if head.method == .CONNECT || fields.asksUpgrade && UpgradeEffect(head.headers) == .unclear {
-                framing.connection = .close
-            }
-            awaitsContinue = fields.expectsContinue && fields.hasBody
-            allowedOrigin = loop.options.browserRules.allowedOrigin(of: fields.source)
-            mayShowDialog = fields.source.mayShowDialog
-        }
-        if case .failure = fields {
+        do throws(HTTPFailure) {
+            route(head, try RequestFields(head.headers, isHTTP10: isHTTP10), framing)
+        } catch {
             let target = try? RequestTarget.originForm(head.uri).target
             isRefusedWrite = target.map { EndpointTable.isWrite(RequestMethod(head.method), $0) } ?? false
+            if reportHead(framing, awaitsContinue: false) { answer(error) }
         }
+    }
+
+    /// - Returns: whether the request gets a response.
+    private func reportHead(_ framing: ResponseFraming, awaitsContinue: Bool) -> Bool {
         let action = report(.head(framing, awaitsContinue: awaitsContinue))
-        guard action == .route else { return perform(action) }
-        hasHadTurn = true
+        if action == .route { hasHadTurn = true } else { perform(action) }
+        return action == .route
+    }
+
+    private func route(_ head: HTTPRequestHead, _ fields: RequestFields, _ framing: ResponseFraming) {
+        var framing = framing
+        decoder.dueBodyBytes = fields.contentLength ?? 0
+        // No tunnel is opened, but the client may send tunnel data without waiting for the response.
+        if case .CONNECT = head.method { framing.connection = .close }
+        if fields.asksUpgrade, UpgradeEffect(head.headers) == .unclear { framing.connection = .close }
+        allowedOrigin = loop.browserRules.allowedOrigin(of: fields.source)
+        mayShowDialog = fields.source.mayShowDialog
+        guard reportHead(framing, awaitsContinue: fields.expectsContinue && fields.hasBody) else { return }
         do throws(HTTPFailure) {
-            let fields = try fields.get()
             let request = try ClientRequest(
                 RequestMethod(head.method), head.uri, isEtcd: isEtcd, fields, from: context?.channel.remoteAddress, loop
             )
@@ -392,11 +403,10 @@ final class HTTPConnection: ChannelDuplexHandler {
         }
     }
 
-    func takeBody() -> ByteBuffer {
-        guard let body else { return ByteBuffer() }
-        self.body = nil
-        if let slot, body.readableBytes >= GatewayOptions.countedBodyBytes { loop.releaseBody(slot: slot) }
-        return body
+    func dropBody() {
+        guard let count = body?.readableBytes else { return }
+        body = nil
+        if let slot, count >= GatewayOptions.countedBodyBytes { loop.releaseBody(slot: slot) }
     }
 
     private func refuseBody() {
@@ -409,7 +419,8 @@ final class HTTPConnection: ChannelDuplexHandler {
         timer?.start = MonotonicClock.nanoseconds
         do throws(HTTPFailure) {
             if request?.isForLeader == true, hasGivenUp { throw .givenUp }
-            let body = takeBody()
+            let body = body ?? Self.noBody
+            dropBody()
             stopCheckingToken()
             if let step = try request?.serve(body) { try take(step) }
         } catch {
@@ -433,9 +444,12 @@ final class HTTPConnection: ChannelDuplexHandler {
     }
 
     /// Whether the client has stopped waiting for the response.
-    var hasGivenUp: Bool { context.map { ClientSocket.hasGivenUp($0.channel) } ?? true }
+    var hasGivenUp: Bool {
+        guard let context else { return true }
+        // Once the channel is closed, its descriptor may be another's.
+        return descriptor.map { !context.channel.isActive || ClientSocket.hasGivenUp($0) } ?? false
+    }
 
     /// Whether the client is on this machine. NIO asked the system for the address when it accepted the connection.
     private var isLocal: Bool { context?.channel.remoteAddress?.isLoopback ?? false }
-
 }

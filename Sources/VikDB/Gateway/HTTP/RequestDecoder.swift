@@ -51,6 +51,7 @@ package final class RequestDecoder: ChannelInboundHandler {
     }
 
     package func resume() {
+        guard isPaused || isOver else { return }
         isPaused = false
         decode()
     }

@@ -38,9 +38,10 @@ package struct RequestFields: Equatable {
         var unknownExpectation = false
         var hasContentType = false
         for (name, value) in fields {
-            bytes += name.utf8.count + value.utf8.count
             let name = name.utf8.span
-            let text = value.utf8.span.extracting(value.utf8.span.trimmed())
+            let untrimmed = value.utf8.span
+            bytes += name.count + untrimmed.count
+            let text = untrimmed.extracting(untrimmed.trimmed())
             switch name.count {
             case 4 where name.isEqualIgnoringCase("host"):
                 hosts += 1
@@ -66,9 +67,7 @@ package struct RequestFields: Equatable {
                 hasContentType = true
                 if !Self.isMediaType(text, "application/json") { isNotJSON = true }
             case 14 where name.isEqualIgnoringCase("content-length"):
-                // Exactly as this node would write it: a proxy may read a leading zero as octal.
-                let digits = String(copying: text)
-                guard contentLength == nil, let length = Int(digits), length >= 0, String(length) == digits else {
+                guard contentLength == nil, let length = Self.length(text) else {
                     throw .badFraming("header \"Content-Length\" is not one number in plain digits")
                 }
                 contentLength = length
@@ -97,6 +96,18 @@ package struct RequestFields: Equatable {
             throw HTTPFailure(
                 .expectationFailed, "header \"Expect\" is unknown, expected 100-continue", closes: true)
         }
+    }
+
+    /// Accepts a number only as this node would write it: a proxy may read a leading zero as octal.
+    private static func length(_ digits: Span<UInt8>) -> Int? {
+        guard !digits.isEmpty, digits.count == 1 || digits[0] != UInt8(ascii: "0") else { return nil }
+        var length = 0
+        for position in digits.indices {
+            let digit = Int(digits[position] &- UInt8(ascii: "0"))
+            guard digit < 10, length <= (.max - digit) / 10 else { return nil }
+            length = length * 10 + digit
+        }
+        return length
     }
 
     /// Whether `text` contains only characters that are valid in a host and port (RFC 3986, 3.2.2 and 3.2.3).

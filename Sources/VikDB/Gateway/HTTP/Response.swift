@@ -22,8 +22,7 @@ package struct ResponseFraming: Equatable, Sendable {
     }
 }
 
-/// A response under construction, in one buffer. The body is written first, after some room for the head, which is put
-/// in front of it once the length is known.
+/// A response under construction. It is sent as one buffer.
 ///
 /// NIOHTTP1's encoder would send a head, a body and an end through the whole pipeline, with an array of header fields.
 struct Response {
@@ -51,13 +50,13 @@ struct Response {
         case secret
         case text
         /// An embedded file, which may be a web page.
-        case document(Document)
+        indirect case document(Document)
         /// A raw value, read at this applied index.
         case bytes(LogIndex)
         /// A backup of the state at this index, or log entries that were read at it.
         case backup(LogIndex)
         /// A stream of change lines, which proxies must not buffer.
-        case changes(WatchFormat)
+        indirect case changes(WatchFormat)
     }
 
     /// How the client knows where the body ends.
@@ -70,159 +69,137 @@ struct Response {
         case untilClose
     }
 
-    /// The bytes reserved for the head; more than the longest head needs, excluding `Location`.
-    private static let headRoom = 768
+    /// More than the longest head needs, excluding `Location` and the fields for other origins.
+    private static let maxHeadBytes: Int = 768
+    private static let maxCrossOriginBytes: Int = 480
     /// The page needs its own files and this node's API, and nothing else.
     private static let pagePolicy =
         "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
         + "form-action 'none'; base-uri 'none'; frame-ancestors 'none'"
 
-    private mutating func prependContentType() {
-        switch content {
-        case .json, .secret: prepend("Content-Type: application/json\r\n")
-        // Prometheus reads the format version from this header.
-        case .text where status == .ok: prepend("Content-Type: text/plain; version=0.0.4; charset=utf-8\r\n")
-        case .text: prepend("Content-Type: text/plain; charset=utf-8\r\n")
-        case .document(let document):
-            prepend(
-                "Content-Type: \(document.mediaType)\r\nX-Content-Type-Options: nosniff\r\n"
-                    + "Referrer-Policy: no-referrer\r\nContent-Security-Policy: \(Self.pagePolicy)\r\n")
-        case .bytes:
-            // A value may be a web page, which must not run with this server's origin.
-            prepend(
-                "Content-Type: application/octet-stream\r\nX-Content-Type-Options: nosniff\r\n"
-                    + "Content-Security-Policy: default-src 'none'; sandbox\r\n")
-        case .changes(let format):
-            prepend("X-Accel-Buffering: no\r\n")
-            switch format {
-            case .events: prepend("Content-Type: text/event-stream\r\n")
-            case .objects: prepend("Content-Type: application/x-ndjson\r\n")
-            case .elements, .etcd: prepend("Content-Type: application/json\r\n")
-            }
-        case .backup(let index):
-            prepend(
-                "Content-Type: application/octet-stream\r\nX-Content-Type-Options: nosniff\r\n"
-                    + "Vik-Index: \(index)\r\n")
-        }
-    }
-
-    /// A 304 has these fields too, so that a cache updates the ones that it has stored.
-    private mutating func prependKeyFields(readAt index: LogIndex?) {
-        switch expiration {
-        case .after(let milliseconds): prepend("Vik-Expires-In: \(Seconds.roundedUp(milliseconds: milliseconds))\r\n")
-        case .withLease(let etcdID): prepend("Vik-Lease: \(LeaseID.from(etcdID: etcdID))\r\n")
-        case .at, nil: break
-        }
-        if let index { prepend("Vik-Index: \(index)\r\n") }
-    }
-
     init(_ status: HTTPStatus, bodyCapacity: Int = 128, location: String? = nil) {
         self.status = status
         self.location = location
-        let room = Self.headRoom + (location.map { $0.utf8.count + 16 } ?? 0)
-        body = ByteBufferAllocator().buffer(capacity: room + bodyCapacity)
-        body.moveWriterIndex(forwardBy: room)
-        body.moveReaderIndex(forwardBy: room)
+        body = ByteBufferAllocator().buffer(capacity: bodyCapacity)
     }
 
     /// Head and body, ready to be sent.
     ///
     /// - Parameter origin: the origin that may read the response.
-    consuming func encoded(
-        _ framing: ResponseFraming, _ common: CommonFields, allowing origin: String? = nil
-    ) -> ByteBuffer {
-        let length = body.readableBytes
-        if !status.hasBody {
-            prepend("\r\n")
-        } else {
-            switch extent {
-            case .whole:
-                prepend("\r\n\r\n")
-                prepend(String(length))
-                prepend("Content-Length: ")
-            case .chunked: prepend("Transfer-Encoding: chunked\r\n\r\n")
-            case .untilClose: prepend("\r\n")
+    func encoded(_ framing: ResponseFraming, _ common: CommonFields, allowing origin: String? = nil) -> ByteBuffer {
+        let room =
+            Self.maxHeadBytes + (location.map { $0.utf8.count + 16 } ?? 0)
+            + (origin.map { $0.utf8.count + Self.maxCrossOriginBytes } ?? 0)
+        return withUnsafeTemporaryAllocation(byteCount: room, alignment: 1) { memory in
+            var head = TextWriter(memory)
+            writeHead(to: &head, framing, common, allowing: origin)
+            let count = head.written.count + (framing.omitsBody ? 0 : body.readableBytes)
+            var bytes = ByteBufferAllocator().buffer(capacity: count)
+            bytes.writeText(atMost: count) { text in
+                text.write(bytes: head.written)
+                if !framing.omitsBody { body.withUnsafeReadableBytes { text.write(bytes: $0) } }
             }
+            return bytes
         }
-        if let origin { allow(origin) }
-        if let location {
-            prepend("\r\n")
-            prepend(location)
-            prepend("Location: ")
-        }
-        if let allow {
-            prepend("\r\n")
-            prepend(allow)
-            prepend("Allow: ")
-        }
-        if let version {
-            prepend("\"\r\n")
-            prepend(String(version))
-            prepend("ETag: \"")
-        }
-        if retriesSoon { prepend("Retry-After: 1\r\n") }
-        if let level { prepend("Vik-Level: \(level)\r\n") }
+    }
+
+    private func writeHead(
+        to head: inout TextWriter, _ framing: ResponseFraming, _ common: CommonFields, allowing origin: String?
+    ) {
+        head.write(status.line)
+        if offersBasic { head.write("WWW-Authenticate: Basic realm=\"vikdb\"\r\n") }
+        if status.hasBody { writeContentType(to: &head) }
+        writeCachedFields(to: &head, common)
         switch framing.connection {
         case .keep: break
-        case .keepAlive: prepend("Connection: keep-alive\r\n")
-        case .close: prepend("Connection: close\r\n")
+        case .keepAlive: head.write("Connection: keep-alive\r\n")
+        case .close: head.write("Connection: close\r\n")
         }
+        if let level { head.write(string: "Vik-Level: \(level)\r\n") }
+        if retriesSoon { head.write("Retry-After: 1\r\n") }
+        if let version {
+            head.write("ETag: \"")
+            head.write(decimal: version.rawValue)
+            head.write("\"\r\n")
+        }
+        if let allow { head.write(string: "Allow: \(allow)\r\n") }
+        if let location { head.write(string: "Location: \(location)\r\n") }
+        if let origin { writeCrossOriginFields(to: &head, for: origin) }
+        if status.hasBody, extent == .whole { head.writeField("Content-Length", UInt64(body.readableBytes)) }
+        if status.hasBody, extent == .chunked { head.write("Transfer-Encoding: chunked\r\n") }
+        head.write("\r\n")
+    }
+
+    private func writeContentType(to head: inout TextWriter) {
+        switch content {
+        case .json, .secret: head.write("Content-Type: application/json\r\n")
+        // Prometheus reads the format version from this header.
+        case .text where status == .ok: head.write("Content-Type: text/plain; version=0.0.4; charset=utf-8\r\n")
+        case .text: head.write("Content-Type: text/plain; charset=utf-8\r\n")
+        case .document(let document):
+            head.write(string: "Content-Type: \(document.mediaType)\r\nX-Content-Type-Options: nosniff\r\n")
+            head.write(string: "Referrer-Policy: no-referrer\r\nContent-Security-Policy: \(Self.pagePolicy)\r\n")
+        case .bytes:
+            // A value may be a web page, which must not run with this server's origin.
+            head.write("Content-Type: application/octet-stream\r\nX-Content-Type-Options: nosniff\r\n")
+            head.write("Content-Security-Policy: default-src 'none'; sandbox\r\n")
+        case .changes(let format):
+            switch format {
+            case .events: head.write("Content-Type: text/event-stream\r\n")
+            case .objects: head.write("Content-Type: application/x-ndjson\r\n")
+            case .elements, .etcd: head.write("Content-Type: application/json\r\n")
+            }
+            head.write("X-Accel-Buffering: no\r\n")
+        case .backup(let index):
+            head.write("Content-Type: application/octet-stream\r\nX-Content-Type-Options: nosniff\r\n")
+            head.writeField("Vik-Index", index.rawValue)
+        }
+    }
+
+    /// A 304 has these fields too, so that a cache updates the ones that it has stored.
+    private func writeCachedFields(to head: inout TextWriter, _ common: CommonFields) {
         switch content {
         case .bytes(let index):
-            prepend(common.rawBytes)
-            prependKeyFields(readAt: index)
-        case .json where expiration != nil:
+            head.writeField("Vik-Index", index.rawValue)
+            writeExpiration(to: &head)
+            head.write(bytes: common.rawBytes)
+        case .json:
+            writeExpiration(to: &head)
             // A 304 cannot update `expires_in` in a stored body.
-            if case .after = expiration { prepend(common.unstoredBytes) } else { prepend(common.bytes) }
-            prependKeyFields(readAt: nil)
-        case .secret: prepend(common.unstoredBytes)
-        case .changes: prepend(common.rawBytes)
-        case .json, .text, .document, .backup: prepend(common.bytes)
+            if case .after = expiration { return head.write(bytes: common.unstoredBytes) }
+            head.write(bytes: common.bytes)
+        case .secret: head.write(bytes: common.unstoredBytes)
+        case .changes: head.write(bytes: common.rawBytes)
+        case .text, .document, .backup: head.write(bytes: common.bytes)
         }
-        if status.hasBody { prependContentType() }
-        if offersBasic { prepend("WWW-Authenticate: Basic realm=\"vikdb\"\r\n") }
-        prepend(status.line)
-        if framing.omitsBody { body.moveWriterIndex(to: body.writerIndex - length) }
-        return body
+    }
+
+    private func writeExpiration(to head: inout TextWriter) {
+        switch expiration {
+        case .after(let milliseconds): head.writeField("Vik-Expires-In", Seconds.roundedUp(milliseconds: milliseconds))
+        case .withLease(let etcdID): head.writeField("Vik-Lease", LeaseID.from(etcdID: etcdID).rawValue)
+        case .at, nil: break
+        }
     }
 
     /// Lets pages from `origin` read the response and, for a 204, send the preflighted request.
-    private mutating func allow(_ origin: String) {
-        // Few responses have these fields, so they are not part of `headRoom`.
-        let room = 480 + origin.utf8.count
-        var moved = ByteBufferAllocator().buffer(capacity: room + body.writerIndex)
-        moved.moveWriterIndex(to: room + body.readerIndex)
-        moved.moveReaderIndex(to: moved.writerIndex)
-        moved.writeImmutableBuffer(body)
-        body = moved
-        if status == .noContent {
-            prepend("Access-Control-Max-Age: 600\r\n")
-            prepend(
-                "Access-Control-Allow-Headers: Content-Type, If-Match, If-None-Match, Idempotency-Key, "
-                    + "Idempotency-Since, Last-Event-ID, Authorization\r\n")
-            prepend("Access-Control-Allow-Methods: GET, HEAD, PUT, POST, DELETE\r\n")
-        }
-        prepend("\r\nAccess-Control-Expose-Headers: ETag, Vik-Index, Vik-Expires-In, Vik-Lease\r\nVary: Origin\r\n")
-        prepend(origin)
-        prepend("Access-Control-Allow-Origin: ")
+    private func writeCrossOriginFields(to head: inout TextWriter, for origin: String) {
+        head.write(string: "Access-Control-Allow-Origin: \(origin)\r\n")
+        head.write("Access-Control-Expose-Headers: ETag, Vik-Index, Vik-Expires-In, Vik-Lease\r\nVary: Origin\r\n")
+        guard status == .noContent else { return }
+        head.write("Access-Control-Allow-Methods: GET, HEAD, PUT, POST, DELETE\r\n")
+        head.write("Access-Control-Allow-Headers: Content-Type, If-Match, If-None-Match, Idempotency-Key, ")
+        head.write("Idempotency-Since, Last-Event-ID, Authorization\r\n")
+        head.write("Access-Control-Max-Age: 600\r\n")
     }
+}
 
-    private mutating func prepend(_ text: StaticString) {
-        let start = body.readerIndex - text.utf8CodeUnitCount
-        _ = body.setStaticString(text, at: start)
-        body.moveReaderIndex(to: start)
-    }
-
-    private mutating func prepend(_ bytes: [UInt8]) {
-        let start = body.readerIndex - bytes.count
-        body.setBytes(bytes, at: start)
-        body.moveReaderIndex(to: start)
-    }
-
-    private mutating func prepend(_ text: String) {
-        let start = body.readerIndex - text.utf8.count
-        body.setString(text, at: start)
-        body.moveReaderIndex(to: start)
+extension TextWriter {
+    fileprivate mutating func writeField(_ name: StaticString, _ number: UInt64) {
+        write(name)
+        write(": ")
+        write(decimal: number)
+        write("\r\n")
     }
 }
 

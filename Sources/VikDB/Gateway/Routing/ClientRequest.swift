@@ -3,14 +3,16 @@ import VikWire
 
 /// A client request, from its head to its response. Decides whether this node serves it and translates the node's
 /// refusals; its ``RequestHandler`` does the rest. Bound to its connection's loop.
-struct ClientRequest {
+///
+/// A class, like its context, because copying either would retain a dozen references at every step.
+final class ClientRequest {
     /// How the request continues once the node has replied to its last ``RequestStep``.
     private enum Pending {
         case write(RequestStep.Continuation<Written>)
         case read(RequestStep.Continuation<Served<QueryResult>>)
         case change(RequestStep.Continuation<AdminOutcome>)
         case report(RequestStep.Continuation<ReportOutcome>)
-        case watch(head: Response?, RequestStep.Continuation<WatchResult>)
+        indirect case watch(head: Response?, RequestStep.Continuation<WatchResult>)
         case backup(head: (LogIndex) -> Response)
         /// The node is catching up, after which the request is checked again and continues with its body or a step.
         indirect case catchUp(body: ByteBuffer?, RequestStep?)
@@ -42,6 +44,7 @@ struct ClientRequest {
         from address: @autoclosure () -> SocketAddress?, _ host: any RequestHost
     ) throws(HTTPFailure) {
         let (target, authority) = try RequestTarget.originForm(target)
+        let endpoint: Endpoint
         if method == .other, fields.source.isPreflight, fields.source.origin != nil {
             endpoint = EndpointTable.preflight
             handler = try endpoint.parse(Span(), Span(), host.options.limits)
@@ -52,10 +55,11 @@ struct ClientRequest {
         } else {
             (endpoint, handler) = try EndpointTable.find(method, target, host.options.limits)
         }
+        self.endpoint = endpoint
         self.method = method
         isStream = fields.isChunked
         authenticator = host.authenticator
-        let hasToken = fields.authorization != nil && authenticator.isInUse
+        let hasToken = fields.authorization != nil && host.authenticator.isInUse
         context = RequestContext(
             LeaderRedirect.Request(target: target, host: authority ?? fields.host), fields, isEtcd: isEtcd,
             mayBeForwarded: try Self.mayBeForwarded(
@@ -134,11 +138,11 @@ struct ClientRequest {
 
     /// - Throws: a 400 if the preconditions are malformed, or if the request is not for a single key.
     private func checkPreconditions() throws(HTTPFailure) {
+        guard !context.preconditions.isEmpty else { return }
         let preconditions = context.preconditions
-        guard !preconditions.isEmpty else { return }
         switch endpoint.preconditions {
         case .ofOneKey:
-            if let malformation = preconditions.malformation { throw malformation }
+            if let malformation = preconditions.malformation { throw .malformed(malformation) }
             if endpoint.isWrite { _ = try preconditions.conditions(on: []) }
         case .refused: throw .malformed("\"If-Match\" and \"If-None-Match\" are for single keys, expected neither here")
         case .ignored: break
@@ -148,7 +152,7 @@ struct ClientRequest {
     private var ordinaryPurpose: BrowserRules.Purpose { method == .get || method == .head ? .read : .write }
 
     private func objection(to source: RequestSource, for purpose: BrowserRules.Purpose) -> HTTPFailure? {
-        context.host.options.browserRules.objection(to: source, at: context.origin.host, for: purpose).map {
+        context.host.browserRules.objection(to: source, at: context.origin.host, for: purpose).map {
             HTTPFailure(.forbidden, $0.rawValue)
         }
     }
@@ -182,36 +186,29 @@ struct ClientRequest {
     /// The first step, once the request is complete.
     ///
     /// - Throws: an error response if the body is invalid for the endpoint.
-    mutating func serve(_ body: ByteBuffer) throws(HTTPFailure) -> RequestStep {
+    func serve(_ body: ByteBuffer) throws(HTTPFailure) -> RequestStep {
         if isStream, body.readableBytes == 0, endpoint.isWrite, endpoint.body?(context.limits).isJSON == true {
             throw .malformed(
                 "the body is an empty stream: after a redirect the client may have had nothing left to "
                     + "send; add forward=true, which avoids the redirect")
         }
         if try currentAccess()?.check() == .needsCatchUp { return catchUp(body: body, nil) }
-        return try begin(handler.serve(body, context))
+        let step = try handler.serve(body, context)
+        return try begin(step)
     }
 
     /// Starts a step, if the request's token allows it.
     ///
     /// - Parameter isRepeat: whether the step is a write that the leader has rejected, perhaps after other attempts.
-    private mutating func begin(_ step: RequestStep, isRepeat: Bool = false) throws(HTTPFailure) -> RequestStep {
+    private func begin(_ step: RequestStep, isRepeat: Bool = false) throws(HTTPFailure) -> RequestStep {
         guard let access = currentAccess() else { return start(step) }
-        return try begin(step, isRepeat: isRepeat, ifAllowedBy: access)
-    }
-
-    /// Not inlined, so that requests without tokens do not pay for its copies of the step.
-    @inline(never)
-    private mutating func begin(
-        _ step: RequestStep, isRepeat: Bool, ifAllowedBy access: RequestAccess
-    ) throws(HTTPFailure) -> RequestStep {
         if case .respond = step { return start(step) }
         guard try access.check(step, of: handler) == .allowed else { return catchUp(body: nil, step) }
         switch step {
         case .write(let proposal, let then):
-            let (earlier, sealed) = (retries, try access.seal(proposal))
+            let (earlier, sealed) = (isRepeat ? retries : nil, try access.seal(proposal))
             let step = start(.write(sealed, then: then))
-            if isRepeat, var earlier {
+            if let earlier {
                 earlier.proposal = sealed
                 retries = earlier
             }
@@ -222,7 +219,7 @@ struct ClientRequest {
         }
     }
 
-    private mutating func start(_ step: RequestStep) -> RequestStep {
+    private func start(_ step: RequestStep) -> RequestStep {
         switch step {
         case .respond: pending = nil
         case .write(let proposal, let then):
@@ -267,19 +264,19 @@ struct ClientRequest {
     }
 
     /// The cluster may get its first token while a request runs.
-    private mutating func currentAccess() -> RequestAccess? {
+    private func currentAccess() -> RequestAccess? {
         if access == nil, authenticator.isInUse { access = RequestAccess(endpoint, context, from: nil) }
         return access
     }
 
-    private mutating func catchUp(body: ByteBuffer?, _ step: RequestStep?) -> RequestStep {
+    private func catchUp(body: ByteBuffer?, _ step: RequestStep?) -> RequestStep {
         pending = .catchUp(body: body, step)
         access?.catchUps += 1
         if case .write(let proposal, _) = step { return .catchUp(heldBytes: proposal.bytes) }
         return .catchUp(heldBytes: body?.readableBytes ?? 0)
     }
 
-    mutating func step(afterCatchingUp outcome: ReadOutcome) throws(HTTPFailure) -> RequestStep {
+    func step(afterCatchingUp outcome: ReadOutcome) throws(HTTPFailure) -> RequestStep {
         guard case .catchUp(let body, let step) = pending else { throw .unexpectedResult }
         try requireCaughtUp(outcome)
         if let body { return try serve(body) }
@@ -289,7 +286,7 @@ struct ClientRequest {
     }
 
     /// - Throws: the response if the token no longer allows the step in progress.
-    mutating func confirmAccess() throws(HTTPFailure) { _ = try currentAccess()?.confirm() }
+    func confirmAccess() throws(HTTPFailure) { _ = try currentAccess()?.confirm() }
 
     func noteEnd(with failure: HTTPFailure) { access?.noteEnd(with: failure) }
 
@@ -297,7 +294,7 @@ struct ClientRequest {
 
     /// - Parameter schedule: schedules another attempt, if it can.
     /// - Returns: nil if it did.
-    mutating func step(
+    func step(
         after outcome: WriteOutcome, retry schedule: (WriteRetries.Retry) -> Bool
     ) throws(HTTPFailure) -> RequestStep? {
         guard case .write(let then) = pending else { throw .unexpectedResult }
@@ -323,7 +320,7 @@ struct ClientRequest {
         }
     }
 
-    private mutating func replay(_ original: Written, _ then: RequestStep.Continuation<Written>) throws(HTTPFailure)
+    private func replay(_ original: Written, _ then: RequestStep.Continuation<Written>) throws(HTTPFailure)
         -> RequestStep
     {
         do throws(HTTPFailure) {
@@ -338,7 +335,7 @@ struct ClientRequest {
         }
     }
 
-    mutating func step(after outcome: ReadOutcome) throws(HTTPFailure) -> RequestStep {
+    func step(after outcome: ReadOutcome) throws(HTTPFailure) -> RequestStep {
         guard case .read(let then) = pending else { throw .unexpectedResult }
         switch outcome {
         case .served(let result, let index):
@@ -350,18 +347,18 @@ struct ClientRequest {
         }
     }
 
-    mutating func step(after outcome: AdminOutcome) throws(HTTPFailure) -> RequestStep {
+    func step(after outcome: AdminOutcome) throws(HTTPFailure) -> RequestStep {
         guard case .change(let then) = pending else { throw .unexpectedResult }
         return try begin(then(outcome, context))
     }
 
-    mutating func step(after outcome: ReportOutcome) throws(HTTPFailure) -> RequestStep {
+    func step(after outcome: ReportOutcome) throws(HTTPFailure) -> RequestStep {
         guard case .report(let then) = pending else { throw .unexpectedResult }
         return try begin(then(outcome, context))
     }
 
     /// The awaited change has occurred, or the wait has timed out.
-    mutating func step(after changes: WatchResult) throws(HTTPFailure) -> RequestStep {
+    func step(after changes: WatchResult) throws(HTTPFailure) -> RequestStep {
         guard case .watch(_, let then) = pending else { throw .unexpectedResult }
         return try begin(then(changes, context))
     }

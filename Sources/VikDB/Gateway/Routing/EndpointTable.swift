@@ -262,7 +262,7 @@ package struct ServedRoute: Hashable, Sendable {
 }
 
 /// The endpoints that share a path.
-private struct Resource {
+private final class Resource: Sendable {
     let path: String
     let endpoints: [Endpoint]
     /// The text before and after the variable part. For a literal path, `start` is the whole path.

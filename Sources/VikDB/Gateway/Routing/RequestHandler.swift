@@ -33,7 +33,8 @@ extension RequestHandler {
 }
 
 /// What a request does next: respond, or ask the node and continue with a result of the matching type.
-enum RequestStep {
+/// Indirect, because a step is large and passes through many functions.
+indirect enum RequestStep {
     typealias Continuation<Result> = (Result, RequestContext) throws(HTTPFailure) -> RequestStep
 
     /// - Parameter withoutValues: a shorter response, in case a write has taken effect but there is no room for the
@@ -81,6 +82,7 @@ protocol RequestHost: AnyObject {
     /// The node's status as it may be reported to clients (invariant 36).
     var status: NodeStatus { get }
     var options: GatewayOptions { get }
+    var browserRules: BrowserRules { get }
     var redirect: LeaderRedirect { get }
     var auditLog: AuditLog? { get }
     var authenticator: Authenticator { get }
@@ -91,7 +93,7 @@ protocol RequestHost: AnyObject {
 }
 
 /// A request's details other than target and body. Bound to the connection's loop.
-struct RequestContext {
+final class RequestContext {
     let host: any RequestHost
     let origin: LeaderRedirect.Request
     let preconditions: Preconditions
@@ -158,9 +160,8 @@ struct RequestContext {
     /// - Parameter whole: the client's request and where it continues, if the proposal covers only its beginning.
     /// - Throws: an error response if the idempotency key is malformed or makes the entry too large.
     func prepare(
-        _ proposal: Proposal, partOf whole: (request: Transaction, continuation: [UInt8])? = nil
+        _ proposal: consuming Proposal, partOf whole: (request: Transaction, continuation: [UInt8])? = nil
     ) throws(HTTPFailure) -> Proposal {
-        var proposal = proposal
         if proposal.renewsLeases {
             // Every renewal must take effect, so it ignores an idempotency key. Twice is harmless.
             proposal.mayBeResent = true
@@ -177,6 +178,7 @@ struct RequestContext {
     /// - Throws: the response to a write if this node hangs, or if another node is the leader and the write cannot be
     ///   forwarded.
     func redirectIfFollower(mayOnlyRead: Bool = false) throws(HTTPFailure) {
+        guard !host.service.isLeading else { return }
         let status = host.service.status
         let isForwarded = mayBeForwarded || mayOnlyRead
         guard let failure = host.redirect.failure(status: status, isForwarded: isForwarded, origin) else { return }

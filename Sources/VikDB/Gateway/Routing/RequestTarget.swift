@@ -87,12 +87,16 @@ package enum RequestTarget {
     /// A hint for users who put a literal key where Base64 is expected: "greeting" happens to be valid Base64 for a
     /// different, six-byte key. Returns nil if the `/kv/` or `/raw/` target does not suggest this mistake.
     static func hint(on target: String) -> String? {
-        let name = target.utf8.dropFirst(target.utf8.starts(with: "/raw/".utf8) ? 5 : 4)
+        let bytes = target.utf8.span
+        let name = bytes.extracting(droppingFirst: bytes.hasPrefix("/raw/") ? 5 : 4)
         // Intentional Base64 has capitals or digits within a few characters, and usually decodes to text.
-        let end = name.firstIndex { !isPartOfWord($0) } ?? name.endIndex
-        guard end == name.endIndex || name[end] == UInt8(ascii: "?"), let word = String(name[..<end]),
-            let key = try? Base64.decode(word.utf8.span, .either), String(validating: key, as: UTF8.self) == nil
+        var end = 0
+        while end < name.count, isPartOfWord(name[end]) { end += 1 }
+        guard end == name.count || name[end] == UInt8(ascii: "?"),
+            let key = try? Base64.decode(name.extracting(..<end), .either),
+            String(validating: key, as: UTF8.self) == nil
         else { return nil }
+        let word = String(copying: name.extracting(..<end))
         return "/kv/\(word) and /raw/\(word) are two keys: /kv/ takes key and value in Base64, /raw/ as they are"
     }
 

@@ -1,8 +1,8 @@
 import NIOCore
 import VikWire
 
-/// Decides when the gateway itself sends a write again, after the leader has changed.
-struct WriteRetries {
+/// Decides when the gateway itself sends a write again, after the leader has changed. Bound to the request's loop.
+final class WriteRetries {
     /// One more attempt.
     struct Retry {
         let proposal: Proposal
@@ -31,7 +31,7 @@ struct WriteRetries {
     ///
     /// - Parameter schedule: returns false if there is no time or room for the retry.
     /// - Returns: whether a retry is scheduled.
-    mutating func retry(after outcome: WriteOutcome, _ schedule: (Retry) -> Bool) -> Bool {
+    func retry(after outcome: WriteOutcome, _ schedule: (Retry) -> Bool) -> Bool {
         let isWorthwhile =
             switch outcome {
             case .notApplied(.notLeader): proposal.mayBeForwarded
@@ -51,7 +51,7 @@ struct WriteRetries {
     ///
     /// - Throws: a 422 if it is a replay that this request cannot have produced. Without fingerprints, the cluster can
     ///   mistake one request for another.
-    mutating func accept(_ decision: Decision) throws(HTTPFailure) {
+    func accept(_ decision: Decision) throws(HTTPFailure) {
         if decision.firstRun != 0, let transaction = try? Transaction(from: proposal.payload),
             !decision.fits(transaction)
         {

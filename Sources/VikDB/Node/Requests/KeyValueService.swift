@@ -36,11 +36,14 @@ package protocol KeyValueService: AnyObject, Sendable {
     var cutoffs: any HistoryCutoffSource { get }
     /// What the node last published about itself; a copy, taken under a short lock.
     var status: NodeStatus { get }
+    /// Whether that status is current and says that this node leads. Cheaper than a copy.
+    var isLeading: Bool { get }
     var counters: NodeCounters { get }
     var metrics: NodeMetrics { get }
 }
 
 extension KeyValueService {
+    package var isLeading: Bool { status.reportable.role == .leader }
     package func flush() {}
     package func observeWatchers(_ change: Int) {}
     package func observeLostWatcher() {}

@@ -25,6 +25,7 @@ package final class StatusBoard: Sendable {
     }
 
     package var status: NodeStatus { state.withLock { $0.status } }
+    var isLeading: Bool { state.withLock { $0.status.role == .leader && !$0.status.isStale } }
     package var counters: NodeCounters { state.withLock { $0.counters } }
     package var metrics: NodeMetrics {
         state.withLock { state in

@@ -4,10 +4,10 @@ import VikWire
 /// `PUT /kv/:key` and `PUT /raw/:key`.
 struct PutHandler: RequestHandler {
     let key: [UInt8]
-    /// Whether the body is the value itself.
-    let isRaw: Bool
     /// The lifetime given in the query of a raw PUT. Other PUTs give it in the body.
     private var lifetime = Lifetime.unlimited
+    /// Whether the body is the value itself.
+    let isRaw: Bool
 
     init(key: [UInt8]) {
         self.key = key
@@ -70,8 +70,8 @@ struct DeleteHandler: RequestHandler {
     }
 }
 
-/// `GET /kv/:key` and `GET /raw/:key`.
-struct GetHandler: RequestHandler {
+/// `GET /kv/:key` and `GET /raw/:key`. Bound to its connection's loop.
+final class GetHandler: RequestHandler {
     let key: [UInt8]
     private var parameters = ReadParameters()
     /// Whether the response is the value itself.
@@ -117,13 +117,12 @@ struct GetHandler: RequestHandler {
         (request.filter, request.isKeysOnly, request.format) = (WatchFilter(keys: [key]), true, .elements)
         (request.since, request.wait, request.isHint) = (index, Int(wait), true)
         let deadline = deadline ?? context.host.now + .seconds(Int(wait))
-        return .watch(request, head: nil) { changes, context in
+        return .watch(request, head: nil) { [self] changes, context in
             let left = isFinal || changes.lines.readableBytes == 0 ? .zero : deadline - min(deadline, context.host.now)
-            var next = self
-            next.deadline = deadline
-            next.wait = UInt16((left.milliseconds + 999) / 1_000)
+            self.deadline = deadline
+            wait = UInt16((left.milliseconds + 999) / 1_000)
             // Many clients may want the value at the same moment.
-            return .read(.get(key, isLarge: true), ReadOptions(.stale, minIndex: changes.id), then: next.respond)
+            return .read(.get(key, isLarge: true), ReadOptions(.stale, minIndex: changes.id), then: respond)
         }
     }
 

@@ -5,8 +5,7 @@ extension Response {
     static func putDone(version: LogIndex, hint: String? = nil) -> Response {
         var response = Response(.ok)
         response.version = version
-        response.write(#"{"success":true,"message":"key stored successfully","version":"#)
-        response.write(version)
+        response.write(#"{"success":true,"message":"key stored successfully","version":"#, version)
         response.writeHint(hint)
         response.write("}")
         return response
@@ -14,8 +13,7 @@ extension Response {
 
     static func deleteDone(version: LogIndex) -> Response {
         var response = Response(.ok)
-        response.write(#"{"success":true,"message":"key deleted successfully","version":"#)
-        response.write(version)
+        response.write(#"{"success":true,"message":"key deleted successfully","version":"#, version)
         response.write("}")
         return response
     }
@@ -24,8 +22,7 @@ extension Response {
         var response = Response(.ok)
         response.write(#"{"success":true,"count":"#)
         response.write(UInt64(count))
-        response.write(#","version":"#)
-        response.write(version)
+        response.write(#","version":"#, version)
         response.write("}")
         return response
     }
@@ -36,11 +33,9 @@ extension Response {
         response.expiration = value.expiration
         response.write(#"{"success":true,"value":""#)
         Base64.encode(value.bytes.span, into: &response.body)
-        response.write(#"","version":"#)
-        response.write(value.version)
+        response.write(#"","version":"#, value.version)
         response.body.writeExpiration(value.expiration)
-        response.write(#","index":"#)
-        response.write(index)
+        response.write(#","index":"#, index)
         response.write("}")
         return response
     }

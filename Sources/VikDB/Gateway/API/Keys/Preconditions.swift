@@ -20,7 +20,7 @@ struct Preconditions: Equatable {
     private(set) var match: Tags?
     private(set) var noneMatch: Tags?
     /// What is wrong with one of the fields.
-    private(set) var malformation: HTTPFailure?
+    private(set) var malformation: String?
     /// The version in an `If-Match` tag that a proxy has modified, and that therefore matches nothing.
     private var changedTag: LogIndex?
 
@@ -33,7 +33,7 @@ struct Preconditions: Equatable {
                 return !tag.isChanged
             }
         } catch {
-            malformation = error
+            malformation = error.message
         }
     }
 
@@ -41,7 +41,7 @@ struct Preconditions: Equatable {
         do throws(HTTPFailure) {
             noneMatch = try Self.adding(field, to: noneMatch, "If-None-Match") { !$0.hasSuffix }
         } catch {
-            malformation = error
+            malformation = error.message
         }
     }
 

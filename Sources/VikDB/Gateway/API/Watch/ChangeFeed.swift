@@ -296,7 +296,7 @@ final class ChangeFeed {
     }
 
     private func isQuiet(_ subscription: Subscription) -> Bool {
-        !subscription.watcher.isPoll && !subscription.watcher.isSilent
+        !subscription.watcher.isPoll && !subscription.isSilent
             && now >= subscription.activeAt + Self.maxQuietTime
     }
 
@@ -448,14 +448,14 @@ final class ChangeFeed {
         }
         let isUnconfirmed = now >= confirmation.tick + Self.maxUnconfirmedTime
         for case let subscription? in subscriptions
-        where isUnconfirmed || subscription.deadline < .never || subscription.watcher.isSilent {
+        where isUnconfirmed || subscription.deadline < .never || subscription.isSilent {
             let isChecked = (now + .ticks(subscription.slot)).isMultiple(of: Self.presenceInterval)
             if isUnconfirmed || isChecked && subscription.connection.hasGivenUp {
                 enqueue(.end(subscription, .unavailable, nil))
             } else if now >= subscription.deadline {
                 subscription.deadline = .never
                 enqueue(.progress(subscription))
-            } else if isChecked, subscription.watcher.isSilent {
+            } else if isChecked, subscription.isSilent {
                 subscription.connection.markAsLongPoll()
             }
         }

@@ -17,6 +17,8 @@ final class Subscription {
     let connection: any WatcherConnection
     /// The connection's slot.
     let slot: Int
+    /// See ``Watcher/isSilent``. Every tick asks each subscription.
+    let isSilent: Bool
     var wait = Wait.service
     /// Set once the node has caught up for this watch. Until then it may not know the watch's token.
     var hasStarted = false
@@ -29,6 +31,7 @@ final class Subscription {
 
     init(_ request: WatchRequest, _ connection: any WatcherConnection, slot: Int, now: GatewayInstant) {
         watcher = Watcher(request)
+        isSilent = watcher.isSilent
         self.connection = connection
         self.slot = slot
         activeAt = now

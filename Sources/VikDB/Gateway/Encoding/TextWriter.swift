@@ -1,0 +1,65 @@
+import NIOCore
+
+/// Appends short pieces of text to memory of a fixed size, and traps rather than overflow it. `ByteBuffer` checks its
+/// capacity and ownership for every piece, which takes ten times as long as copying it.
+struct TextWriter: ~Copyable {
+    static let maxDigits: Int = 20
+
+    private let memory: UnsafeMutableRawBufferPointer
+    private var count: Int = 0
+
+    /// - Parameter memory: must outlive the writer.
+    init(_ memory: UnsafeMutableRawBufferPointer) { self.memory = memory }
+
+    var written: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: memory.baseAddress, count: count) }
+
+    @inline(__always)
+    private mutating func claim(_ bytes: Int) -> UnsafeMutableRawPointer {
+        precondition(bytes <= memory.count - count, "the text is longer than announced")
+        defer { count += bytes }
+        return memory.baseAddress! + count
+    }
+
+    @inline(__always)
+    mutating func write(bytes: UnsafeRawBufferPointer) {
+        if let start = bytes.baseAddress { claim(bytes.count).copyMemory(from: start, byteCount: bytes.count) }
+    }
+
+    mutating func write(bytes: [UInt8]) { bytes.withUnsafeBytes { write(bytes: $0) } }
+
+    @inline(__always)
+    mutating func write(_ text: StaticString) {
+        write(bytes: UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
+    }
+
+    mutating func write(string: String) {
+        var string = string
+        string.withUTF8 { write(bytes: UnsafeRawBufferPointer($0)) }
+    }
+
+    mutating func write(decimal number: UInt64) {
+        var (digits, rest) = (1, number / 10)
+        while rest > 0 { (digits, rest) = (digits + 1, rest / 10) }
+        let start = claim(digits)
+        rest = number
+        for offset in (0..<digits).reversed() {
+            start.storeBytes(of: UInt8(ascii: "0") + UInt8(rest % 10), toByteOffset: offset, as: UInt8.self)
+            rest /= 10
+        }
+    }
+}
+
+extension ByteBuffer {
+    @inline(__always)
+    mutating func writeText(atMost bytes: Int, _ body: (inout TextWriter) -> Void) {
+        writeWithUnsafeMutableBytes(minimumWritableBytes: bytes) { memory in
+            var text = TextWriter(memory)
+            body(&text)
+            return text.written.count
+        }
+    }
+
+    mutating func writeDecimal(_ number: UInt64) {
+        writeText(atMost: TextWriter.maxDigits) { $0.write(decimal: number) }
+    }
+}

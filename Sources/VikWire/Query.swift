@@ -1,9 +1,9 @@
 /// A read of the state machine, the counterpart of ``Command``. It never enters the log.
 package enum Query: Equatable, Sendable {
     case get(key: [UInt8])
-    case range(RangeQuery)
+    indirect case range(RangeQuery)
     /// A page of a range scan whose pages all come from the same state.
-    case pinned(Pin, RangeQuery)
+    indirect case pinned(Pin, RangeQuery)
     /// A hash of the whole state, members included. Reads every key.
     case stateHash
     /// Evaluates a read-only transaction.
@@ -18,7 +18,7 @@ package enum Query: Equatable, Sendable {
     /// A page of leases, starting at this id.
     case leases(from: LogIndex, limit: Int)
     /// A page of tokens, starting at this name.
-    case tokens(from: String, limit: Int)
+    indirect case tokens(from: String, limit: Int)
     indirect case history(HistoryQuery)
     /// Like `changes`, but only for the keys in these ranges, and with each ``Change/previous``.
     indirect case changesWithPrevious(after: LogIndex, [KeyRange], maxBytes: Int)
@@ -107,18 +107,18 @@ extension Query {
 package enum QueryResult: Equatable, Sendable {
     /// The value with the index of the entry that wrote it, or nil if there is no such key.
     case value(StoredValue?)
-    case page(RangePage)
+    indirect case page(RangePage)
     /// The same on all nodes at the same index.
     case stateHash(UInt64)
     /// Nil if the log no longer has those entries, or the node has not reached them yet.
-    case changes(ChangeBatch?)
-    case listing(ListingPage)
-    case decided(Decision, [TransactionReadResult])
+    indirect case changes(ChangeBatch?)
+    indirect case listing(ListingPage)
+    indirect case decided(Decision, [TransactionReadResult])
     /// Nil if there is no such lease.
-    case lease(LeaseState?)
+    indirect case lease(LeaseState?)
     /// With the id at which the next page begins, if there is one.
     case leases([LeaseState], next: LogIndex?)
-    case tokens([Token], next: String?)
+    indirect case tokens([Token], next: String?)
     indirect case versions(VersionPage)
     /// Nil if the log no longer has those entries.
     indirect case log(EntryRun?)

@@ -70,9 +70,9 @@ final class LogCatalog: Sendable {
         state = Mutex(State(base: base, last: base))
     }
 
-    var base: LogBase { state.withLock(\.base) }
+    var base: LogBase { state.withLock { $0.base } }
 
-    var lastIndex: LogIndex { state.withLock(\.last.index) }
+    var lastIndex: LogIndex { state.withLock { $0.last.index } }
 
     /// The size of all segments, in bytes, including discarded ones whose files were not removed yet.
     var bytesOnDisk: UInt64 {

@@ -1,7 +1,8 @@
 import NIOCore
 import VikWire
 
-/// Every event that a node's shell reacts to.
+/// Every event that a node's shell reacts to. Large cases are indirect, because each request is copied at the size of
+/// the largest.
 package enum NodeInput: Sendable {
     /// One tick of ``NodeOptions/tickMilliseconds`` passed.
     case tick
@@ -10,25 +11,25 @@ package enum NodeInput: Sendable {
     case backUp(BackupStep, Caller<BackupOutcome>)
     case abandonBackup(UInt64)
     /// A message from a member, with the store that it presented in the handshake.
-    case message(Message, from: MemberID, store: StoreID)
+    indirect case message(Message, from: MemberID, store: StoreID)
     /// An outbound connection completed its handshake.
-    case peerConnected(Hello, acknowledged: AcknowledgedLog? = nil)
+    indirect case peerConnected(Hello, acknowledged: AcknowledgedLog? = nil)
     /// An inbound connection completed its handshake.
-    case peerAccepted(Hello)
+    indirect case peerAccepted(Hello)
     /// A connection to a member broke. Messages in flight may be lost.
     case peerDisconnected(MemberID)
     /// The connection that carries entries to a member is open, or broke.
     case appendsOpened(MemberID)
     case appendsCutOff(MemberID)
     /// A node of this cluster connected, but the log does not name it. It may have joined while this node was offline.
-    case acquainted(Hello)
+    indirect case acquainted(Hello)
     /// The snapshot connection to a member is open, or broke and is dialled again.
     case snapshotConnected(MemberID)
     case snapshotDisconnected(MemberID)
     /// A member of this cluster says that this node is not a member.
-    case unknownToPeer(Hello)
+    indirect case unknownToPeer(Hello)
     /// A member of this cluster says that another store is on record for this node.
-    case storeRefused(Hello)
+    indirect case storeRefused(Hello)
     /// The log lane wrote and synced a group.
     case persisted(sequence: UInt64, nanoseconds: UInt64)
     /// The log lane saved the hard state of a group, but the disk has no space for its entries.
@@ -38,26 +39,26 @@ package enum NodeInput: Sendable {
     /// The apply lane applied a run of entries.
     case applied(AppliedRun)
     /// The fetch lane looked up the next expiry deadlines for the leader of this term.
-    case deadlines(DeadlineScan, in: Term)
+    indirect case deadlines(DeadlineScan, in: Term)
     /// The fetch lane looked for stale records.
-    case staleRecords(StaleRecordScan)
+    indirect case staleRecords(StaleRecordScan)
     /// The fetch lane looked up how far back history reaches.
     case historyExtent(HistoryExtent)
     /// The fetch lane looked for a write that is not archived.
-    case archiveScan(ArchiveScan)
+    indirect case archiveScan(ArchiveScan)
     /// The fetch lane fetched old entries for a follower.
     case fetched([Entry], for: MemberID)
     /// A job made progress with a snapshot that this node sends or receives.
-    case snapshotProgress(MemberID, transfer: UInt64, SendingProgress)
-    case snapshotInstallation(InstallationProgress)
+    indirect case snapshotProgress(MemberID, transfer: UInt64, SendingProgress)
+    indirect case snapshotInstallation(InstallationProgress)
     /// The snapshot lane hashed part of the state for a read. The hash comes with the last part.
     case stateHashed(StateHasher, UInt64?, Caller<ReadOutcome>)
     /// The compress lane produced the last part of a backup.
-    case backupEnded(BackupPart, index: LogIndex, Caller<BackupOutcome>)
+    indirect case backupEnded(BackupPart, index: LogIndex, Caller<BackupOutcome>)
     /// An operator's request. `forwards` is whether this node may forward it to the leader.
-    case administer(AdminRequest, forwards: Bool, stamp: AuthorizationStamp = .none, Caller<AdminOutcome>)
+    indirect case administer(AdminRequest, forwards: Bool, stamp: AuthorizationStamp = .none, Caller<AdminOutcome>)
     /// A client's request for the status or metrics of the member with this name.
-    case report(PeerRequest.Subject, of: String, Caller<ReportOutcome>)
+    indirect case report(PeerRequest.Subject, of: String, Caller<ReportOutcome>)
     /// The outcomes of writes that another member forwarded to this node.
     case forwardedWritesEnded(MemberID, [Reply<WriteOutcome>])
     /// The outcomes of cluster changes that another member forwarded to this node.
@@ -68,7 +69,7 @@ package enum NodeInput: Sendable {
     /// Free space on the file system of the log or of the tables, whichever has less.
     case freeSpace(bytes: UInt64, files: UInt64 = .max)
     /// A disk failed or a file is damaged, so the node must stop.
-    case failed(StorageError)
+    indirect case failed(StorageError)
     /// Accept no more requests, finish those in progress, and close.
     case stop
     /// The log is closed with its end mark. No input follows.

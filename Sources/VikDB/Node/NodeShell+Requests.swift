@@ -9,8 +9,8 @@ extension NodeShell {
         let obstacle: Refusal? =
             if phase != .running {
                 .stopping
-            } else if !core.mayServeReads {
-                core.isRemoved ? .removed : .notReady("the node has not joined the cluster yet")
+            } else if !standing.mayServeReads {
+                standing.isRemoved ? .removed : .notReady("the node has not joined the cluster yet")
             } else {
                 nil
             }

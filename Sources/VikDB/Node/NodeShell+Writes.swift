@@ -33,7 +33,7 @@ extension NodeShell {
     /// Why the node accepts no such write, however short its queue is.
     func refusalOfWrite(_ proposal: Proposal, _ class: WriteCost.Class) -> Refusal? {
         if phase != .running { return .stopping }
-        if core.isRemoved { return .removed }
+        if standing.isRemoved { return .removed }
         if !core.isLeader, let leader = leaderHello, !awaitsLeader(proposal) {
             return refusal(atFollower: proposal, leader: leader.apiAddress)
         }

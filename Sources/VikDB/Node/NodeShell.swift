@@ -21,7 +21,9 @@ package final class NodeShell {
     /// Nanoseconds of a monotonic clock.
     let clock: () -> UInt64
 
-    package internal(set) var core: RaftCore
+    package internal(set) var core: RaftCore { didSet { knownStanding = nil } }
+    /// Every request needs it, and asking the core copies the core.
+    private var knownStanding: (isRemoved: Bool, mayServeReads: Bool)?
     var now: NodeInstant = .start
     /// The tick of the last input other than a tick or a heartbeat.
     private var activeAt: NodeInstant = .start
@@ -146,6 +148,14 @@ package final class NodeShell {
             applied == core.lastIndex, outgoing.isEmpty, !(core.isLeader && time.awaitsExpiry)
         else { return 1 }
         return min(core.ticksUntilTimeout, options.maxIdleTime.ticks)
+    }
+
+    /// What the membership allows this node to do for clients.
+    var standing: (isRemoved: Bool, mayServeReads: Bool) {
+        if let knownStanding { return knownStanding }
+        let standing = (core.isRemoved, core.mayServeReads)
+        knownStanding = standing
+        return standing
     }
 
     // MARK: Inputs
@@ -362,7 +372,9 @@ package final class NodeShell {
         for fetch in ready.fetches { submit(fetch) }
         if let read = ready.confirmedRead {
             catchingUp.confirm(read.index)
-            if let violation = reads.queue.confirm(read), let leader = core.leader { refuse(leader, violation) }
+            if let violation = reads.queue.confirm(read, at: now), let leader = core.leader {
+                refuse(leader, violation)
+            }
         }
         if ready.lostLeadership {
             // The next leader may or may not commit the rest.

@@ -98,7 +98,7 @@ extension RaftCore {
     /// the entry that adds it.
     package var isRemoved: Bool {
         guard let newest = membership.newest(through: applicable) else { return false }
-        return newest.configuration.member(id) == nil && !isAdded(id, after: newest.index)
+        return !newest.configuration.members.contains { $0.id == id } && !isAdded(id, after: newest.index)
     }
 
     /// Called once every founder has reported an empty store. This node may now vote, and bootstraps the cluster if it

@@ -86,7 +86,7 @@ extension RaftCore {
     mutating func finishReadRounds() {
         // A confirmation names its round, so it was sent after that round and all earlier ones began (invariant 5).
         while let round = leadership?.reads.oldest, isQuorum(where: { $0.confirmedRound >= round.number }) {
-            leadership?.reads.finishOldest()
+            leadership?.reads.finishOldest(at: now)
             for read in round.reads { answer(read, index: round.index) }
         }
     }

@@ -4,13 +4,8 @@ import VikWire
 /// The read indexes that a leader confirms with rounds of heartbeats (dissertation §6.4). A round is shared by all
 /// reads that arrived before it.
 ///
-/// Rounds overlap, so that a read between distant nodes does not wait a round trip for the previous one. They do so at
-/// most once per tick: between close nodes the previous round ends sooner, and waiting for it saves messages.
+/// Rounds overlap, so that a read between distant nodes does not wait a round trip for the previous one.
 struct ReadRounds {
-    /// The most rounds in flight, and the most requests that a node's reads wait for. At one per tick, this covers any
-    /// round trip on earth.
-    static let maxInFlight = 128
-
     /// Proves, once a majority has answered, that this node still led when the round began.
     struct Round {
         let number: UInt64
@@ -28,15 +23,14 @@ struct ReadRounds {
     private var inFlight: Deque<Round> = []
     /// The number of the newest round; 0 if none has begun.
     private(set) var newest: UInt64 = 0
-    /// The tick at which it began.
-    private var newestSince: NodeInstant = .start
+    private var pacer: ReadPacer = ReadPacer()
     /// The reads that the next round will confirm.
     private var waiting: [Read] = []
 
     var oldest: Round? { inFlight.first }
 
     func canBegin(at now: NodeInstant) -> Bool {
-        !waiting.isEmpty && (inFlight.isEmpty || now > newestSince && inFlight.count < Self.maxInFlight)
+        !waiting.isEmpty && (inFlight.isEmpty || pacer.mayOverlap(inFlight: inFlight.count, at: now))
     }
 
     /// A reply also confirms earlier requests, so each request replaces that member's previous one.
@@ -48,12 +42,13 @@ struct ReadRounds {
     /// - Returns: the reads of the new round.
     mutating func begin(index: LogIndex, at now: NodeInstant) -> [Read] {
         let reads = exchange(&waiting, with: [])
-        (newest, newestSince) = (newest + 1, now)
+        newest += 1
+        pacer.begin(round: newest, at: now)
         inFlight.append(Round(number: newest, index: index, reads: reads))
         return reads
     }
 
-    mutating func finishOldest() {
-        inFlight.removeFirst()
+    mutating func finishOldest(at now: NodeInstant) {
+        pacer.finish(through: inFlight.removeFirst().number, at: now)
     }
 }

@@ -19,6 +19,8 @@ struct PendingReads {
         let since: UInt64
         let deadline: NodeInstant
 
+        var isGet: Bool { if case .query(.get, _) = request { true } else { false } }
+
         var isForChanges: Bool {
             switch request {
             case .query(.changes, _), .query(.changesWithPrevious, _): true

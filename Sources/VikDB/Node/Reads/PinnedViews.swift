@@ -52,7 +52,7 @@ final class PinnedViews: Sendable {
         state = Mutex(State(random: SplitMix64(seed: seed)))
     }
 
-    var count: Int { state.withLock(\.pinned.count) }
+    var count: Int { state.withLock { $0.pinned.count } }
 
     /// Whether there is anything to release, or a shortage to end.
     var needUpkeep: Bool { state.withLock { !$0.pinned.isEmpty || $0.limits != Self.fullLimits } }

@@ -1,7 +1,7 @@
 import VikWire
 
 /// Client reads and join requests that are waiting for a read index. Those that arrive while a request is pending share
-/// the next one, which is sent when the reply comes or at the next tick, as with ``ReadRounds``.
+/// the next one, which is sent when the reply comes or the ``ReadPacer`` allows it.
 struct ReadQueue {
     private(set) var reads = PendingReads()
     private(set) var joins = PendingJoins()
@@ -9,9 +9,9 @@ struct ReadQueue {
     private var early: [PendingReads.Pending] = []
     /// Added to a request's number to give its context. Random, so that no reply to an earlier process matches.
     private let firstContext: UInt64
-    /// The number of the newest request, and the tick at which it was sent.
+    /// The number of the newest request.
     private var newest: UInt64 = 0
-    private var newestSince: NodeInstant = .start
+    private var pacer: ReadPacer = ReadPacer()
     /// The number of the request that `joins` wait for.
     private var requestOfJoins: UInt64 = 0
     /// Whether a request that will return the commit index is in flight. The next tick clears this in case it is lost.
@@ -45,12 +45,13 @@ struct ReadQueue {
     mutating func askForIndex(of core: inout RaftCore, isDue: Bool, forCommit: Bool, now: NodeInstant) {
         let isAwaited = reads.isGathering || joins.isGathering && !joins.isAsking
         if reads.awaitedRequests > 0 || joins.isAsking {
-            guard isAwaited, now > newestSince, reads.awaitedRequests < ReadRounds.maxInFlight else { return }
+            guard isAwaited, pacer.mayOverlap(inFlight: reads.awaitedRequests, at: now) else { return }
         } else {
             guard isAwaited || isDue || forCommit && !isAskingForCommit else { return }
         }
         isAskingForCommit = true
-        (newest, newestSince) = (newest + 1, now)
+        newest += 1
+        pacer.begin(round: newest, at: now)
         reads.startAsking(request: newest)
         if !joins.isAsking {
             joins.startAsking()
@@ -60,8 +61,9 @@ struct ReadQueue {
     }
 
     /// - Returns: the violation, if no correct leader gives this index.
-    mutating func confirm(_ read: ConfirmedRead) -> PeerViolation? {
+    mutating func confirm(_ read: ConfirmedRead, at now: NodeInstant) -> PeerViolation? {
         let request = read.context &- firstContext
+        pacer.finish(through: request, at: now)
         if request == newest { isAskingForCommit = false }
         if request >= requestOfJoins { joins.confirm(at: read.index) }
         return reads.confirm(through: request, at: read.index).map { .readIndexWentBack(from: $0, to: read.index) }
@@ -77,10 +79,11 @@ struct ReadQueue {
         }
         while let read = early.last, read.minIndex <= applied { servable.append(early.removeLast()) }
         guard !servable.isEmpty else { return [] }
+        if servable.count <= maxReads, servable.allSatisfy(\.isGet) { return [servable] }
         var jobs: [[PendingReads.Pending]] = []
         var gets: [PendingReads.Pending] = []
         for read in servable {
-            guard case .query(.get, _) = read.request else {
+            guard read.isGet else {
                 jobs.append([read])
                 continue
             }

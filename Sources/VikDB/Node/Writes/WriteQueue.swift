@@ -45,9 +45,9 @@ struct WriteQueue {
     /// Sets whether the entries of the admitted writes name their tokens.
     mutating func recordAuthors(_ isAllowed: Bool) {
         for position in admitted.indices {
-            let write = admitted[position].write
+            let proposal = admitted[position].write.proposal
             admitted[position].write.proposal.recordsAuthor =
-                isAllowed && write.proposal.kind.mayHaveAuthor && !write.proposal.renewsLeases
+                isAllowed && proposal.kind.mayHaveAuthor && !proposal.renewsLeases
         }
     }
 

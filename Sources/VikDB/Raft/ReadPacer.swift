@@ -1,0 +1,35 @@
+/// Decides when a round of read confirmations may begin although earlier ones are in flight. That affects only speed.
+///
+/// Between close nodes a round ends within a tick, and waiting for it saves messages, so rounds overlap only once per
+/// tick. Between distant nodes that wait would be a large part of a read, so a round begins at once.
+package struct ReadPacer {
+    /// The most rounds in flight. At one per tick, this covers any round trip on earth.
+    package static let maxInFlight: Int = 128
+    /// With this many in flight, distant nodes wait for the tick too.
+    package static let maxEager: Int = 32
+    /// Nodes count as distant after this many samples in a row have outlasted their tick. Single ones do so by chance.
+    private static let distantSamples: Int = 4
+
+    private var newestSince: NodeInstant = .start
+    /// The round that is being timed.
+    private var sample: (round: UInt64, since: NodeInstant)?
+    private var slowSamples: Int = 0
+
+    package init() {}
+
+    package func mayOverlap(inFlight: Int, at now: NodeInstant) -> Bool {
+        now > newestSince && inFlight < Self.maxInFlight
+            || slowSamples == Self.distantSamples && inFlight < Self.maxEager
+    }
+
+    package mutating func begin(round: UInt64, at now: NodeInstant) {
+        newestSince = now
+        if sample == nil { sample = (round, now) }
+    }
+
+    package mutating func finish(through round: UInt64, at now: NodeInstant) {
+        guard let timed = sample, timed.round <= round else { return }
+        slowSamples = now > timed.since ? min(slowSamples + 1, Self.distantSamples) : 0
+        sample = nil
+    }
+}

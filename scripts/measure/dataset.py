@@ -42,10 +42,9 @@ def batch(text: bytes, values: list[bytes], is_etcd: bool) -> bytes:
     return b'{"keys":["%s"],"values":["%s"]}' % (b'","'.join(keys), b'","'.join(chosen))
 
 
-def fill(node: Node, keys: int, is_etcd: bool = False) -> float:
-    """Writes `keys` keys whose values are 256 hexadecimal digits, which compress to about half. Returns keys per
-    second."""
-    values = [base64.b64encode(os.urandom(128).hex().encode()) for _ in range(100_000)]
+def fill(node: Node, keys: int, is_etcd: bool = False, value_bytes: int = 256) -> float:
+    """Writes `keys` keys whose values are hexadecimal digits, which compress to about half. Returns keys per second."""
+    values = [base64.b64encode(os.urandom(value_bytes // 2).hex().encode()) for _ in range(100_000)]
     # Prepared beforehand, because this script shares its cores with the nodes.
     batches = iter([encoded_keys(range(start, min(start + BATCH, keys))) for start in range(0, keys, BATCH)])
 

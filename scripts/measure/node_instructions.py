@@ -1,8 +1,8 @@
 """Counts the instructions per HTTP request in all threads of a standalone node, for instructions.py.
 
 The node runs twice under callgrind, with many requests and with few. The second run then idles until it has lasted as
-long as the first, so the difference excludes the 10 ms ticks as well as startup and shutdown. Requests go one at a time
-over one keep-alive connection: with several, the number that share a sync or a wake-up would depend on timing.
+long as the first, so the difference excludes the 10 ms ticks as well as startup and shutdown. Requests go over one keep-alive
+connection, and then over 32 in lockstep, so that the number that share a sync or a wake-up depends little on timing.
 """
 
 import base64
@@ -10,51 +10,56 @@ import contextlib
 import http.client
 import json
 import re
+import socket
 import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 from cluster import free_port, wait_for
 
-FEWER, MORE = 500, 3_500
+FEWER, MORE = 512, 3_584
 VALUE = base64.b64encode(bytes(range(256))).decode()
 PUT_BODY = json.dumps({"value": VALUE}).encode()
 # Valgrind slows the node down, and a busy machine does so further.
 PATIENCE_SECONDS = 120
 
-Operation = Callable[[http.client.HTTPConnection, int], None]
+# Each operation's method and connections. A get is linearizable, and finds its key in the memtable.
+OPERATIONS: dict[str, tuple[str, int]] = {
+    "HTTP put, whole node": ("PUT", 1), "HTTP get, whole node": ("GET", 1),
+    "HTTP put, 32 connections": ("PUT", 32), "HTTP get, 32 connections": ("GET", 32)}
 
 
-def request(connection: http.client.HTTPConnection, method: str, number: int, body: bytes | None = None) -> bytes:
-    """Sends a request for a 16-byte key, and exits unless it succeeds."""
-    path = "/kv/" + base64.urlsafe_b64encode(b"%016d" % number).decode()
-    connection.request(method, path, body, {"Content-Type": "application/json"} if body else {})
-    response = connection.getresponse()
-    text = response.read()
-    if response.status != 200 or response.will_close:
-        sys.exit(f"{method} {path}: expected 200 on an open connection, got {response.status} {text.decode()}")
-    return text
+def request(method: str, number: int) -> bytes:
+    """A request for a 16-byte key. It is sent in one piece, or the node would sometimes need two reads."""
+    key = base64.urlsafe_b64encode(b"%016d" % (number if method == "PUT" else number % FEWER)).decode()
+    head = f"{method} /kv/{key} HTTP/1.1\r\nHost: 127.0.0.1:8080\r\nAccept-Encoding: identity\r\n"
+    if method == "GET":
+        return f"{head}\r\n".encode()
+    return f"{head}Content-Length: {len(PUT_BODY)}\r\nContent-Type: application/json\r\n\r\n".encode() + PUT_BODY
 
 
-def put(connection: http.client.HTTPConnection, number: int) -> None:
-    request(connection, "PUT", number, PUT_BODY)
-
-
-def get(connection: http.client.HTTPConnection, number: int) -> None:
-    """A linearizable get that finds its key in the memtable."""
-    if json.loads(request(connection, "GET", number % FEWER))["value"] != VALUE:
-        sys.exit("a get returned the wrong value")
-
-
-OPERATIONS: dict[str, Operation] = {"HTTP put, whole node": put, "HTTP get, whole node": get}
+def exchange(connections: list[socket.socket], method: str, first: int, count: int) -> None:
+    """Sends a request on each connection, and then reads all responses, until `count` have succeeded."""
+    for start in range(first, first + count, len(connections)):
+        requests = [request(method, start + offset) for offset in range(len(connections))]
+        for connection, text in zip(connections, requests, strict=True):
+            connection.sendall(text)
+        for connection in connections:
+            response = http.client.HTTPResponse(connection)
+            response.begin()
+            body = response.read()
+            if response.status != 200 or response.will_close:
+                sys.exit(f"{method}: expected 200 on an open connection, got {response.status} {body.decode()}")
+            if method == "GET" and json.loads(body)["value"] != VALUE:
+                sys.exit("a get returned the wrong value")
 
 
 @contextlib.contextmanager
-def running_node(program: Path, output: Path) -> Iterator[http.client.HTTPConnection]:
-    """Yields a connection to a node with an empty store. Its profile is in `output` afterwards."""
+def running_node(program: Path, output: Path, connections: int) -> Iterator[list[socket.socket]]:
+    """Yields connections to a node with an empty store. Its profile is in `output` afterwards."""
     port = free_port()
     with tempfile.TemporaryDirectory() as data, open(f"{data}/stderr", "w") as log:
         node = subprocess.Popen(
@@ -73,8 +78,9 @@ def running_node(program: Path, output: Path) -> Iterator[http.client.HTTPConnec
 
         try:
             wait_for("the node's start", is_serving, PATIENCE_SECONDS)
-            with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, PATIENCE_SECONDS)) as connection:
-                yield connection
+            with contextlib.ExitStack() as stack:
+                yield [stack.enter_context(socket.create_connection(("127.0.0.1", port), PATIENCE_SECONDS))
+                       for _ in range(connections)]
             node.terminate()
             if node.wait(PATIENCE_SECONDS) != 0:
                 sys.exit(f"the node exited with status {node.returncode}:\n{Path(log.name).read_text()}")
@@ -83,14 +89,13 @@ def running_node(program: Path, output: Path) -> Iterator[http.client.HTTPConnec
             node.wait()
 
 
-def run(program: Path, output: Path, operation: Operation, count: int, min_seconds: float = 0) -> tuple[int, float]:
+def run(program: Path, output: Path, operation: str, count: int, min_seconds: float = 0) -> tuple[int, float]:
     """Returns the instructions of a node's whole life, and the seconds spent on `count` operations and idling."""
-    with running_node(program, output) as connection:
-        for number in range(FEWER):
-            put(connection, number)
+    method, connection_count = OPERATIONS[operation]
+    with running_node(program, output, connection_count) as connections:
+        exchange(connections, "PUT", 0, FEWER)
         start = time.monotonic()
-        for number in range(FEWER, FEWER + count):
-            operation(connection, number)
+        exchange(connections, method, FEWER, count)
         time.sleep(max(0, start + min_seconds - time.monotonic()))
         seconds = time.monotonic() - start
     total = re.search(r"^(?:totals|summary): (\d+)", output.read_text(), re.MULTILINE)
@@ -105,9 +110,9 @@ def counts(program: str, profile: bool) -> Iterator[tuple[str, int]]:
         stripped, output = Path(scratch, "vikdb"), Path(scratch, "callgrind")
         # Valgrind 3.19 fails on the debugging information of newer compilers.
         subprocess.run(["strip", "--strip-debug", "-o", stripped, program], check=True)
-        for name, operation in OPERATIONS.items():
+        for operation in OPERATIONS:
             many, seconds = run(stripped, output, operation, MORE)
             if profile:
                 print(subprocess.run(["callgrind_annotate", output], capture_output=True, text=True).stdout[:6_000])
             few, _ = run(stripped, output, operation, FEWER, min_seconds=seconds)
-            yield name, round((many - few) / (MORE - FEWER))
+            yield operation, round((many - few) / (MORE - FEWER))

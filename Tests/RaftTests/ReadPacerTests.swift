@@ -23,8 +23,8 @@ import VikDB
 
     @Test func distantNodesBeginALimitedNumberOfRoundsAtOnce() {
         let (pacer, now) = pacer(after: [2, 1, 2, 2, 2])
-        #expect(pacer.mayOverlap(inFlight: ReadPacer.maxEager - 1, at: now))
-        #expect(!pacer.mayOverlap(inFlight: ReadPacer.maxEager, at: now))
+        #expect(pacer.mayOverlap(inFlight: ReadPacer.maxEagerRounds - 1, at: now))
+        #expect(!pacer.mayOverlap(inFlight: ReadPacer.maxEagerRounds, at: now))
         #expect(pacer.mayOverlap(inFlight: ReadPacer.maxInFlight - 1, at: now + .tick))
         #expect(!pacer.mayOverlap(inFlight: ReadPacer.maxInFlight, at: now + .tick))
     }

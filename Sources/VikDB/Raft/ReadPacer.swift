@@ -6,7 +6,7 @@ package struct ReadPacer {
     /// The most rounds in flight. At one per tick, this covers any round trip on earth.
     package static let maxInFlight: Int = 128
     /// With this many in flight, distant nodes wait for the tick too.
-    package static let maxEager: Int = 32
+    package static let maxEagerRounds: Int = 32
     /// Nodes count as distant after this many samples in a row have outlasted their tick. Single ones do so by chance.
     private static let distantSamples: Int = 4
 
@@ -19,7 +19,7 @@ package struct ReadPacer {
 
     package func mayOverlap(inFlight: Int, at now: NodeInstant) -> Bool {
         now > newestSince && inFlight < Self.maxInFlight
-            || slowSamples == Self.distantSamples && inFlight < Self.maxEager
+            || slowSamples == Self.distantSamples && inFlight < Self.maxEagerRounds
     }
 
     package mutating func begin(round: UInt64, at now: NodeInstant) {

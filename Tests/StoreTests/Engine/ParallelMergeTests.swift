@@ -27,6 +27,24 @@ import VikWire
         #expect((engine.oldestIndex(in: engine.view()) == 0) == (historyBytes > 4_000))
     }
 
+    @Test func historyOfOneMergeIsKeptIfAllItsTablesJustFit() throws {
+        func history(limit: UInt64) throws -> (tables: Int, bytes: UInt64) {
+            var log = try HistoryLog(seed: 1)
+            let engine = try open(MemoryFileSystem(), onThreads: true, historyBytes: limit)
+            // Only the second merge discards anything.
+            for round in 0..<4 {
+                for (number, key) in HistoryLog.keys.enumerated() where number % 2 == round % 2 {
+                    try log.append(Command.put(key: key, value: [UInt8](repeating: 1, count: 100)))
+                }
+                try log.write(0, to: engine)
+            }
+            return (engine.statistics.historyTables, engine.statistics.historyBytes)
+        }
+        let unlimited = try history(limit: 1 << 30)
+        #expect(unlimited.tables > 1)
+        #expect(try history(limit: unlimited.bytes).tables == unlimited.tables)
+    }
+
     /// Calls `body` for each file operation of a flush and a divided merge, until it returns false.
     private func forEachOperation(_ body: (Int, MemoryFileSystem, Engine, inout HistoryLog) throws -> Bool) throws {
         for calls in 0... {

@@ -28,10 +28,12 @@ struct HistoryKeeper {
         guard !writers.isEmpty else { return }
         let available = try storage.availableBytes()
         let spare = available - min(available, options.space.reserve + UInt64(needed))
-        let isTooLarge = writers.reduce(0) { $0 + $1.fileBytes } > policy?.options.maxBytes ?? .max
+        // A state needs the tables of all ranges.
+        let isLost =
+            writers.contains(where: \.isAbandoned) || writers.reduce(0) { $0 + $1.fileBytes } > policy?.maxBytes ?? .max
         for writer in writers {
             // It may already hold a value that has been forgotten since.
-            if isTooLarge || writer.oldest < policy?.limits.forgotten ?? 0 { writer.abandon() }
+            if isLost || writer.oldest < policy?.limits.forgotten ?? 0 { writer.abandon() }
             writer.limitGrowth(to: spare / UInt64(writers.count))
         }
     }

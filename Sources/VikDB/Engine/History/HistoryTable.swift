@@ -49,11 +49,12 @@ struct HistoryPolicy: Equatable, Sendable {
     /// The oldest state that may be kept, given these tables.
     func oldest(from current: LogIndex, _ tables: [HistoryTable]) -> LogIndex {
         var (oldest, bytes) = (max(current, limits.floor), tables.map(\.table).fileBytes)
-        // The next table takes space before any is dropped for it, and is probably like the last.
-        let room = min(tables.last?.table.fileBytes ?? 0, maxBytes / 8)
-        for (position, history) in tables.enumerated() {
+        // The next job's tables take space before any is dropped for them, and are probably like the newest.
+        let newest = tables.last?.until
+        let room = min(tables.filter { $0.until == newest }.map(\.table).fileBytes, maxBytes / 8)
+        for history in tables {
             let isTooOld = history.time.adding(seconds: options.seconds) < limits.now
-            let isTooLarge = bytes > (position == tables.count - 1 ? maxBytes : maxBytes - room)
+            let isTooLarge = bytes > (history.until == newest ? maxBytes : maxBytes - room)
             guard history.until <= oldest || isTooOld || isTooLarge else { break }
             (oldest, bytes) = (max(oldest, history.until), bytes - history.table.fileBytes)
         }

@@ -16,6 +16,8 @@ final class HistoryWriter {
     /// No earlier state is read any more.
     let oldest: LogIndex
     private var maxBytes: UInt64
+    /// The size for which the disk has room during this slice.
+    private var diskLimit: UInt64 = .max
     @exclusivity(unchecked) private var table: NewTable?
     @exclusivity(unchecked) private var output = Output(until: 0)
 
@@ -26,10 +28,11 @@ final class HistoryWriter {
     }
 
     var fileBytes: UInt64 { table?.writer.fileBytes ?? 0 }
+    var isAbandoned: Bool { maxBytes == 0 }
 
-    /// Allows the table to grow by at most this much.
+    /// Allows the table to grow by at most this much, until the next call.
     func limitGrowth(to bytes: UInt64) {
-        maxBytes = min(maxBytes, fileBytes + min(bytes, .max - fileBytes))
+        diskLimit = fileBytes + min(bytes, .max - fileBytes)
     }
 
     /// Adds a version that a later one hides.
@@ -44,12 +47,12 @@ final class HistoryWriter {
         guard key[0] == KeySpace.user.rawValue else { return }
         output.first = min(output.first, InternalKey.index(key))
         output.until = max(output.until, until)
-        guard maxBytes > 0 else { return abandon() }
+        guard min(maxBytes, diskLimit) > 0 else { return abandon() }
         do throws(StorageError) {
             let table = if let table { table } else { try storage.create(isHistory: true) }
             self.table = table
             try table.writer.add(key, value)
-            if table.writer.fileBytes > maxBytes { abandon() }
+            if table.writer.fileBytes > min(maxBytes, diskLimit) { abandon() }
         } catch {
             abandon()
         }

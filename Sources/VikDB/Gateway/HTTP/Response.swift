@@ -109,7 +109,7 @@ struct Response {
         head.write(status.line)
         if offersBasic { head.write("WWW-Authenticate: Basic realm=\"vikdb\"\r\n") }
         if status.hasBody { writeContentType(to: &head) }
-        writeCachedFields(to: &head, common)
+        writeFieldsForCaches(to: &head, common)
         switch framing.connection {
         case .keep: break
         case .keepAlive: head.write("Connection: keep-alive\r\n")
@@ -157,7 +157,7 @@ struct Response {
     }
 
     /// A 304 has these fields too, so that a cache updates the ones that it has stored.
-    private func writeCachedFields(to head: inout TextWriter, _ common: CommonFields) {
+    private func writeFieldsForCaches(to head: inout TextWriter, _ common: CommonFields) {
         switch content {
         case .bytes(let index):
             head.writeField("Vik-Index", index.rawValue)

@@ -265,7 +265,7 @@ package struct Watcher {
 
     /// Tells the client that nothing has changed: a stream with a progress line, a long poll with an empty response.
     package mutating func reportProgress() -> Action {
-        // A lock's waiter may wait for only a second. An error would cost it its place whenever the node is that slow.
+        // The caller reads again anyway. An error would cost a lock's waiter its place after just one slow second.
         if case .starting = phase, request.isHint { return .respond(WatchResult(id: 0, lines: ByteBuffer())) }
         guard case .following(let position, nil) = phase else { return isPoll ? end(.unavailable, pause: 0) : .none }
         guard !isPoll else { return .respond(WatchResult(id: position, lines: ByteBuffer())) }

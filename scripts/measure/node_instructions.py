@@ -1,8 +1,8 @@
 """Counts the instructions per HTTP request in all threads of a standalone node, for instructions.py.
 
 The node runs twice under callgrind, with many requests and with few. The second run then idles until it has lasted as
-long as the first, so the difference excludes the 10 ms ticks as well as startup and shutdown. Requests go over one keep-alive
-connection, and then over 32 in lockstep, so that the number that share a sync or a wake-up depends little on timing.
+long as the first, so the difference excludes the 10 ms ticks as well as startup and shutdown. Requests go over one
+keep-alive connection, and then over 32 in lockstep, so that the number that share a sync depends little on timing.
 """
 
 import base64

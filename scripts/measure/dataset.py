@@ -10,8 +10,9 @@ import load
 from cluster import Node
 
 BATCH, CONNECTIONS = 1000, 4
-# Key n is n * STEP modulo PRIME, which scatters neighbours and stays exact in Lua's doubles.
-STEP, PRIME = 387_420_489, 1_000_000_007
+# Key n is n * STEP modulo PRIME, which scatters neighbours. Lua multiplies by FACTOR twice, to stay exact in doubles.
+FACTOR, PRIME = 19_683, 1_000_000_007
+STEP = FACTOR * FACTOR
 # Eighteen bytes are 24 digits of Base64 without padding, so a batch of keys can be encoded at once.
 KEY_FORMAT, ENCODED_KEY_BYTES = "key%015d", 24
 LUA_BASE64 = """
@@ -72,7 +73,7 @@ def fill(node: Node, keys: int, is_etcd: bool = False, value_bytes: int = 256) -
 
 def gets(keys: int, is_etcd: bool = False) -> str:
     """A wrk script for linearizable gets of random keys among the first `keys`."""
-    key = f'string.format("{KEY_FORMAT}", math.random(0, {keys - 1}) * {STEP} % {PRIME})'
+    key = f'string.format("{KEY_FORMAT}", math.random(0, {keys - 1}) * {FACTOR} % {PRIME} * {FACTOR} % {PRIME})'
     if is_etcd:
         request = ("POST", f"""path = "/v3/kv/range" body = '{{"key":"' .. base64({key}) .. '"}}'""")
         return LUA_BASE64 + load.script(request, keys=1)

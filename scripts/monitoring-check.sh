@@ -135,6 +135,10 @@ until (umask 077 && "$programs/vikdb" token create admin -allow admin >"$work/ad
 done
 "$programs/vikdb" token create prometheus -allow metrics >"$work/vikdb.token"
 
+# Nodes export the archive's lag only once an archiver has reported.
+"$programs/vikdb" backup -follow "$work/archive" -interval 1s -token-file "$work/admin.token" 2>"$work/backup.log" &
+processes+=("$!")
+
 # The sample configuration, with these nodes as targets, one-second intervals and the token.
 targets=$(printf '"%s", ' "${apis[@]}")
 sed -e "s/targets: .*/targets: [${targets%, }]/" -e 's/_interval: .*/_interval: 1s/' \

@@ -92,7 +92,21 @@ extension RaftPaperTests {
         subject.elect(by: [3])
         subject.match(2, from: 3)
         subject.tick(595, answeredBy: [3])
+        subject.answerHeartbeat(verified: 0, from: 2, generation: 2)
         #expect(recordedStore(subject, of: 2) == Names.store(2))
+        subject.tick(15, answeredBy: [3])
+        #expect(recordedStore(subject, of: 2) == Names.store(2, generation: 2))
+    }
+
+    @Test(arguments: [StoreState.empty, .entries])
+    func replacementStoreIsRecordedOnlyWhileItResponds(state: StoreState) {
+        var subject = RaftSubject(options: Self.options)
+        subject.input { $0.identified(Names.member(2), store: Names.store(2, generation: 2), state: state) }
+        subject.elect(by: [3])
+        subject.match(2, from: 3)
+        subject.tick(700, answeredBy: [3])
+        #expect(recordedStore(subject, of: 2) == Names.store(2))
+        subject.answerHeartbeat(verified: 0, from: 2, generation: 2)
         subject.tick(15, answeredBy: [3])
         #expect(recordedStore(subject, of: 2) == Names.store(2, generation: 2))
     }
@@ -107,6 +121,7 @@ extension RaftPaperTests {
         for _ in 0..<400 {
             subject.tick(1, answeredBy: [3])
             subject.answerHeartbeat(from: 2)
+            subject.answerHeartbeat(verified: 0, from: 2, generation: 2)
         }
         #expect(recordedStore(subject, of: 2) == Names.store(2))
         subject.identify(2)

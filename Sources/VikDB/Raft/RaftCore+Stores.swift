@@ -83,6 +83,9 @@ extension RaftCore {
     func mayRecord(_ store: StoreID, for member: MemberID) -> Bool {
         guard let election = leadership?.since else { return false }
         guard storeOnRecord(of: member) != nil else { return true }
+        // The store may be gone since its handshake, as when a volume was unmounted for one start. Recording it would
+        // gain no vote, and cost the vote of the store on record once that returns.
+        guard let peer = leadership?[member], isResponsive(peer) else { return false }
         let silence = silenceOfRecorded(member, since: election)
         if stores.isUsed(store, state: .empty) { return silence >= options.usedStoreTimeout }
         // When this leader accepted the store, the one on record had been silent for long enough, and it still is.

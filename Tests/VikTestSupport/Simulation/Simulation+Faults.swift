@@ -95,7 +95,7 @@ extension Simulation {
     /// Whether a majority of the others can record another store for a node.
     func mayLoseDisk(_ node: SimulatedNode) -> Bool {
         let (voters, quorum) = voters(of: oracle.configuration)
-        return voters.count { $0 !== node && remembers($0) } >= quorum
+        return voters.count { $0 !== node && remembers($0) && !isBeingReplaced($0) } >= quorum
     }
 
     /// Whether a node is trusted and its disk has the current configuration as committed. No leader can be elected
@@ -103,6 +103,21 @@ extension Simulation {
     /// replacement.
     private func remembers(_ node: SimulatedNode) -> Bool {
         node.isTrusted && (durableLog(on: node.disk)?.hardState.commit ?? 0) >= oracle.configurationIndex
+    }
+
+    /// Whether a configuration that is or may yet be committed records another store for a node, whose vote then does
+    /// not count. This happens if its former disk comes back just after the replacement was accepted.
+    private func isBeingReplaced(_ node: SimulatedNode) -> Bool {
+        guard let former = node.formerStore?.store else { return false }
+        return nodes.contains { holder in
+            guard let core = holder.process?.shell.core else {
+                guard let entry = durableLog(on: holder.disk)?.configurations.last else { return false }
+                return entry.index >= oracle.configurationIndex
+                    && (try? Configuration(from: entry.payload))?.member(node.member)?.store == former
+            }
+            return core.lastIndex >= oracle.configurationIndex
+                && core.configuration?.member(node.member)?.store == former
+        }
     }
 
     private func partition(_ groups: [[Int]]) {

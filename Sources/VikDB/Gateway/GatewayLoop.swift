@@ -73,6 +73,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     private var slots: [Slot] = []
     private var freeSlots: [Int] = []
     private var connectionCount = 0
+    private var deadlineChecks: SlotTimers = SlotTimers()
     private var sweeper: RepeatedTask?
     /// Bytes held per slot for large incoming bodies, and for large responses that clients have not read yet.
     private var bodies: Quota<Int>
@@ -84,21 +85,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     /// this much later has given up.
     private static let halfCloseGrace: GatewayDuration = .milliseconds(300)
     let feed: ChangeFeed
-    /// Connections with pipelined requests, in the order of their turns.
-    private var turns = CircularBuffer<HTTPConnection>()
-    private var isRoundDue = false
-    /// The pause between rounds of turns. It is needed because the event loop polls its sockets only when no task is
-    /// due.
-    private static let roundPause = TimeAmount.microseconds(50)
-    /// Turns per round, limited so that thousands of pipelining clients delay the others no more than a few do.
-    private static let maxTurns = 64
-    /// How long the loop may spend on responses and turns before it polls its sockets again. A large response takes
-    /// milliseconds, and more may arrive before it is done.
-    private static let maxBusyNanoseconds: UInt64 = 5_000_000
-    /// Spent since the last round.
-    private var busyNanoseconds: UInt64 = 0
-    /// Each handles replies that were deferred to the next round.
-    private var heldReplies = CircularBuffer<() -> Void>()
+    let turns: TurnScheduler
     /// They retain this loop, so it lets go of them when it has stopped.
     private var storedSinks: Sinks?
 
@@ -126,6 +113,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
         answers = Quota(limit: options.maxUnsentBytes)
         pages = PageQueue(limit: options.maxPages)
         feed = ChangeFeed(eventLoop: eventLoop, service: service, options)
+        turns = TurnScheduler(eventLoop: eventLoop, service: service)
     }
 
     /// The event loop's clock, which a simulation controls.
@@ -203,19 +191,14 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     private func complete<Outcome>(
         _ replies: ArraySlice<Reply<Outcome>>, since delivery: UInt64, _ handle: @escaping (Reply<Outcome>) -> Bool
     ) {
-        let (start, before) = (nanoseconds, busyNanoseconds)
         var writes = 0
-        for (position, reply) in zip(replies.indices, replies) {
-            guard busyNanoseconds < Self.maxBusyNanoseconds else {
-                heldReplies.append { [self] in complete(replies[position...], since: delivery, handle) }
-                scheduleRound()
-                break
-            }
-            if handle(reply) { writes += 1 } else { busyNanoseconds = before + nanoseconds - start }
+        let rest = turns.run(replies) { reply in
+            let isWrite = handle(reply)
+            if isWrite { writes += 1 }
+            return isWrite
         }
-        let end = nanoseconds
-        busyNanoseconds = before + end - start
-        if writes > 0 { service.observeAnswers(writes, nanoseconds: end - delivery) }
+        if !rest.isEmpty { turns.deferToNextRound { [self] in complete(rest, since: delivery, handle) } }
+        if writes > 0 { service.observeAnswers(writes, nanoseconds: nanoseconds - delivery) }
         readWaitingPages()
         // Hand over now. At the end of the turn, the next round could become due first and starve the sockets.
         service.flush()
@@ -270,6 +253,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
         if freeSlots.popLast() == nil { slots.append(Slot()) }
         slots[slot].connection = connection
         slots[slot].seat = seat
+        deadlineChecks.set(slot, to: now)
         return (slot, isReserved: place == .reserved)
     }
 
@@ -456,30 +440,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
         answers.release(count, of: slot)
     }
 
-    /// Queues a connection for a turn.
-    func awaitTurn(_ connection: HTTPConnection) {
-        turns.append(connection)
-        scheduleRound()
-    }
-
-    private func scheduleRound() {
-        guard !isRoundDue else { return }
-        isRoundDue = true
-        eventLoop.assumeIsolated().scheduleTask(in: Self.roundPause) { [self] in
-            busyNanoseconds = 0
-            let replies = heldReplies
-            heldReplies = []
-            for complete in replies { complete() }
-            let start = nanoseconds
-            for _ in 0..<min(turns.count, Self.maxTurns) {
-                turns.removeFirst().takeTurn()
-                if nanoseconds - start >= Self.maxBusyNanoseconds { break }
-            }
-            service.flush()
-            isRoundDue = false
-            if !turns.isEmpty || !heldReplies.isEmpty { scheduleRound() }
-        }
-    }
+    // MARK: Time and shutdown
 
     /// Closes each connection after its next response, and idle connections after a short delay.
     ///
@@ -489,7 +450,10 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
         if let drained { return drained.futureResult }
         let drained = eventLoop.makePromise(of: Void.self)
         self.drained = drained
-        for slot in slots { slot.connection?.stop() }
+        for slot in slots.indices {
+            slots[slot].connection?.stop()
+            deadlineChecks.set(slot, to: now)
+        }
         feed.close()
         finishStoppingIfDrained()
         return drained.futureResult
@@ -507,10 +471,13 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
             commonFields.update()
             if now.isMultiple(of: Self.renewalInterval) { renewSeats() }
             feed.tick()
-            for (position, slot) in slots.enumerated() {
-                slot.connection?.checkDeadline()
-                // Staggered, so that no single tick queries the kernel about every connection.
-                if (now + .ticks(position)).isMultiple(of: checkInterval) { slot.connection?.checkAcknowledgements() }
+            for slot in deadlineChecks.takeExpired(at: now) {
+                guard let connection = slots[slot].connection else { continue }
+                connection.checkDeadline()
+                deadlineChecks.set(slot, to: connection.exchange.nextCheck(after: now))
+            }
+            for slot in SlotTimers.staggered(slots.count, every: checkInterval, at: now) {
+                slots[slot].connection?.checkAcknowledgements()
             }
         }
     }

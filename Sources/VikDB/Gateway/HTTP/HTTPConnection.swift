@@ -98,7 +98,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         resume()
     }
 
-    func takeTurn() {
+    private func takeTurn() {
         awaitsTurn = false
         if slot != nil { resume() }
     }
@@ -116,7 +116,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         // Continue in a later turn: the next request may need room too, and the other client's is still being handled.
         guard !awaitsTurn else { return }
         awaitsTurn = true
-        loop.awaitTurn(self)
+        loop.turns.awaitTurn(takeTurn)
     }
 
     /// Closes the connection after the next response, or shortly if it is idle.
@@ -295,7 +295,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         hasHadTurn = false
         guard !queue.isEmpty, exchange.takesInput, !awaitsTurn else { return }
         awaitsTurn = true
-        loop.awaitTurn(self)
+        loop.turns.awaitTurn(takeTurn)
     }
 
     private func handle(_ part: HTTPServerRequestPart) {

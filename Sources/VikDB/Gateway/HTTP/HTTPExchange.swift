@@ -169,6 +169,12 @@ package struct HTTPExchange: Sendable {
         deadline = TransferDeadline(fixed: now + (isReserved ? timeouts.reservedHead : timeouts.head))
     }
 
+    /// No deadline expires before this, whatever is reported meanwhile, except for ``Event/stop``. Ticks can be skipped
+    /// until then, and requests need not reset a timer.
+    package func nextCheck(after now: GatewayInstant) -> GatewayInstant {
+        min(deadline.tick, now + (isStopping ? .tick : timeouts.shortestWhileRunning))
+    }
+
     /// Whether the next part of a request may be reported.
     package var takesInput: Bool {
         switch state {

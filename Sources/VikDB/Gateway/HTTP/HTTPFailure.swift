@@ -123,6 +123,10 @@ package struct HTTPFailure: Error, Equatable, Sendable {
             "the client closed its side of the connection before this node read the request, so it came too late")
     }
 
+    static var halfClosedWhileWaiting: HTTPFailure {
+        .tryAgain(.notReady, "the client closed its side of the connection: keep it open while waiting for a change")
+    }
+
     /// For a client in the reserve whose request is not a probe.
     static func tooManyConnections(_ limit: Int) -> HTTPFailure {
         HTTPFailure(

@@ -33,6 +33,11 @@ extension HTTPExchange {
             self.farewell = farewell
             self.rate = rate
         }
+
+        /// The shortest timeout that can begin on an open connection before shutdown. `transfer` only limits extensions.
+        var shortestWhileRunning: GatewayDuration {
+            min(min(min(idle, body), min(answer, longAnswer)), min(min(write, linger), rate.maxPause))
+        }
     }
 }
 

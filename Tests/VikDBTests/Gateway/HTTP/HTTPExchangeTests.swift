@@ -1,6 +1,7 @@
 import Testing
 import VikDB
 import VikTestSupport
+import VikWire
 
 /// The state machine of a client connection: every event in every state, then the rules that span several states. Times
 /// are ticks of a clock that the tests advance.
@@ -386,6 +387,29 @@ import VikTestSupport
         _ = lingering.report(.stop)
         #expect(lingering.expire() == .close)
         #expect(lingering.now == 12)
+    }
+
+    @Test(arguments: Seeds.list(3)) func noDeadlinePrecedesTheNextCheck(seed: UInt64) {
+        var random = SplitMix64(seed: seed)
+        func time() -> GatewayDuration { .ticks(.random(in: 2...50, using: &random)) }
+        let events: [Event] =
+            Name.allCases.flatMap(\.path) + [
+                .longWait, .partTaken, .writable(false), .writable(true), .malformed, .drained, .displaced, .stop,
+            ]
+        for _ in 0..<2_000 {
+            let timeouts = HTTPExchange.Timeouts(
+                head: time(), reservedHead: time(), idle: time(), body: time(), answer: time(), longAnswer: time(),
+                write: time(), transfer: time(), linger: time(), farewell: time(),
+                rate: TransferRate(bytesPerTick: 10, maxPause: time()))
+            var exchange = HTTPExchange(timeouts, isReserved: false, at: 0)
+            var check = exchange.nextCheck(after: 0)
+            #expect(check > 1)
+            for event in Name.allCases.randomElement(using: &random)!.path + events.shuffled(using: &random) {
+                guard exchange.handle(event, at: 0, taken: 0) != .close else { break }
+                if case .stop = event { check = exchange.nextCheck(after: 0) }
+                #expect(exchange.deadline.tick >= check, "after \(event)")
+            }
+        }
     }
 }
 

@@ -57,6 +57,7 @@ final class ChangeFeed {
 
     /// By connection slot.
     private var subscriptions: [Subscription?] = []
+    private var pollDeadlines: SlotTimers = SlotTimers()
     private var watcherQuota: Quota<Int>
     private var index = FilterIndex<Subscription>()
     private var memory: WatchMemory
@@ -112,6 +113,7 @@ final class ChangeFeed {
         let subscription = Subscription(request, connection, slot: slot, now: now)
         while subscriptions.count <= slot { subscriptions.append(nil) }
         subscriptions[slot] = subscription
+        pollDeadlines.set(slot, to: request.wait.map { now + .seconds($0) } ?? .never)
         service.observeWatchers(1)
         serve(subscription)
     }
@@ -296,7 +298,7 @@ final class ChangeFeed {
     }
 
     private func isQuiet(_ subscription: Subscription) -> Bool {
-        !subscription.watcher.isPoll && !subscription.isSilent
+        !subscription.watcher.isPoll && !subscription.watcher.isSilent
             && now >= subscription.activeAt + Self.maxQuietTime
     }
 
@@ -446,23 +448,29 @@ final class ChangeFeed {
             tokenVersion = version
             for case let subscription? in subscriptions { enqueue(.checkAccess(subscription)) }
         }
-        let isUnconfirmed = now >= confirmation.tick + Self.maxUnconfirmedTime
-        for case let subscription? in subscriptions
-        where isUnconfirmed || subscription.deadline < .never || subscription.isSilent {
-            let isChecked = (now + .ticks(subscription.slot)).isMultiple(of: Self.presenceInterval)
-            if isUnconfirmed || isChecked && subscription.connection.hasGivenUp {
-                enqueue(.end(subscription, .unavailable, nil))
-            } else if now >= subscription.deadline {
-                subscription.deadline = .never
-                enqueue(.progress(subscription))
-            } else if isChecked, subscription.isSilent {
-                subscription.connection.markAsLongPoll()
-            }
+        if now >= confirmation.tick + Self.maxUnconfirmedTime {
+            confirmation.tick = now
+            for case let subscription? in subscriptions { enqueue(.end(subscription, .unavailable, nil)) }
         }
-        if isUnconfirmed { confirmation.tick = now }
+        for slot in SlotTimers.staggered(subscriptions.count, every: Self.presenceInterval, at: now) {
+            if let subscription = subscriptions[slot] { checkPresence(of: subscription) }
+        }
+        for slot in pollDeadlines.takeExpired(at: now) {
+            if let subscription = subscriptions[slot] { enqueue(.progress(subscription)) }
+        }
         guard !confirmation.isPending, now >= confirmation.tick + Self.confirmationInterval else { return }
         confirmation.isPending = true
         read(.changes(after: nil, maxBytes: 0), .linearizable, .confirmation)
+    }
+
+    /// Without progress lines, no failed write reveals that a client has left.
+    private func checkPresence(of subscription: Subscription) {
+        guard subscription.watcher.isPoll || subscription.watcher.isSilent else { return }
+        if subscription.connection.hasGivenUp {
+            enqueue(.end(subscription, .unavailable, .halfClosedWhileWaiting))
+        } else if subscription.watcher.isSilent {
+            subscription.connection.markAsLongPoll()
+        }
     }
 
     /// Sends a progress line to quiet watchers once the tail reader has reached the confirmed index.

@@ -17,8 +17,6 @@ final class Subscription {
     let connection: any WatcherConnection
     /// The connection's slot.
     let slot: Int
-    /// See ``Watcher/isSilent``. Every tick asks each subscription.
-    let isSilent: Bool
     var wait = Wait.service
     /// Set once the node has caught up for this watch. Until then it may not know the watch's token.
     var hasStarted = false
@@ -26,16 +24,12 @@ final class Subscription {
     var indexID: UInt64?
     /// The tick of its last part, or of its start.
     var activeAt: GatewayInstant
-    /// The tick at which a long poll times out.
-    var deadline: GatewayInstant
 
     init(_ request: WatchRequest, _ connection: any WatcherConnection, slot: Int, now: GatewayInstant) {
         watcher = Watcher(request)
-        isSilent = watcher.isSilent
         self.connection = connection
         self.slot = slot
         activeAt = now
-        deadline = request.wait.map { now + .seconds($0) } ?? .never
     }
 
     var isIdle: Bool { if case .changes = wait { true } else { false } }

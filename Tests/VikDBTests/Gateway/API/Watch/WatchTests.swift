@@ -230,6 +230,18 @@ import VikWire
         }
     }
 
+    @Test func halfClosedLongPollIsToldToKeepItsConnectionOpen() throws {
+        try withNode { node in
+            let client = node.client()
+            client.send("GET /raw/k?wait=60&until=exists HTTP/1.1\r\nHost: localhost\r\n\r\n")
+            try node.waitForWatchers(1)
+            client.closeOutput()
+            try node.waitForWatchers(0)
+            let response = try #require(client.response())
+            #expect(response.status == 503 && response.text.contains("keep it open"), "\(response.text)")
+        }
+    }
+
     /// `GET /kv/:key?wait=` is the simplest watch of all.
     @Test func conditionalReadCanWaitForTheNextValue() throws {
         try withNode { node in

@@ -11,8 +11,8 @@ struct Disk {
     private(set) var epoch = 0
     private(set) var callCount = 0
     var crashPoint = Int.max
-    /// The call that fails, or the first one after it that does `operation`.
-    var fault: (call: Int, operation: String?, code: Int32)?
+    /// In order, each call that fails, or the first one after it that does `operation`.
+    var faults: [(call: Int, operation: String?, code: Int32)] = []
 
     private var nextID = 0
     private var names: [String: Int] = [:]
@@ -55,8 +55,10 @@ struct Disk {
         if callCount > crashPoint {
             throw .io(operation: operation, path: path, code: MemoryFileSystem.crashedCode)
         }
-        guard let (call, faulty, code) = fault, call <= callCount, faulty ?? operation == operation else { return nil }
-        fault = nil
+        guard let (call, faulty, code) = faults.first, call <= callCount, faulty ?? operation == operation else {
+            return nil
+        }
+        faults.removeFirst()
         return StorageError(operation: operation, path: path, code: code)
     }
 
@@ -237,7 +239,7 @@ struct Disk {
         locks = []
         epoch += 1
         crashPoint = .max
-        fault = nil
+        faults = []
         dropUnnamedNodes()
     }
 

@@ -160,13 +160,20 @@ extension MemoryFileSystem {
     /// Fails the call after the next `count` ones, once, with this errno (`ENOSPC`: as a full device). A write that
     /// fails has written its first half; a sync that fails loses what it should have made durable.
     package func failCall(after count: Int, code: Int32) {
-        disk.withLock { $0.fault = (call: $0.callCount + count + 1, operation: nil, code: code) }
+        disk.withLock { $0.faults = [(call: $0.callCount + count + 1, operation: nil, code: code)] }
     }
 
     /// Fails the next call that does `operation`, once, with this errno.
     package func failNext(_ operation: String, code: Int32) {
-        disk.withLock { $0.fault = (call: 0, operation: operation, code: code) }
+        disk.withLock { $0.faults = [(call: 0, operation: operation, code: code)] }
     }
+
+    /// Like ``failNext(_:code:)``, but only after the faults that are already set.
+    package func thenFailNext(_ operation: String, code: Int32) {
+        disk.withLock { $0.faults.append((call: 0, operation: operation, code: code)) }
+    }
+
+    package var hasPendingFault: Bool { disk.withLock { !$0.faults.isEmpty } }
 
     /// Changes one byte, both in the cache and on the medium.
     package func corrupt(_ path: String, at offset: Int, xor mask: UInt8) {

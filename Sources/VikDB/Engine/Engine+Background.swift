@@ -146,9 +146,11 @@ extension Engine {
             maintenance.trimEffects(trimsEffects.load(ordering: .relaxed))
             maintenance.setHistoryPolicy(published.withLock { historyPolicy($0) })
             while true {
+                let hadHistory = !maintenance.version.history.isEmpty
                 do throws(StorageError) {
                     return try run(kind, &maintenance)
-                } catch .full where maintenance.giveUpHistory() {
+                } catch .full(let path) where maintenance.giveUpHistory() {
+                    if hadHistory { published.withLock { $0.history.droppedFor = path } }
                     publish(maintenance)
                     try storage.removeObsolete()
                 } catch .full(let path) {

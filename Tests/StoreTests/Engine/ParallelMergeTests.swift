@@ -46,11 +46,13 @@ import VikWire
     }
 
     /// Calls `body` for each file operation of a flush and a divided merge, until it returns false.
-    private func forEachOperation(_ body: (Int, MemoryFileSystem, Engine, inout HistoryLog) throws -> Bool) throws {
+    private func forEachOperation(
+        onThreads: Bool = false, _ body: (Int, MemoryFileSystem, Engine, inout HistoryLog) throws -> Bool
+    ) throws {
         for calls in 0... {
             let disk = MemoryFileSystem()
             var log = try HistoryLog(seed: 1)
-            let engine = try open(disk, onThreads: false)
+            let engine = try open(disk, onThreads: onThreads)
             for _ in 0..<3 { try log.write(12, to: engine) }
             guard try !body(calls, disk, engine, &log) else { continue }
             return #expect(engine.statistics.counters.parallelMerges == 1)
@@ -71,8 +73,8 @@ import VikWire
         }
     }
 
-    @Test func aFailureInOneRangeLeavesNoTablesOfTheOthers() throws {
-        try forEachOperation { calls, disk, engine, log in
+    @Test(arguments: [false, true]) func aFailureInOneRangeLeavesNoTablesOfTheOthers(onThreads: Bool) throws {
+        try forEachOperation(onThreads: onThreads) { calls, disk, engine, log in
             let before = disk.callCount
             disk.failCall(after: calls, code: ENOSPC)
             try? log.write(12, to: engine)
@@ -83,5 +85,26 @@ import VikWire
             try #require(files == engine.statistics.tableCount + engine.statistics.historyTables, "\(calls) calls")
             return true
         }
+    }
+
+    @Test func aFullDiskInOneRangeDoesNotHideAFailedSyncInAnother() throws {
+        var failures = 0
+        // Without history, whose failures are ignored.
+        for calls in 0..<200 {
+            let disk = MemoryFileSystem()
+            var log = try HistoryLog(seed: 1)
+            let engine = try open(disk, onThreads: false, historyBytes: 0)
+            for _ in 0..<3 { try log.write(12, to: engine) }
+            disk.failCall(after: calls, code: ENOSPC)
+            disk.thenFailNext("sync", code: EIO)
+            let result = Result { try log.write(12, to: engine) }
+            guard !disk.hasPendingFault else { continue }
+            failures += 1
+            guard case .failure(StorageError.io) = result else {
+                Issue.record("after \(calls) calls: \(result)")
+                continue
+            }
+        }
+        #expect(failures > 0)
     }
 }

@@ -20,6 +20,22 @@ import VikWire
 
     // MARK: A failing disk
 
+    @Test func eachLossOfHistoryTablesForLackOfSpaceIsLoggedOnce() throws {
+        let fileSystem = MemoryFileSystem()
+        var options = EngineOptions()
+        options.history = HistoryOptions()
+        let node = try ShellHarness(engineOptions: options, fileSystem: fileSystem)
+        for (isRefused, warnings) in [(false, 0), (true, 1), (true, 1), (false, 1), (true, 2)] {
+            for value in 1...2 as ClosedRange<UInt8> { _ = node.put([value]) }
+            node.tick(5)
+            if isRefused { fileSystem.failNext("write", code: EFBIG) }
+            node.engine.requestFlush()
+            node.tick(300, running: Lane.allCases)
+            #expect((node.engine.statistics.historyTables == 0) == isRefused)
+            #expect(node.lines.count { $0.contains("all history was dropped") } == warnings)
+        }
+    }
+
     /// An acknowledged write is on disk. A write whose sync failed is not, and retrying the sync does not change that.
     @Test func aFailedSyncStopsTheNode() throws {
         let fileSystem = MemoryFileSystem()

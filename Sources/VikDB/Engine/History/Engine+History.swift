@@ -6,6 +6,8 @@ import VikWire
 struct HistoryState {
     /// Errors of history tables that have not been logged yet.
     var damage: [StorageError] = []
+    /// The file that did not fit and caused all history to be dropped, until that is logged.
+    var droppedFor: String?
     /// Whether the level has been applied. Until then the files must stay readable by earlier builds.
     var isEnabled = false
     var hasLabels = false
@@ -37,6 +39,9 @@ extension Engine {
 
     /// The errors of the history tables that were found damaged since the last call.
     package func takeHistoryDamage() -> [StorageError] { published.withLock { exchange(&$0.history.damage, with: []) } }
+
+    /// The file that did not fit, if all history was dropped for it since the last call.
+    func takeHistoryDroppedFor() -> String? { published.withLock { $0.history.droppedFor.take() } }
 
     /// The first index that can be read through `view`.
     package func oldestIndex(in view: EngineView) -> LogIndex {

@@ -232,6 +232,12 @@ final class NodeEvents {
             metadata: ["error": "\(error)"])
     }
 
+    func droppedHistory(for file: String) {
+        logger.warning(
+            "all history was dropped to make room for a file: check the free space, quotas and file size limits",
+            metadata: ["file": "\(file)"])
+    }
+
     func wroteTables() {
         isPostponementNoted = false
     }

@@ -14,6 +14,7 @@ extension ProcessTests {
             "-heartbeat 50 -election-timeout 300-600 -request-wait 5000 -watch-history 1440 -slow-request 1",
             "-heartbeat 0.5s -election-timeout 1-2s -request-wait 1m -watch-history 1d -slow-request 2s",
             "-memtable-max-size 64KiB -block-cache-size 1.5GB -snapshot-rate 0 -max-value-bytes 1mib",
+            "-http-threads automatic -merge-threads automatic", "-http-threads 64 -merge-threads 2",
         ])
         func valuesAreAcceptedWithAndWithoutUnits(flags: String) throws {
             #expect(try parse(flags).errors.contains("-audit-writes needs"))
@@ -22,7 +23,8 @@ extension ProcessTests {
         @Test(arguments: [
             "-heartbeat 55ms", "-heartbeat 50x", "-watch-history 1441", "-election-timeout 1s-500ms",
             "-memtable-max-size 64kB", "-memtable-max-size 100M", "-block-cache-size 1.5", "-block-cache-size 1e99TiB",
-            "-max-value-bytes 1.1MiB", "-block-cache-size 99999999999999999999999999TiB",
+            "-max-value-bytes 1.1MiB", "-block-cache-size 99999999999999999999999999TiB", "-http-threads 65",
+            "-merge-threads 0",
         ])
         func anInvalidValueIsRejectedByItsFlagsName(flag: String) throws {
             let run = try parse(flag)

@@ -158,7 +158,7 @@ struct APIFlags: ParsableArguments {
         name: .both("max-body-memory"),
         help: .value(
             "size",
-            "Request body bytes buffered, per thread if -http-threads is given. Beyond this limit, the client address "
+            "Request body bytes buffered, per thread if -http-threads is a number. Beyond this, the client address "
                 + "that uses the most gets 429. At least 64MiB.",
             default: FlagValues.text(ofSize: GatewayOptions().maxCollectedBytes)),
         transform: FlagValues.size(GatewayOptions.minMemory...1 << 40))
@@ -168,7 +168,7 @@ struct APIFlags: ParsableArguments {
         name: .both("max-answer-memory"),
         help: .value(
             "size",
-            "Response bytes buffered, per thread if -http-threads is given. Like -max-body-memory, but for responses "
+            "Response bytes buffered, per thread if -http-threads is a number. Like -max-body-memory, for responses "
                 + "that clients have not read yet. Range reads in progress may need 50% more. At least 64MiB.",
             default: FlagValues.text(ofSize: GatewayOptions().maxUnsentBytes)),
         transform: FlagValues.size(GatewayOptions.minMemory...1 << 40))
@@ -178,8 +178,8 @@ struct APIFlags: ParsableArguments {
         name: .both("http-threads"),
         help: .value(
             "count",
-            "Number of HTTP threads. At most 64. Without this flag there is one for every four cores, up to four, and "
+            "Number of HTTP threads. At most 64. By default there is one for every four cores, up to four, and "
                 + "they share one -max-body-memory and -max-answer-memory.", default: "automatic"),
-        transform: FlagValues.number(1...64))
-    var httpThreads: Int?
+        transform: ThreadCount.parser(max: 64))
+    var httpThreads: ThreadCount?
 }

@@ -18,7 +18,7 @@ extension Flags {
         settings.engine.memtableMaxBytes = storage.memtableMaxSize
         settings.engine.blockCacheBytes = storage.blockCacheSize
         settings.engine.indexCacheBytes = storage.indexCacheSize
-        settings.engine.mergeThreads = storage.mergeThreads ?? EngineOptions.mergeThreads(cores: usableCores())
+        settings.engine.mergeThreads = storage.mergeThreads?.fixed ?? EngineOptions.mergeThreads(cores: usableCores())
         settings.engine.compression = storage.sstableCompression
         settings.engine.history?.seconds = (storage.history + 999) / 1_000
         settings.engine.history?.maxBytes = UInt64(storage.historyMax)
@@ -59,7 +59,7 @@ extension Flags {
         settings.gateway.limits.idempotencyMemory.maxKeys = UInt32(api.maxIdempotencyKeys)
         settings.gateway.limits.maxBatchBytes = api.maxBatchBytes
         settings.gateway.limits.maxRangeLimit = api.maxRangeLimit
-        if let threads = api.httpThreads {
+        if let threads = api.httpThreads?.fixed {
             settings.httpThreads = threads
         } else {
             settings.deriveHTTPThreads(cores: usableCores())

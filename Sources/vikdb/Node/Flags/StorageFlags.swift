@@ -44,10 +44,10 @@ struct StorageFlags: ParsableArguments {
         name: .both("merge-threads"),
         help: .value(
             "count",
-            "Threads that share a large merge. At most \(EngineOptions.maxMergeThreads). Without this flag there is "
+            "Threads that share a large merge. At most \(EngineOptions.maxMergeThreads). By default there is "
                 + "one for every two cores, up to four.", default: "automatic"),
-        transform: FlagValues.number(1...EngineOptions.maxMergeThreads))
-    var mergeThreads: Int?
+        transform: ThreadCount.parser(max: EngineOptions.maxMergeThreads))
+    var mergeThreads: ThreadCount?
 
     @Option(
         name: .both("log-segment-size"),

@@ -34,7 +34,8 @@ extension HTTPExchange {
             self.rate = rate
         }
 
-        /// The shortest timeout that can begin on an open connection before shutdown. `transfer` only limits extensions.
+        /// The shortest timeout that can begin on an open connection before shutdown. `transfer` only limits
+        /// extensions.
         var shortestWhileRunning: GatewayDuration {
             min(min(min(idle, body), min(answer, longAnswer)), min(min(write, linger), rate.maxPause))
         }

@@ -86,6 +86,9 @@ struct FairQueue {
     private var (oldestNumber, nextNumber): (UInt64, UInt64) = (0, 0)
     /// The numbers of the renewals, in the manner of ``Flow/members``.
     private var renewals = Deque<UInt64>()
+    private var touches = QueuedTouches()
+    /// The numbers of the touches that expiry is waiting for. They may include writes that have left.
+    private var awaitedTouches: [UInt64] = []
     private var flows: [FlowKey: Flow] = [:]
     private var tokens: [TokenID: Share] = [:]
     private var turns = [Heap<Turn>](repeating: Heap(), count: Group.all.count)
@@ -105,6 +108,23 @@ struct FairQueue {
         return first.wasBlocked ? nil : first.write.tick
     }
 
+    /// Records which touches the expiry of `deadlines` has to wait for.
+    ///
+    /// - Returns: whether there are any.
+    mutating func awaitTouches(of deadlines: [Deadline], arrivedBy tick: NodeInstant) -> Bool {
+        awaitedTouches = touches.last(for: deadlines, arrivedBy: tick)
+        return !awaitedTouches.isEmpty
+    }
+
+    /// Whether holding back the writes that add deadlines may also hold back a touch that expiry is waiting for.
+    mutating func throttlingMayBlockExpiry() -> Bool {
+        while let number = awaitedTouches.last {
+            if let cost = writes[number]?.write.cost, cost.deadlines > 0 || order.isBlocked(number) { return true }
+            awaitedTouches.removeLast()
+        }
+        return false
+    }
+
     mutating func append(_ write: ClientWrite) {
         let (key, number) = (FlowKey(write), nextNumber)
         nextNumber += 1
@@ -116,6 +136,7 @@ struct FairQueue {
         writes[number] = (write, flow, isBlocked)
         flow.members.append(number)
         if write.cost.isRenewal { renewals.append(number) }
+        touches.add(number, write)
         account(write, in: flow, sign: 1)
         if !isBlocked { makeReady(number) }
     }
@@ -160,6 +181,7 @@ struct FairQueue {
     private mutating func remove(_ number: UInt64) -> ClientWrite {
         let (write, flow, _) = writes.removeValue(forKey: number)!
         account(write, in: flow, sign: -1)
+        touches.remove(number, write)
         while let first = flow.members.first, writes[first] == nil { flow.members.removeFirst() }
         while let first = flow.ready.first, writes[first] == nil { flow.ready.removeFirst() }
         while let first = renewals.first, writes[first] == nil { renewals.removeFirst() }

@@ -68,6 +68,8 @@ struct KeyOrder {
     /// The last write of each key, by the key's hash.
     private var lastWriters: [UInt64: Write] = [:]
 
+    func isBlocked(_ number: UInt64) -> Bool { writes[number]?.blockers ?? 0 > 0 }
+
     /// - Returns: whether the write is blocked.
     mutating func add(_ number: UInt64, _ proposal: Proposal) -> Bool {
         let write = Write(number: number, footprint: Footprint(proposal))

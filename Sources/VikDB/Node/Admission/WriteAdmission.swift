@@ -34,10 +34,6 @@ struct WriteAdmission {
 
     var count: Int { reserved.count + ordinary.count }
     var isEmpty: Bool { reserved.isEmpty && ordinary.isEmpty }
-    /// When the oldest waiting renewal or touch arrived; `max` if there is none.
-    var oldestRenewalArrival: NodeInstant {
-        min(reserved.oldestRenewalArrival ?? .never, ordinary.oldestRenewalArrival ?? .never)
-    }
     /// Whether writes are waiting for flushes and merges, rather than for each other.
     var isPaced: Bool { awaitedCredit > 0 && !ordinary.isEmpty }
 
@@ -58,6 +54,13 @@ struct WriteAdmission {
     /// Records that a clock entry expires this many deadlines.
     mutating func noteExpiry(of deadlines: Int) {
         deadlineCredit = deadlineCredit.map { min($0 + deadlines / 2, deadlines) }
+    }
+
+    /// Whether the expiry of `due` must wait for a renewal, or a touch of one of those keys, that arrived at `tick` or
+    /// earlier. From then on, no such touch waits for expiry, which would be a deadlock.
+    mutating func holdExpiry(of due: [Deadline], foundAt tick: NodeInstant) -> Bool {
+        ordinary.awaitTouches(of: due, arrivedBy: tick)
+            || !due.isEmpty && reserved.oldestRenewalArrival ?? .never <= tick
     }
 
     // MARK: Arrivals
@@ -129,7 +132,7 @@ struct WriteAdmission {
 
     private mutating func nextOrdinary(_ inFlight: WriteLoad) -> ClientWrite? {
         awaitedCredit = 0
-        let (window, acceptsDeadlines) = (window, deadlineCredit ?? 1 > 0)
+        let (window, acceptsDeadlines) = (window, deadlineCredit ?? 1 > 0 || ordinary.throttlingMayBlockExpiry())
         func isOpen(_ group: FairQueue.Group) -> Bool {
             window.admits(group.isBulk ? .bulk : .small, inFlight: inFlight)
                 && (acceptsDeadlines || !group.addsDeadlines)

@@ -22,8 +22,9 @@ struct WriteCost {
     let `class`: Class
     /// The maximum number of keys that it gives a TTL.
     private(set) var deadlines = 0
-    /// Whether it renews leases or touches keys, so that expiry must not overtake it.
+    /// Expiry must not overtake a write that renews leases or touches keys.
     private(set) var isRenewal = false
+    private(set) var touchesKeys = false
 
     init(_ proposal: Proposal) {
         var (work, isReserved) = (Self.perLookup, false)
@@ -39,7 +40,7 @@ struct WriteCost {
             work +=
                 (transaction.conditions.count { $0.end != nil } + reads.count { $0.end != nil }) * Self.perRangeDelete
             deadlines = branches.reduce(0) { max($0, $1.count(where: \.mayAddDeadline)) }
-            isRenewal = deadlines == 0 && branches.joined().contains { if case .touch = $0 { true } else { false } }
+            touchesKeys = branches.joined().contains(where: \.isTouch)
         case .lease:
             switch try? LeaseCommand(from: proposal.payload) {
             case .renew(let leases): (work, isReserved, isRenewal) = (leases.count * Self.perLookup, true, true)
@@ -99,6 +100,8 @@ struct ClientWrite {
 }
 
 extension Transaction.Operation {
+    var isTouch: Bool { if case .touch = self { true } else { false } }
+
     /// A touch only moves a deadline, and like a renewal it must not wait for expiry.
     fileprivate var mayAddDeadline: Bool {
         switch self {

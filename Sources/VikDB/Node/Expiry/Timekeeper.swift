@@ -104,8 +104,8 @@ package struct Timekeeper {
         return .scan(from: start)
     }
 
-    /// Whether the last scan found deadlines that have yet to be proposed.
-    var hasDueDeadlines: Bool { scan?.due.isEmpty == false }
+    /// The deadlines that the last scan found due, and that have yet to be proposed.
+    var dueDeadlines: [Deadline] { scan?.due ?? [] }
 
     /// Called when a renewal is rejected: the time since the last turn does not count.
     mutating func interrupt() { isServing = false }

@@ -1,0 +1,36 @@
+import DequeModule
+import VikWire
+
+/// The waiting writes that touch each key, so that expiry does not overtake them (invariant 42). Writes are identified
+/// by ascending numbers.
+struct QueuedTouches {
+    private var touches: [[UInt8]: Deque<(number: UInt64, tick: NodeInstant)>] = [:]
+
+    mutating func add(_ number: UInt64, _ write: ClientWrite) {
+        for key in Self.keys(touchedBy: write) { touches[key, default: []].append((number, write.tick)) }
+    }
+
+    mutating func remove(_ number: UInt64, _ write: ClientWrite) {
+        for key in Self.keys(touchedBy: write) {
+            let position = touches[key]!.partitioningIndex { $0.number >= number }
+            touches[key]!.remove(at: position)
+            if touches[key]!.isEmpty { touches[key] = nil }
+        }
+    }
+
+    /// For each key with one of these deadlines, the last write that touches it and arrived at `tick` or earlier.
+    func last(for deadlines: [Deadline], arrivedBy tick: NodeInstant) -> [UInt64] {
+        guard !touches.isEmpty else { return [] }
+        return deadlines.compactMap { deadline in
+            guard case .key(let key) = deadline.subject else { return nil }
+            return touches[key]?.last { $0.tick <= tick }?.number
+        }
+    }
+
+    private static func keys(touchedBy write: ClientWrite) -> [[UInt8]] {
+        guard write.cost.touchesKeys, let transaction = try? Transaction(from: write.proposal.payload) else {
+            return []
+        }
+        return (transaction.then + transaction.otherwise).filter(\.isTouch).map(\.key)
+    }
+}

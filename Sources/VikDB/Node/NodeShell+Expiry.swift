@@ -8,9 +8,9 @@ extension NodeShell {
     /// proposed.
     func keepTime() {
         guard core.isLeader, level >= .lifetimes else { return cleanup.interrupt() }
-        // A renewal may be waiting for a revocation to be applied, or for admission. In the second case it goes first
-        // only if it arrived before the deadlines were found due, so a stream of renewals cannot prevent expiry.
-        let isHolding = admission.holdExpiry(of: time.dueDeadlines, foundAt: scannedAt) || writes.mayHoldRenewal
+        // A renewal or touch may be waiting for a revocation to be applied, or for admission. In the second case it
+        // goes first only if it arrived before the deadlines were found due, so a stream of them cannot prevent expiry.
+        let isHolding = writes.mayHoldRenewal || admission.mayHoldRenewal(of: time.dueDeadlines, arrivedBy: scannedAt)
         let acceptsRenewals =
             !core.isTransferringLeadership && !isHolding && refusalOfWrite(Self.renewal, .reserved) == nil
             && applier.stage.lag < options.successorLag

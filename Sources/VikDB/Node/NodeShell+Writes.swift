@@ -82,6 +82,9 @@ extension NodeShell {
         admission.tick(pace: paceLimit)
         admission.setExpiry(isOverdue: time.isOverdue && core.isLeader)
         guard !admission.isEmpty else { return }
+        for write in admission.removeDeadlocked(with: time.dueDeadlines, arrivedBy: scannedAt) {
+            reject(write, .overloaded)
+        }
         let hasLeader = core.isLeader || leaderHello != nil
         let limit = hasLeader ? options.maxQueueTime : phase == .running ? options.leaderWait : .zero
         guard now >= .start + limit else { return }

@@ -55,20 +55,31 @@ import VikWire
         #expect(writes.allSatisfy { node.outcome(of: $0) == nil })
     }
 
-    @Test func throttledWriteIsReleasedIfItBlocksTheTouchOfADueKey() throws {
+    @Test func throttledWriteIsRejectedIfItBlocksTheTouchOfADueKey() throws {
         let due = try nextToExpire() + 20
-        let writes = [send([put(due)]), send([touch(due)])]
-        let unrelated = send([put(2_000)])
+        let (unrelated, blocker, renewal) = (send([put(2_000)]), send([put(due)]), send([touch(due)]))
         step(40)
-        #expect(writes.allSatisfy(node.isWritten))
+        #expect(node.refusal(of: blocker) == .overloaded && node.isWritten(renewal))
         #expect(try exists(due) && !exists(due + 20))
         #expect(node.outcome(of: unrelated) == nil)
     }
 
-    @Test func throttledTransactionKeepsTheKeyThatItTouches() throws {
+    @Test func onlyThrottledWritesAreRejectedFromAChainOfBlockers() throws {
         let due = try nextToExpire() + 20
-        _ = send([touch(due), put(2_000)])
+        let blocker = send([put(2_000)])
+        let others = [
+            send([.delete(key: key(2_000)), .delete(key: key(2_001))]), send([.delete(key: key(2_001)), touch(due)]),
+        ]
         step(40)
-        #expect(try exists(due) && exists(2_000) && !exists(due + 20))
+        #expect(node.refusal(of: blocker) == .overloaded && others.allSatisfy(node.isWritten))
+        #expect(try exists(due) && !exists(due + 20))
+    }
+
+    @Test func touchDoesNotExemptItsTransactionFromThrottling() throws {
+        let due = try nextToExpire() + 20
+        let write = send([touch(due), put(2_000)])
+        step(40)
+        #expect(node.refusal(of: write) == .overloaded)
+        #expect(try !exists(2_000) && !exists(due + 20))
     }
 }

@@ -57,6 +57,17 @@ import VikWire
         #expect(node.refusal(of: write) == .notReady("earlier entries are not applied yet"))
     }
 
+    @Test func expiryDoesNotOvertakeATouchThatWaitsForARevocation() throws {
+        let node = try ShellHarness(options: NodeOptions())
+        _ = node.propose(Proposal(Transaction(then: [.put(key: [1], value: [], .limited(1_000))])))
+        node.tick(98)
+        _ = node.propose(Proposal(.delete(name: "any")))
+        _ = node.propose(Proposal(Transaction(then: [.touch(key: [1], milliseconds: 60_000, version: nil)])))
+        node.tick(30, running: [.log, .fetch])
+        node.tick(30)
+        #expect(try node.engine.view().execute(.get(key: [1])) != .value(nil))
+    }
+
     @Test func aRevocationIsAdmittedWhileOtherWritesAreRejected() throws {
         let node = try ShellHarness()
         _ = node.propose(Self.put(.none))

@@ -87,8 +87,6 @@ struct FairQueue {
     /// The numbers of the renewals, in the manner of ``Flow/members``.
     private var renewals = Deque<UInt64>()
     private var touches = QueuedTouches()
-    /// The numbers of the touches that expiry is waiting for. They may include writes that have left.
-    private var awaitedTouches: [UInt64] = []
     private var flows: [FlowKey: Flow] = [:]
     private var tokens: [TokenID: Share] = [:]
     private var turns = [Heap<Turn>](repeating: Heap(), count: Group.all.count)
@@ -108,21 +106,8 @@ struct FairQueue {
         return first.wasBlocked ? nil : first.write.tick
     }
 
-    /// Records which touches the expiry of `deadlines` has to wait for.
-    ///
-    /// - Returns: whether there are any.
-    mutating func awaitTouches(of deadlines: [Deadline], arrivedBy tick: NodeInstant) -> Bool {
-        awaitedTouches = touches.last(for: deadlines, arrivedBy: tick)
-        return !awaitedTouches.isEmpty
-    }
-
-    /// Whether holding back the writes that add deadlines may also hold back a touch that expiry is waiting for.
-    mutating func throttlingMayBlockExpiry() -> Bool {
-        while let number = awaitedTouches.last {
-            if let cost = writes[number]?.write.cost, cost.deadlines > 0 || order.isBlocked(number) { return true }
-            awaitedTouches.removeLast()
-        }
-        return false
+    func hasTouch(of deadlines: [Deadline], arrivedBy tick: NodeInstant) -> Bool {
+        !touches.last(for: deadlines, arrivedBy: tick).isEmpty
     }
 
     mutating func append(_ write: ClientWrite) {
@@ -161,6 +146,13 @@ struct FairQueue {
     }
 
     mutating func removeOldest() -> ClientWrite { remove(oldestNumber) }
+
+    /// Removes the writes that add deadlines from among the touches of these keys and the writes that block them.
+    mutating func removeTTLWrites(delayingTouchesOf deadlines: [Deadline], arrivedBy tick: NodeInstant) -> [ClientWrite]
+    {
+        let numbers = order.includingBlockers(touches.last(for: deadlines, arrivedBy: tick))
+        return numbers.filter { (writes[$0]?.write.cost.deadlines ?? 0) > 0 }.map { remove($0) }
+    }
 
     /// Removes the newest write of the largest share, unless that of `write` would then be larger. Scans all flows, but
     /// is called only when the queue is full.

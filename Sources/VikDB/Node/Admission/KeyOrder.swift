@@ -68,7 +68,17 @@ struct KeyOrder {
     /// The last write of each key, by the key's hash.
     private var lastWriters: [UInt64: Write] = [:]
 
-    func isBlocked(_ number: UInt64) -> Bool { writes[number]?.blockers ?? 0 > 0 }
+    /// These writes and all that block them, directly or not, in ascending order. If one is blocked, this visits every
+    /// write, which is rare enough that writes do not list their blockers.
+    func includingBlockers(_ numbers: [UInt64]) -> [UInt64] {
+        var found = Set(numbers)
+        if numbers.contains(where: { writes[$0]!.blockers > 0 }) {
+            for number in writes.keys.sorted(by: >) where !found.isDisjoint(with: writes[number]!.blocked) {
+                found.insert(number)
+            }
+        }
+        return found.sorted()
+    }
 
     /// - Returns: whether the write is blocked.
     mutating func add(_ number: UInt64, _ proposal: Proposal) -> Bool {

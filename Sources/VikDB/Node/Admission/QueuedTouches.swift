@@ -22,8 +22,8 @@ struct QueuedTouches {
     func last(for deadlines: [Deadline], arrivedBy tick: NodeInstant) -> [UInt64] {
         guard !touches.isEmpty else { return [] }
         return deadlines.compactMap { deadline in
-            guard case .key(let key) = deadline.subject else { return nil }
-            return touches[key]?.last { $0.tick <= tick }?.number
+            guard case .key(let key) = deadline.subject, let queued = touches[key] else { return nil }
+            return queued[..<queued.partitioningIndex { $0.tick > tick }].last?.number
         }
     }
 

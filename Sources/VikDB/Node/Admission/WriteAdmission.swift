@@ -56,11 +56,10 @@ struct WriteAdmission {
         deadlineCredit = deadlineCredit.map { min($0 + deadlines / 2, deadlines) }
     }
 
-    /// Whether the expiry of `due` must wait for a renewal, or a touch of one of those keys, that arrived at `tick` or
-    /// earlier. From then on, no such touch waits for expiry, which would be a deadlock.
-    mutating func holdExpiry(of due: [Deadline], foundAt tick: NodeInstant) -> Bool {
-        ordinary.awaitTouches(of: due, arrivedBy: tick)
-            || !due.isEmpty && reserved.oldestRenewalArrival ?? .never <= tick
+    /// Whether a lease renewal, or a touch of a key in `due`, has been waiting since `tick` or earlier.
+    func mayHoldRenewal(of due: [Deadline], arrivedBy tick: NodeInstant) -> Bool {
+        guard !due.isEmpty else { return false }
+        return (reserved.oldestRenewalArrival ?? .never) <= tick || ordinary.hasTouch(of: due, arrivedBy: tick)
     }
 
     // MARK: Arrivals
@@ -132,7 +131,7 @@ struct WriteAdmission {
 
     private mutating func nextOrdinary(_ inFlight: WriteLoad) -> ClientWrite? {
         awaitedCredit = 0
-        let (window, acceptsDeadlines) = (window, deadlineCredit ?? 1 > 0 || ordinary.throttlingMayBlockExpiry())
+        let (window, acceptsDeadlines) = (window, deadlineCredit ?? 1 > 0)
         func isOpen(_ group: FairQueue.Group) -> Bool {
             window.admits(group.isBulk ? .bulk : .small, inFlight: inFlight)
                 && (acceptsDeadlines || !group.addsDeadlines)
@@ -151,6 +150,13 @@ struct WriteAdmission {
         releasedCost += UInt64(cost.amount)
         credit? -= cost.amount
         deadlineCredit? -= cost.deadlines
+    }
+
+    /// Removes and returns the writes that wait for expiry, while the expiry of `due` waits for them because of a
+    /// touch. Releasing them instead would let any client bypass the limit on new deadlines.
+    mutating func removeDeadlocked(with due: [Deadline], arrivedBy tick: NodeInstant) -> [ClientWrite] {
+        guard let deadlineCredit, deadlineCredit <= 0 else { return [] }
+        return ordinary.removeTTLWrites(delayingTouchesOf: due, arrivedBy: tick)
     }
 
     /// Removes and returns the oldest write, if it arrived at `tick` or earlier.

@@ -22,8 +22,9 @@ struct WriteCost {
     let `class`: Class
     /// The maximum number of keys that it gives a TTL.
     private(set) var deadlines = 0
-    /// Expiry must not overtake a write that renews leases or touches keys.
+    /// Whether it renews leases, so that expiry must not overtake it.
     private(set) var isRenewal = false
+    /// Whether it touches keys, so that their expiry must not overtake it.
     private(set) var touchesKeys = false
 
     init(_ proposal: Proposal) {

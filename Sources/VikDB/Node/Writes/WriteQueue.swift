@@ -34,9 +34,9 @@ struct WriteQueue {
     var hasAdmitted: Bool { !admitted.isEmpty }
     /// The highest level needed by any write that has not been proposed yet.
     private(set) var neededLevel = Level.first
-    /// Whether a lease command has been admitted since the queue was last empty.
-    private var hadLeaseCommand = false
-    var mayHoldRenewal: Bool { hadLeaseCommand && hasAdmitted }
+    /// Whether a lease command or a touch has been admitted since the queue was last empty.
+    private var hadLeaseCommandOrTouch = false
+    var mayHoldRenewal: Bool { hadLeaseCommandOrTouch && hasAdmitted }
     /// False if there are only renewals and archive commands, so that a cluster without other writes logs no times.
     var mayChangeKeys: Bool {
         admitted.contains { !$0.write.proposal.renewsLeases && $0.write.proposal.kind != .archive }
@@ -52,7 +52,7 @@ struct WriteQueue {
     }
 
     mutating func admit(_ write: consuming ClientWrite, deadline: NodeInstant) {
-        hadLeaseCommand = mayHoldRenewal || write.proposal.kind == .lease
+        hadLeaseCommandOrTouch = mayHoldRenewal || write.proposal.kind == .lease || write.cost.touchesKeys
         admittedLoad.add(write.cost)
         neededLevel = max(neededLevel, write.proposal.level)
         admitted.append(Admitted(write: write, deadline: deadline))

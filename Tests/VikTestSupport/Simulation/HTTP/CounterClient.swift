@@ -15,7 +15,8 @@ final class CounterClient {
             let key = HTTPWriter.keys.randomElement(using: &workload.simulation.random)!
             switch workload.draw(0...9) {
             case 0: awaitKey(key)
-            case 1...3: touch(key)
+            case 1...3: touch(key, at: workload.anyNode())
+            case 4...5 where workload.profile.bulkKeys > 1_000: putAndTouch()
             default: increment()
             }
         }
@@ -44,11 +45,27 @@ final class CounterClient {
         }
     }
 
-    private func touch(_ key: String) {
+    /// Queues a touch behind a throttled put, for a key near the front of the backlog. The touch usually fails, but
+    /// ``TimelinessCheck`` notices if it stalls expiry.
+    private func putAndTouch() {
+        let first = stride(from: 0, to: workload.profile.bulkKeys, by: 100).first {
+            workload.model.newest.values[Array(BulkWriter.key($0).utf8)] != nil
+        }
+        let (key, node) = (BulkWriter.key((first ?? 0) + Int(workload.draw(1...99))), workload.anyNode())
+        // The first transaction uses up the credit for TTLs.
+        for keys in [(0..<100).map { "t/\($0)" }, [key]] {
+            let puts = keys.map { #"{"op":"put","key":"\#($0.base64)","value":"","ttl":3600}"# }
+            let body = #"{"then":[\#(puts.joined(separator: ","))]}"#
+            workload.call(HTTPCall("POST", "/kv/txn?forward=true", body, level: .lifetimes), at: node) { _ in }
+        }
+        touch(key, at: node)
+    }
+
+    private func touch(_ key: String, at node: SimulatedNode) {
         let version = workload.model.newest.values[Array(key.utf8)]?.version ?? 1
         let body = #"{"then":[{"op":"touch","key":"\#(key.base64)","ttl":2,"version":\#(version)}]}"#
         let call = HTTPCall("POST", "/kv/txn?forward=true", body, level: .counters)
-        workload.call(call, at: workload.anyNode()) { [self] response in
+        workload.call(call, at: node) { [self] response in
             defer { next() }
             guard let response, response.status == 200 else { return }
             let stored = workload.model.get(key, at: response.index("version") ?? 0)

@@ -75,6 +75,15 @@ import VikWire
         #expect(try exists(due) && !exists(due + 20))
     }
 
+    @Test func expiryContinuesAfterRepeatedDeadlocks() throws {
+        let next = try nextToExpire()
+        let keys = [next + 20, next + 20, next + 40]
+        let writes = keys.map { (put: send([put($0)]), touch: send([touch($0), touch($0)])) }
+        step(60)
+        #expect(writes.allSatisfy { node.refusal(of: $0.put) == .overloaded && node.isWritten($0.touch) })
+        #expect(try keys.allSatisfy(exists) && !exists(next + 60))
+    }
+
     @Test func touchDoesNotExemptItsTransactionFromThrottling() throws {
         let due = try nextToExpire() + 20
         let write = send([touch(due), put(2_000)])

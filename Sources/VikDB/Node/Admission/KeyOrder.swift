@@ -69,7 +69,7 @@ struct KeyOrder {
     private var lastWriters: [UInt64: Write] = [:]
 
     /// These writes and all that block them, directly or not, in ascending order. If one is blocked, this visits every
-    /// write, which is rare enough that writes do not list their blockers.
+    /// write, since writes do not list their blockers.
     func includingBlockers(_ numbers: [UInt64]) -> [UInt64] {
         var found = Set(numbers)
         if numbers.contains(where: { writes[$0]!.blockers > 0 }) {

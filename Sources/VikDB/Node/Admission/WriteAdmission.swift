@@ -22,6 +22,8 @@ struct WriteAdmission {
     /// How many keys may be given a TTL now; nil unless expiry is overdue. They are limited to half as many as expire,
     /// so the backlog shrinks however fast clients write. Below 0 after a large write.
     private var deadlineCredit: Int?
+    /// The last arrival tick that was checked for deadlocks. Once is enough, because later writes block no earlier one.
+    private var checkedThrough: NodeInstant?
     /// The total cost of the writes released so far, except reserved ones.
     private(set) var releasedCost: UInt64 = 0
     private let options: NodeOptions
@@ -154,8 +156,11 @@ struct WriteAdmission {
 
     /// Removes and returns the writes that wait for expiry, while the expiry of `due` waits for them because of a
     /// touch. Releasing them instead would let any client bypass the limit on new deadlines.
+    ///
+    /// - Parameter tick: when `due` was found; before the current tick.
     mutating func removeDeadlocked(with due: [Deadline], arrivedBy tick: NodeInstant) -> [ClientWrite] {
-        guard let deadlineCredit, deadlineCredit <= 0 else { return [] }
+        guard let deadlineCredit, deadlineCredit <= 0, checkedThrough != tick else { return [] }
+        checkedThrough = tick
         return ordinary.removeTTLWrites(delayingTouchesOf: due, arrivedBy: tick)
     }
 

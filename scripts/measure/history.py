@@ -116,8 +116,11 @@ def undo(node: Node, since: int) -> dict[str, float]:
     start = time.monotonic()
     _, status, usage = os.wait4(vikdb("undo", "-yes", "-since", str(since)).pid, 0)
     seconds = time.monotonic() - start
-    count = json.loads(node.request("GET", "/kv/range?prefix=undo/&count_only=true"))["count"]
-    assert status == 0 and count == UNDONE_KEYS
+    count, path = 0, "/kv/range?prefix=undo/&count_only=true"
+    while path:
+        page = json.loads(node.request("GET", path))
+        count, path = count + page["count"], page.get("next_path")
+    assert status == 0 and count == UNDONE_KEYS, f"status {status}, {count} keys"
     return {"undo, s": seconds, "memory of vikdb undo, MiB": usage.ru_maxrss / 1024}
 
 

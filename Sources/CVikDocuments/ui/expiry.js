@@ -16,7 +16,6 @@ import { count } from './words.js';
 
 /** Longer than a node waits for a leader by default, so that its own error arrives first. */
 export const patience = 10_000;
-const largestPage = 1000;
 const leasesPerRequest = 100;
 
 /**
@@ -117,20 +116,23 @@ async function refresh(expiries) {
     const states = expiries.map(({ state }) => state);
     const start = toPath(expiries[0].key);
     const end = toPath(Uint8Array.of(...expiries[expiries.length - 1].key, 0));
-    const path = `kv/range?start=${start}&end=${end}&encoding=base64&keys_only=true&limit=${largestPage}`;
+    const path = `kv/range?start=${start}&end=${end}&encoding=base64&keys_only=true`;
     /** @type {{ items: (KeyState & { key: string })[], index: number, next?: string } | null} */
     const page = await read(path, { patience }).catch(() => null);
     const items = new Map(page?.items.map((item) => [item.key, item]));
     const next = page?.next === undefined ? null : fromBase64(page.next);
     const stored = expiries.map(({ key }) => items.get(toBase64(key)));
     const times = await readTimesLeft(stored.flatMap((item) => item?.lease ?? [])).catch(() => null);
+    // Keys in subfolders, or a small `-max-range-limit`, can end the page early.
+    const later = expiries.slice(1).filter(({ key }) => next && !comesBefore(key, next));
     expiries.forEach((expiry, place) => {
-        if (expiry.state !== states[place]) return;
+        if (expiry.state !== states[place] || later.includes(expiry)) return;
         const item = stored[place];
         const isCovered = page && page.index >= (expiry.state.version ?? 0) && (!next || comesBefore(expiry.key, next));
         if (!isCovered || !times) expiry.showUnknown();
         else expiry.update(item?.lease ? { ...item, expires_in: times.get(item.lease) } : item);
     });
+    if (later.length > 0) await refresh(later);
 }
 
 /**

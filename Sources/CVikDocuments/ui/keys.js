@@ -2,7 +2,7 @@ import { may, readablePrefix } from './access.js';
 import { folderOf, showBreadcrumbs } from './address.js';
 import { comesBefore, escaped, fromBase64, preview, toPath, unescaped } from './bytes.js';
 import { byId, notify, warn } from './dom.js';
-import { caveat, isStale, read, remedies } from './reads.js';
+import { caveat, exceedsRangeLimit, isStale, read, remedies } from './reads.js';
 import { Rows } from './rows.js';
 import { count } from './words.js';
 
@@ -111,10 +111,11 @@ export class KeyList {
     }
 
     #load(limit) {
-        this.#append(`kv/range?prefix=${toPath(this.#prefix)}&separator=Lw&encoding=base64&limit=${limit}`, true);
+        const path = `kv/range?prefix=${toPath(this.#prefix)}&separator=Lw&encoding=base64&limit=${limit}`;
+        this.#append(path, true, limit);
     }
 
-    async #append(path, isFirst = false) {
+    async #append(path, isFirst = false, limit = 1) {
         this.#turn += 1;
         const turn = this.#turn;
         this.#isUncertain = false;
@@ -124,6 +125,12 @@ export class KeyList {
             // A page before the last can be empty if the node skipped many deleted keys.
             while (page.more && page.items.length + page.prefixes.length === 0) {
                 page = await read(relative(page.next_path));
+            }
+            // A reload must not shorten the list on a node with small pages.
+            while (page.more && exceedsRangeLimit(limit) && page.items.length + page.prefixes.length < limit) {
+                const next = await read(relative(page.next_path));
+                const items = [...page.items, ...next.items];
+                page = { ...next, index: page.index, items, prefixes: [...page.prefixes, ...next.prefixes] };
             }
             if (turn !== this.#turn) return;
             this.#show(page, isFirst);
@@ -136,7 +143,7 @@ export class KeyList {
             }
             this.#isUncertain = true;
             warn(byId('list-state'), `Could not read the keys: ${failure.message}.`,
-                remedies(failure, () => this.#append(path, isFirst)));
+                remedies(failure, () => this.#append(path, isFirst, limit)));
         } finally {
             if (turn === this.#turn) this.isReading = false;
         }

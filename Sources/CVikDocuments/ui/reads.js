@@ -3,8 +3,32 @@ import { json } from './api.js';
 /** Whether the user has allowed stale reads because there is no leader. */
 let allowsStale = false;
 
-/** Reads keys, with a stale read if the user has allowed it. */
-export function read(path, options) {
+/** The smallest `limit` that the node has rejected for exceeding its `-max-range-limit`. */
+let rejectedLimit = Infinity;
+
+/** Whether the node is known to return fewer items per page than this. */
+export const exceedsRangeLimit = (limit) => limit >= rejectedLimit;
+
+/**
+ * Reads keys, with a stale read if the user has allowed it. A `limit` that is too large for the node is left out,
+ * since the node's default never exceeds its maximum.
+ */
+export async function read(path, options) {
+    const parameter = /^(?:kv\/range|history).*(&limit=(\d+))/.exec(path);
+    if (!parameter) return send(path, options);
+    const limit = Number(parameter[2]);
+    if (!exceedsRangeLimit(limit)) {
+        try {
+            return await send(path, options);
+        } catch (failure) {
+            if (failure.code !== 'too_large' || !failure.message.includes('-max-range-limit')) throw failure;
+            rejectedLimit = Math.min(rejectedLimit, limit);
+        }
+    }
+    return send(path.replace(parameter[1], ''), options);
+}
+
+function send(path, options) {
     if (!allowsStale || path.includes('consistency=')) return json(path, options);
     return json(`${path}${path.includes('?') ? '&' : '?'}consistency=stale`, options);
 }

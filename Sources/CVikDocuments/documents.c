@@ -47,6 +47,9 @@ static const unsigned char dom_js[] = {
 static const unsigned char editor_js[] = {
 #embed "ui/editor.js"
 };
+static const unsigned char edits_js[] = {
+#embed "ui/edits.js"
+};
 static const unsigned char expiry_js[] = {
 #embed "ui/expiry.js"
 };
@@ -67,6 +70,9 @@ static const unsigned char index_html[] = {
 };
 static const unsigned char keys_js[] = {
 #embed "ui/keys.js"
+};
+static const unsigned char layout_js[] = {
+#embed "ui/layout.js"
 };
 static const unsigned char lease_row_js[] = {
 #embed "ui/lease-row.js"
@@ -127,6 +133,7 @@ static const vik_document documents[] = {
     DOCUMENT("diff.js", SCRIPT, diff_js),
     DOCUMENT("dom.js", SCRIPT, dom_js),
     DOCUMENT("editor.js", SCRIPT, editor_js),
+    DOCUMENT("edits.js", SCRIPT, edits_js),
     DOCUMENT("expiry.js", SCRIPT, expiry_js),
     DOCUMENT("folder.js", SCRIPT, folder_js),
     DOCUMENT("formats.js", SCRIPT, formats_js),
@@ -134,6 +141,7 @@ static const vik_document documents[] = {
     DOCUMENT("icon.svg", "image/svg+xml", icon_svg),
     DOCUMENT("index.html", "text/html; charset=utf-8", index_html),
     DOCUMENT("keys.js", SCRIPT, keys_js),
+    DOCUMENT("layout.js", SCRIPT, layout_js),
     DOCUMENT("lease-row.js", SCRIPT, lease_row_js),
     DOCUMENT("leases.js", SCRIPT, leases_js),
     DOCUMENT("metrics.js", SCRIPT, metrics_js),

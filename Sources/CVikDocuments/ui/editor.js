@@ -175,21 +175,18 @@ export class Editor {
 
     #write(bytes, format) {
         const field = byId('value');
-        const text = formats[format].show(bytes);
-        field.value = text;
-        // Text fields alter some characters, such as carriage returns. In that case the format is read-only.
-        field.readOnly = field.value !== text;
+        field.value = formats[format].show(bytes);
         this.#shown = field.value;
         this.#bytes = bytes;
         this.#format = format;
         byId('formats').querySelector(`[value="${format}"]`).checked = true;
-        byId('size').textContent = size(bytes.length) + (field.readOnly ? '; to edit it, choose Hex' : '');
+        byId('size').textContent = size(bytes.length);
     }
 
     /** @throws {SyntaxError} if the text is invalid in the selected format */
     #value() {
         const text = byId('value').value;
-        return text === this.#shown ? this.#bytes : formats[this.#format].read(text, this.#before);
+        return text === this.#shown ? this.#bytes : formats[this.#format].read(text, this.#bytes, this.#shown);
     }
 
     #isChanged() {

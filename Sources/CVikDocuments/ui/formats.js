@@ -1,18 +1,24 @@
 import { fromBase64, fromHex, textOf, toBase64, toHex, utf8 } from './bytes.js';
+import { indented, isRegularLine, onOneLineLike, withLineEndingsOf, withLineFeeds } from './layout.js';
 
 /**
  * The formats in which a text field can show a value. `show` returns null for bytes that the format cannot represent;
- * `read` may throw a SyntaxError.
+ * `read` also gets the bytes and the text from before the edit, and may throw a SyntaxError.
  */
 export const formats = {
-    text: { show: textOf, read: utf8 },
+    text: { show: textOf, read: (text, bytes) => utf8(withLineEndingsOf(text, textOf(bytes))) },
     json: {
         show: (bytes) => {
             const text = textOf(bytes);
-            return text !== null && isJSON(text) ? indented(text) : null;
+            if (text === null || !isJSON(text)) return null;
+            return isRegularLine(text) ? indented(text) : text;
         },
-        // Compact JSON stays compact, although it is displayed indented.
-        read: (text, before) => utf8(isJSON(text) && isCompact(before) ? compact(text) : text),
+        read: (text, bytes, shown) => {
+            const original = textOf(bytes);
+            const wasIndented = shown !== withLineFeeds(original);
+            const edited = wasIndented && isJSON(text) ? onOneLineLike(text, original) : text;
+            return utf8(withLineEndingsOf(edited, original));
+        },
     },
     hex: { show: toHex, read: fromHex },
     base64: { show: (bytes) => toBase64(bytes).replace(/.{76}(?=.)/g, '$&\n'), read: fromBase64 },
@@ -32,30 +38,4 @@ export function isJSON(text) {
     } catch {
         return false;
     }
-}
-
-// JSON.stringify would round long numbers and drop duplicate names, so only the whitespace is changed.
-const tokens = (text) => text.match(/"(?:[^"\\]|\\.)*"|[[\]{},:]|[^\s[\]{},:"]+/g);
-
-const compact = (text) => tokens(text).join('');
-
-function isCompact(bytes) {
-    const text = textOf(bytes);
-    return text !== null && isJSON(text) && compact(text) === text;
-}
-
-function indented(text) {
-    let depth = 0;
-    let result = '';
-    let last = '';
-    const newLine = () => `\n${'  '.repeat(depth)}`;
-    for (const token of tokens(text)) {
-        const closes = token === '}' || token === ']';
-        if (closes) depth -= 1;
-        if (closes ? !'{['.includes(last) : last !== '' && '{[,'.includes(last)) result += newLine();
-        result += token === ':' ? ': ' : token;
-        if (token === '{' || token === '[') depth += 1;
-        last = token;
-    }
-    return result;
 }

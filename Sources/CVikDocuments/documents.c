@@ -71,6 +71,9 @@ static const unsigned char index_html[] = {
 static const unsigned char keys_js[] = {
 #embed "ui/keys.js"
 };
+static const unsigned char latest_changes_js[] = {
+#embed "ui/latest-changes.js"
+};
 static const unsigned char layout_js[] = {
 #embed "ui/layout.js"
 };
@@ -89,6 +92,9 @@ static const unsigned char operations_js[] = {
 static const unsigned char picture_js[] = {
 #embed "ui/picture.js"
 };
+static const unsigned char point_js[] = {
+#embed "ui/point.js"
+};
 static const unsigned char poller_js[] = {
 #embed "ui/poller.js"
 };
@@ -103,6 +109,9 @@ static const unsigned char style_css[] = {
 };
 static const unsigned char undo_js[] = {
 #embed "ui/undo.js"
+};
+static const unsigned char undo_writer_js[] = {
+#embed "ui/undo-writer.js"
 };
 static const unsigned char versions_js[] = {
 #embed "ui/versions.js"
@@ -141,17 +150,20 @@ static const vik_document documents[] = {
     DOCUMENT("icon.svg", "image/svg+xml", icon_svg),
     DOCUMENT("index.html", "text/html; charset=utf-8", index_html),
     DOCUMENT("keys.js", SCRIPT, keys_js),
+    DOCUMENT("latest-changes.js", SCRIPT, latest_changes_js),
     DOCUMENT("layout.js", SCRIPT, layout_js),
     DOCUMENT("lease-row.js", SCRIPT, lease_row_js),
     DOCUMENT("leases.js", SCRIPT, leases_js),
     DOCUMENT("metrics.js", SCRIPT, metrics_js),
     DOCUMENT("operations.js", SCRIPT, operations_js),
     DOCUMENT("picture.js", SCRIPT, picture_js),
+    DOCUMENT("point.js", SCRIPT, point_js),
     DOCUMENT("poller.js", SCRIPT, poller_js),
     DOCUMENT("reads.js", SCRIPT, reads_js),
     DOCUMENT("rows.js", SCRIPT, rows_js),
     DOCUMENT("style.css", "text/css; charset=utf-8", style_css),
     DOCUMENT("undo.js", SCRIPT, undo_js),
+    DOCUMENT("undo-writer.js", SCRIPT, undo_writer_js),
     DOCUMENT("versions.js", SCRIPT, versions_js),
     DOCUMENT("watch.js", SCRIPT, watch_js),
     DOCUMENT("words.js", SCRIPT, words_js),

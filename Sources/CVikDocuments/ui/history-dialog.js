@@ -23,6 +23,18 @@ let turn = 0;
 
 let isLocked = false;
 
+/** @type {WeakMap<Element, () => Node>} by row */
+const pendingContent = new WeakMap();
+const watcher = new IntersectionObserver((entries) => {
+    for (const { target: row } of entries.filter((entry) => entry.isIntersecting)) {
+        watcher.unobserve(row);
+        const makeContent = pendingContent.get(row);
+        pendingContent.delete(row);
+        // A task for each row lets the browser handle input between them.
+        setTimeout(() => makeContent && row.isConnected && row.append(makeContent()));
+    }
+}, { root: list, rootMargin: '200px' });
+
 required('history-close').addEventListener('click', () => isLocked || dialog.close());
 dialog.addEventListener('cancel', (event) => isLocked && event.preventDefault());
 
@@ -32,8 +44,8 @@ dialog.addEventListener('cancel', (event) => isLocked && event.preventDefault())
  * @param {Promise<void>} work
  */
 export async function lockedDuring(work) {
-    isLocked = required('undo-form').inert = true;
-    await work.finally(() => isLocked = required('undo-form').inert = false);
+    isLocked = required('undo-point').inert = true;
+    await work.finally(() => isLocked = required('undo-point').inert = false);
 }
 
 export const close = () => dialog.close();
@@ -45,13 +57,14 @@ export const close = () => dialog.close();
  */
 export function open(title, asksForPoint = false) {
     required('history-title').textContent = title;
-    required('undo-form').hidden = !asksForPoint;
+    required('undo-point').hidden = !asksForPoint;
     clear();
     if (!dialog.open) dialog.showModal();
 }
 
 export function clear() {
     turn += 1;
+    watcher.disconnect();
     list.replaceChildren();
     notify(notice, '');
     main.hidden = true;
@@ -112,13 +125,21 @@ export const originOf = ({ version, time, token }) =>
 export const canExpire = (revision) => revision?.expires === true || revision?.lease !== undefined;
 
 /**
- * Adds a row to the list.
+ * An undo skips all other changes, so that no lock or session comes back and no live one is removed.
+ *
+ * @param {Revision} change
+ */
+export const isUndoable = (change) =>
+    !canExpire(change) && !canExpire(change.before) && !atob(change.key).startsWith('.vikdb/waiters/');
+
+/**
+ * Adds a row to the dialog's list, or to another one.
  *
  * @param {string} title
  * @param {string} detail
  * @param {[string, () => void]} [action] a button's label and handler
  */
-export function addRow(title, detail, action) {
+export function addRow(title, detail, action, parent = list) {
     const heading = element('div', '', { class: 'heading' });
     heading.append(element('h3', title), element('p', detail, { class: 'quiet' }));
     if (action) {
@@ -128,6 +149,17 @@ export function addRow(title, detail, action) {
     }
     const row = element('li');
     row.append(heading);
-    list.append(row);
+    parent.append(row);
     return row;
+}
+
+/**
+ * Completes a row of the dialog's list once it is scrolled into view, for content that is expensive to make.
+ *
+ * @param {Element} row
+ * @param {() => Node} makeContent
+ */
+export function appendWhenVisible(row, makeContent) {
+    pendingContent.set(row, makeContent);
+    watcher.observe(row);
 }

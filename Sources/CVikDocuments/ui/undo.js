@@ -1,22 +1,41 @@
 // @ts-check
-import { Failure, json } from './api.js';
-import { escaped, fromBase64, toPath } from './bytes.js';
-import { notify, required, warn } from './dom.js';
+import { credentials, Failure } from './api.js';
+import { areEqual, escaped, fromBase64, toHex, toPath, utf8 } from './bytes.js';
+import { differenceOf } from './diff.js';
+import { element, notify, required, warn } from './dom.js';
 import * as dialog from './history-dialog.js';
-import { count, whole } from './words.js';
+import { ChangeSearch } from './latest-changes.js';
+import { isVersion, pointOf } from './point.js';
+import { decodedSize, UndoWriter } from './undo-writer.js';
+import { count, sentence, size, whole } from './words.js';
 
-/** @typedef {import('./history-dialog.js').Revision} Revision */
+/**
+ * @typedef {import('./history-dialog.js').Revision} Revision
+ * @typedef {{ prefix: Uint8Array, written: () => void }} Folder
+ * @typedef {{ writer: UndoWriter, isReversal: boolean }} Undo `isReversal` is set if it takes another undo back
+ */
 
 /** The plan is kept in memory and listed in full; `vikdb undo` has no such limits. */
 const maxKeys = 2000;
 const maxBytes = 32 << 20;
-/** Each key takes a condition and an operation, of which a node allows 128 by default. */
-const keysPerTransaction = 64;
-const bytesPerTransaction = 1 << 20;
-/** @type {Record<string, number>} */
-const secondsPerUnit = { s: 1, m: 60, h: 3600, d: 86_400 };
+const maxLinesPerKey = 20;
+const namesPerChange = 3;
 
 const field = /** @type {HTMLInputElement} */ (required('undo-since'));
+const latest = /** @type {HTMLDetailsElement} */ (required('latest'));
+const latestList = required('latest-list');
+const latestState = required('latest-state');
+
+/**
+ * The undos that may be partly done, by prefix. They outlast the dialog, which closes if the token is rejected.
+ *
+ * @type {Map<string, Undo>}
+ */
+const unfinished = new Map();
+/** @type {ChangeSearch | undefined} */
+let currentSearch;
+
+addEventListener('beforeunload', (event) => unfinished.size > 0 && event.preventDefault());
 
 /**
  * Asks for a point, shows what an undo of the prefix would do, and offers to do it.
@@ -25,107 +44,227 @@ const field = /** @type {HTMLInputElement} */ (required('undo-since'));
  * @param {() => void} written
  */
 export function offerUndo(prefix, written) {
+    const folder = { prefix, written };
     dialog.open(prefix.length > 0 ? `Undo changes in ${escaped(prefix)}` : 'Undo changes to all keys', true);
     field.select();
     field.oninput = dialog.clear;
     required('undo-form').onsubmit = (event) => {
         event.preventDefault();
-        dialog.clear();
-        showPlan(prefix, written);
+        showPlan(folder);
     };
+    const interrupted = unfinished.get(toPath(prefix));
+    if (interrupted) offerToContinue(folder, interrupted, 'it was interrupted');
+    latest.open = !interrupted;
+    showLatestChanges(folder);
 }
 
-/** @param {string} text a version, a time, or an age such as `15m` */
-function pointOf(text) {
-    const [, number, unit] = /^(\d{1,6}) ?([smhd])$/.exec(text) ?? [];
-    return unit ? new Date(Date.now() - Number(number) * secondsPerUnit[unit] * 1000).toISOString() : text;
+/** @param {Folder} folder */
+async function showLatestChanges(folder) {
+    currentSearch?.cancel();
+    const search = new ChangeSearch(folder.prefix);
+    currentSearch = search;
+    latestList.replaceChildren();
+    latestState.textContent = 'Loading…';
+    let state;
+    try {
+        const extent = await search.run();
+        state = search.isIncomplete
+            ? `The search stopped at version ${search.searchedSince}; vikdb history lists earlier changes.`
+            : `${dialog.reachOf(extent)}.`;
+        if (search.changes.length === 0) state = `No change to undo was found. ${state}`;
+    } catch (failure) {
+        if (!(failure instanceof Failure)) throw failure;
+        state = sentence(failure.message);
+    }
+    if (search !== currentSearch) return;
+    latestState.textContent = state;
+    for (const change of search.changes) {
+        dialog.addRow(keysOf(change), dialog.originOf(change[0]), ['Undo from here…', () => {
+            field.value = String(change[0].version - 1);
+            // The list is about to be collapsed, with the button that has the focus.
+            field.focus();
+            showPlan(folder);
+        }], latestList);
+    }
 }
 
-/** @param {Revision} change */
-function actionOf(change) {
-    const isLockQueue = atob(change.key).startsWith('.vikdb/waiters/');
-    if (dialog.canExpire(change) || dialog.canExpire(change.before) || isLockQueue) return 'skip';
-    return !change.before ? 'delete' : change.op === 'delete' ? 'restore' : 'revert';
+/** @param {Revision[]} change */
+function keysOf(change) {
+    const verb = change.every(({ op }) => op === 'delete') ? 'Deleted' : 'Changed';
+    const names = change.slice(0, namesPerChange).map(({ key }) => escaped(fromBase64(key)));
+    if (change.length > namesPerChange) names.push('…');
+    return `${verb} ${count(change.length, 'key')}: ${names.join(', ')}`;
+}
+
+/** @param {Folder} folder */
+async function showPlan(folder) {
+    dialog.clear();
+    const plan = await readPlan(folder.prefix, pointOf(field.value.trim()));
+    if (!plan) return;
+    plan.changes.forEach(showPlannedChange);
+    const writer = new UndoWriter(plan.changes.filter(dialog.isUndoable).map(stepOf));
+    latest.open = writer.keyCount === 0;
+    if (writer.keyCount === 0) {
+        notify(dialog.notice, `Nothing to undo since version ${plan.since}.`);
+        return;
+    }
+    const text = 'This is the plan. Nothing has been changed yet.';
+    if (writer.transactionsLeft === 1) {
+        notify(dialog.notice, text);
+    } else {
+        warn(dialog.notice, `${text} It takes ${writer.transactionsLeft} transactions. If this page is closed before `
+            + 'the last one, the undo may be impossible to finish. To rule that out, use this command instead:');
+        showCommand(folder.prefix, plan.since);
+    }
+    dialog.offer(`Undo ${count(writer.keyCount, 'key')}`, () => run(folder, { writer, isReversal: false }));
 }
 
 /**
  * @param {Uint8Array} prefix
- * @param {() => void} written
+ * @param {string} point
+ * @returns null if there is no plan; the dialog then shows the reason, unless it has moved on
  */
-async function showPlan(prefix, written) {
-    const since = encodeURIComponent(pointOf(field.value.trim()));
+async function readPlan(prefix, point) {
     /** @type {Revision[]} */
     const changes = [];
-    /** @type {string | undefined} */
-    let path = `history/diff?prefix=${toPath(prefix)}&encoding=base64&since=${since}`;
-    let [bytes, index] = [0, 0];
-    while (path) {
-        /** @type {import('./history-dialog.js').Page | null} */
+    let bytes = 0;
+    let path = `history/diff?prefix=${toPath(prefix)}&encoding=base64&since=${encodeURIComponent(point)}`;
+    for (;;) {
         const page = await dialog.readPage(path);
-        if (!page) return;
-        changes.push(...page.items);
-        for (const { value, before } of page.items) bytes += (value?.length ?? 0) + (before?.value?.length ?? 0);
-        if (changes.length > maxKeys || bytes > maxBytes) {
-            warn(dialog.notice, `This is too much for the page (${whole(maxKeys)} keys, 32 MiB). Use vikdb undo.`);
-            return;
+        if (!page) return null;
+        const since = page.since ?? page.index;
+        if (since === 0 && !isVersion(point)) {
+            warn(dialog.notice, 'That time is before this cluster began, so the undo would delete every key here. '
+                + 'Choose one of the latest changes, or enter version 0 if you do want that.');
+            latest.open = true;
+            return null;
         }
-        [path, index] = [page.next_path, page.index];
+        changes.push(...page.items);
+        for (const { value, before } of page.items) bytes += decodedSize(value) + decodedSize(before?.value);
+        if (changes.length > maxKeys || bytes > maxBytes) {
+            warn(dialog.notice, `This is too much for the page (${whole(maxKeys)} keys, ${size(maxBytes)}). Use:`);
+            showCommand(prefix, since);
+            return null;
+        }
+        if (!page.next_path) return { changes, since };
+        path = page.next_path;
     }
-    for (const change of changes) {
-        const action = actionOf(change);
-        dialog.addRow(`${action} ${escaped(fromBase64(change.key))}`,
-            action === 'skip' ? 'has or had a lease or a TTL' : `last change: ${dialog.originOf(change)}`);
+}
+
+/** @param {Revision} change */
+function showPlannedChange(change) {
+    const name = escaped(fromBase64(change.key));
+    if (!dialog.isUndoable(change)) {
+        dialog.addRow(`skip ${name}`, 'has or had a lease or a TTL');
+        return;
     }
-    const writes = changes.filter((change) => actionOf(change) !== 'skip');
-    notify(dialog.notice, writes.length > 0 ? 'This is the plan. Nothing has been changed yet.' : 'Nothing to undo.');
-    if (writes.length === 0) return;
-    dialog.offer(`Undo ${count(writes.length, 'key')}`, () => dialog.lockedDuring(apply(writes, index)).then(written));
+    const action = !change.before ? 'delete' : change.op === 'delete' ? 'restore' : 'revert';
+    const row = dialog.addRow(`${action} ${name}`, `last change: ${dialog.originOf(change)}`);
+    dialog.appendWhenVisible(row, () =>
+        differenceOf(fromBase64(change.value ?? ''), fromBase64(change.before?.value ?? ''), maxLinesPerKey));
 }
 
 /**
- * @param {Revision[]} changes
- * @param {number} index the state that the plan was made for
+ * @param {Revision} change
+ * @returns {import('./undo-writer.js').Step}
  */
-async function apply(changes, index) {
-    const advice = `To take this back, undo since ${index}.`;
-    /** @type {Revision[]} */
-    const conflicts = [];
+function stepOf({ key, op, version, value, before }) {
+    return { key, version: op === 'put' ? version : 0, value: before?.value, replacedValue: value };
+}
+
+/**
+ * Adds the equivalent command to the notice, safe to paste into a shell.
+ *
+ * @param {Uint8Array} prefix
+ * @param {number} since
+ */
+function showCommand(prefix, since) {
+    const text = escaped(prefix);
+    const isPlainText = areEqual(utf8(text), prefix) && !text.startsWith('-');
+    const keys = isPlainText
+        ? `-prefix ${shellQuoted(text)}` : `-key-encoding hex -prefix ${toHex(prefix).replace(/\s/g, '')}`;
+    const command = `vikdb undo ${keys} -since ${since} -endpoints ${shellQuoted(location.origin)}`;
+    dialog.notice.append(element('code', command));
+    if (credentials.token) dialog.notice.append(element('p', 'Add -token-file with a file that holds your token.'));
+}
+
+/** @param {string} text */
+const shellQuoted = (text) => /^[\w/.:,-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+
+/**
+ * Starts or continues an undo.
+ *
+ * @param {Folder} folder
+ * @param {Undo} undo
+ */
+async function run(folder, undo) {
+    dialog.clear();
+    latest.open = false;
+    await dialog.lockedDuring(write(folder, undo));
+    folder.written();
+    showLatestChanges(folder);
+}
+
+/**
+ * @param {Folder} folder
+ * @param {Undo} undo
+ */
+async function write(folder, undo) {
+    const { writer } = undo;
+    const name = toPath(folder.prefix);
+    unfinished.set(name, undo);
     try {
-        for (let start = 0; start < changes.length; start += keysPerTransaction) {
-            notify(dialog.notice, `Writing: ${whole(start)} of ${count(changes.length, 'key')}…`);
-            conflicts.push(...await write(changes.slice(start, start + keysPerTransaction)));
+        while (writer.transactionsLeft > 0) {
+            notify(dialog.notice, `Writing: ${whole(writer.writtenCount)} of ${count(writer.keyCount, 'key')}…`);
+            await writer.writeNext();
         }
     } catch (failure) {
         if (!(failure instanceof Failure)) throw failure;
-        warn(dialog.notice,
-            `The undo may be partly done: ${failure.message}. Show the plan again to finish it. ${advice}`);
+        if (!writer.mayHaveWritten) unfinished.delete(name);
+        offerToContinue(folder, undo, failure.message);
         return;
     }
-    dialog.list.replaceChildren();
-    for (const { key } of conflicts) dialog.addRow(escaped(fromBase64(key)), 'changed meanwhile, and was left alone');
-    const text = `Undid the changes to ${count(changes.length - conflicts.length, 'key')}. ${advice}`;
-    (conflicts.length > 0 ? warn : notify)(dialog.notice, text);
+    unfinished.delete(name);
+    for (const { key } of writer.conflicts) {
+        dialog.addRow(escaped(fromBase64(key)), 'changed meanwhile, and was left alone');
+    }
+    const verb = undo.isReversal ? 'Took back the undo of' : 'Undid the changes to';
+    const show = writer.conflicts.length > 0 ? warn : notify;
+    show(dialog.notice, `${verb} ${count(writer.writtenCount, 'key')}.`);
+    offerReversal(folder, undo);
 }
 
 /**
- * Writes the earlier values if the keys are as the plan found them. A batch that fails is halved.
- *
- * @param {Revision[]} batch
- * @returns {Promise<Revision[]>} the keys that have changed since
+ * @param {Folder} folder
+ * @param {Undo} undo
+ * @param {string} cause
  */
-async function write(batch) {
-    const body = {
-        if: batch.map(({ key, op, version }) => (
-            { key, target: 'version', op: '==', value: op === 'put' ? version : 0 })),
-        then: batch.map(({ key, before }) => before ? { op: 'put', key, value: before.value } : { op: 'delete', key }),
-    };
-    const bytes = batch.reduce((sum, { before }) => sum + (before?.value?.length ?? 0), 0);
-    const fits = batch.length === 1 || bytes <= bytesPerTransaction;
-    const result = fits && await json('kv/txn?forward=true', { method: 'POST', body }).catch((failure) => {
-        if (failure.code !== 'too_large' || batch.length === 1) throw failure;
+function offerToContinue(folder, undo, cause) {
+    const { mayHaveWritten, writtenCount, keyCount, isOutcomeUnknown } = undo.writer;
+    if (mayHaveWritten) {
+        const subject = undo.isReversal ? 'Taking the undo back' : 'The undo';
+        warn(dialog.notice, `${subject} may be partly done: ${cause}. Written for certain: ${whole(writtenCount)} of `
+            + `${count(keyCount, 'key')}. You can continue until this page is closed or reloaded.`);
+    } else {
+        warn(dialog.notice, `Nothing was changed: ${cause}.`);
+    }
+    dialog.offer(mayHaveWritten ? 'Continue' : 'Try again', () => run(folder, undo));
+    // A reversal would miss the transaction that may have been applied.
+    if (!isOutcomeUnknown) offerReversal(folder, undo);
+}
+
+/**
+ * The button is in the notice, where the second click of a double click on the main button cannot hit it.
+ *
+ * @param {Folder} folder
+ * @param {Undo} undo
+ */
+function offerReversal(folder, { writer, isReversal }) {
+    if (isReversal || writer.writtenCount === 0) return;
+    const button = element('button', 'Take this back', { type: 'button' });
+    button.addEventListener('click', () => {
+        required('history-close').focus();
+        run(folder, { writer: new UndoWriter(writer.reversal), isReversal: true });
     });
-    if (result?.succeeded) return [];
-    if (batch.length === 1) return batch;
-    const half = Math.floor(batch.length / 2);
-    return [...await write(batch.slice(0, half)), ...await write(batch.slice(half))];
+    dialog.notice.append(button);
 }

@@ -31,7 +31,8 @@ export function showVersions(key, restore) {
             dialog.close();
             restore(value);
         }] : undefined);
-        if (revision.op === 'put') row.append(differenceOf(fromBase64(before?.value ?? ''), value));
+        if (revision.op !== 'put') return;
+        dialog.appendWhenVisible(row, () => differenceOf(fromBase64(before?.value ?? ''), value));
     };
     /** @type {(path: string, held: Revision[]) => Promise<void>} */
     const load = async (path, held) => {

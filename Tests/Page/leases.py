@@ -197,6 +197,9 @@ def reports_unreadable_leases(page, cluster):
 
     for node in cluster.nodes[1:]:
         node.stop(kill=True)
+    # The longer verdict can push the leases off the screen, where they are not read.
+    page.wait("#verdict", "node1 can reach 1 of 3 voters")
+    scroll_to(page, "#leases")
     page.press("#lease-state", "Allow stale reads")
     page.wait("#lease-state", "1 lease. May be out of date.")
     page.browser.type("#lease-id", f"{lease + 1}{ENTER}")

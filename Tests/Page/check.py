@@ -22,6 +22,8 @@ import time
 import history
 import leases
 import tokens
+import undo
+import values
 from browser import CONTROL, END, ENTER, NO_MODIFIER, TAB, Browser, WebDriverError
 from helpers import expect, get, path, put
 from load import Load, entries
@@ -151,7 +153,6 @@ def keeps_bytes(page, cluster):
     # A text field would turn the carriage return into a line feed.
     put(node, b"check/lines", b"\xef\xbb\xbfone\r\ntwo")
     page.open_key("check/lines")
-    expect(page.browser.run("return document.querySelector('#value').readOnly"), True)
     page.browser.click("#formats [value=base64]")
     page.browser.click("#save")
     page.wait("#notice", "Saved.")
@@ -370,6 +371,14 @@ def check(options, page, cluster):
         report(page, survives_its_node, cluster)
         report(page, fits_a_phone, cluster, options.images)
     page.browser.resize(*DESKTOP)
+    for step in values.STEPS + undo.STEPS:
+        report(page, step, cluster)
+    for prefix in ("undo", "values"):
+        target = f"/kv/range?prefix={prefix}/"
+        while target:
+            target = json.loads(cluster.wait_for_leader().request("DELETE", target)).get("next_path")
+    page.load()
+    page.wait("#charts", "Commits")
     report(page, leases.reports_unreadable_leases, cluster)
     report(page, leases.handles_many_leases, cluster)
     for step in tokens.STEPS:

@@ -37,3 +37,10 @@ def patiently(write):
 def expect(found, expected):
     if found != expected:
         raise AssertionError(f"{found!r}, expected {expected!r}")
+
+
+def eventually(find, expected):
+    deadline = time.monotonic() + 30
+    while find() != expected and time.monotonic() < deadline:
+        time.sleep(0.05)
+    expect(find(), expected)

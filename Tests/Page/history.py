@@ -1,12 +1,13 @@
 """Folders, history and undo."""
 import base64
 import json
+import re
 import tempfile
 import time
 from pathlib import Path
 
 from browser import ENTER, TAB
-from helpers import expect, get, path, put
+from helpers import eventually, expect, get, path, put
 
 MARKUP = b"<img src=x onerror=alert(1)>"
 
@@ -60,6 +61,7 @@ def restores_a_version(page, cluster, images):
     page.open_key("tree/database")
     activate(page, "#show-history")
     page.wait("#history-notice", "3 changes. History reaches back to")
+    page.wait("#history-list li:nth-child(3)", "db1.example.com")
     expect(page.texts("#history-list li:nth-child(2) :is(del, ins)"), ['-  "pool": 10,', '+  "pool": 25,'])
     expect(page.count("#history img"), 0)
     page.browser.screenshot(f"{images}/history.png")
@@ -94,12 +96,15 @@ def undoes_a_deleted_folder(page, cluster, images):
     put(node, b"tree/b/new", b"")
     activate(page, "#undo")
     page.browser.type("#undo-since", "9d" + ENTER)
-    page.wait("#history-notice", "history begins at")
+    # The cluster is younger than that. A node says so itself unless its history is complete.
+    eventually(lambda: bool(re.search("history begins at|before this cluster began", page.text("#history-notice"))),
+               True)
     page.browser.type("#undo-since", f"{before}" + ENTER)
     page.wait("#history-notice", "This is the plan")
     plan = ["restore tree/b/1", "restore tree/b/2", "restore tree/b/3", "delete tree/b/new", "skip tree/b/session"]
     expect(page.texts("#history-list h3"), plan)
     expect(get(node, b"tree/b/1"), None)
+    page.wait("#history-list", "+third")
     page.browser.screenshot(f"{images}/undo.png")
     put(node, b"tree/b/3", b"theirs")
     activate(page, "#history-action")

@@ -431,6 +431,10 @@ paths:
           in: query
           description: Returns only the number of keys, up to 100,000. Beyond that, the response has `more`.
           schema: {type: boolean, default: false}
+        - name: size
+          in: query
+          description: Adds `size` to the response. Needs `count_only`, and cannot be combined with `separator`.
+          schema: {type: boolean, default: false}
         - name: snapshot
           in: query
           description: |
@@ -703,6 +707,10 @@ paths:
         - name: from
           in: query
           description: The version at which a page continues. Use it only as part of an unmodified `next_path`.
+          schema: {$ref: "#/components/schemas/PastIndex"}
+        - name: oldest
+          in: query
+          description: The request gets 410 unless the node's history reaches back to this index.
           schema: {$ref: "#/components/schemas/PastIndex"}
       responses:
         "200": {$ref: "#/components/responses/Revisions"}
@@ -2375,7 +2383,8 @@ components:
       in: query
       description: |
         Reads the state at this point, without `expires_in`. Needs the right `history`, and cannot be combined with
-        `wait` or `pin`. An index that the node has not applied yet waits like `min_index`.
+        `wait` or `pin`. An index up to 1,000 beyond the node's waits like `min_index`; any other that does not exist
+        yet gets 400.
       schema: {$ref: "#/components/schemas/Point"}
     HistoryKey:
       name: key
@@ -2499,6 +2508,7 @@ components:
                 description: With `separator`, the subfolders in the order of the items. Each counts as one item.
                 items: {$ref: "#/components/schemas/Key"}
               count: {type: integer, minimum: 0, maximum: 100000, description: Replaces `items` with `count_only`.}
+              size: {type: integer, format: int64, minimum: 0, description: The bytes of the counted keys and values.}
               index: {$ref: "#/components/schemas/ReadIndex"}
               more: {$ref: "#/components/schemas/More"}
               next: {$ref: "#/components/schemas/Next"}
@@ -2969,8 +2979,8 @@ components:
     PastIndex: {type: integer, format: int64, minimum: 0, maximum: 4611686018427387904}
     Point:
       type: string
-      description: A log index, or an RFC 3339 time, which stands for the start of that second.
-      pattern: '^(0|[1-9][0-9]*|[0-9]{4}-[0-9]{2}-[0-9]{2}[Tt ][0-9:.]+([Zz]|[-+][0-9]{2}:[0-9]{2}))$'
+      description: A log index, or the start of a second, given in RFC 3339 or as `@` and Unix seconds.
+      pattern: '^(0|[1-9][0-9]*|@[0-9]+|[0-9]{4}-[0-9]{2}-[0-9]{2}[Tt ][0-9:.]+([Zz]|[-+][0-9]{2}:?[0-9]{2}))$'
     Revision:
       type: object
       required: [op, version]
@@ -3362,6 +3372,10 @@ components:
         hint: {$ref: "#/components/schemas/Hint"}
         oldest: {type: integer, format: int64, minimum: 0, description: "With `gone`, where the node's history begins."}
         oldest_time: {type: string, format: date-time}
+        candidates:
+          type: array
+          description: With `gone`, the states that a time may stand for, because a clock was wrong.
+          items: {$ref: "#/components/schemas/PastIndex"}
         version:
           type: [integer, "null"]
           format: int64

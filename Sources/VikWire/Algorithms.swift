@@ -21,3 +21,13 @@ extension RandomAccessCollection where Index == Int {
         return low
     }
 }
+
+/// The first formula that does not hold.
+package func firstViolated(_ invariants: [(formula: String, holds: Bool)]) -> String? {
+    invariants.first { !$0.holds }?.formula
+}
+
+extension Collection where Element: Comparable {
+    package var isStrictlyAscending: Bool { zip(self, dropFirst()).allSatisfy(<) }
+    package var isAscending: Bool { zip(self, dropFirst()).allSatisfy(<=) }
+}

@@ -50,7 +50,10 @@ extension Entry {
 
     /// The second in which the following entries were written, if this is a time label.
     package var timeLabel: UnixTime? {
-        guard kind == .history, case .label(let time, _)? = try? HistoryCommand(from: payload) else { return nil }
-        return time
+        guard kind == .history else { return nil }
+        switch try? HistoryCommand(from: payload) {
+        case .label(let time, _), .runLabel(let time, _, _): return time
+        case .forget, .compact, nil: return nil
+        }
     }
 }

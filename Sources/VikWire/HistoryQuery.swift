@@ -37,7 +37,7 @@ package struct HistoryQuery: Equatable, Sendable {
     }
 
     package var subject: Subject
-    /// The newest state to read. Nil, or a point that the node has not reached, stands for the current one.
+    /// The newest state to read. Nil stands for the current one, and so does a later index unless the reach is `all`.
     package var point: HistoryPoint?
     package var reach: Reach
     /// For a range whose pages the gateway collects in memory. Pins are few, so holding one limits such scans.
@@ -75,6 +75,8 @@ package struct VersionQuery: Equatable, Sendable {
     package var from: LogIndex?
     /// Only later changes count. Nil also includes the versions of the oldest state.
     package var since: HistoryPoint?
+    /// The query fails unless the node's history reaches back to this state.
+    package var oldest: LogIndex?
     package var selection = Selection.all
     package var isKeysOnly = false
     package var limit: Int

@@ -25,6 +25,8 @@ package enum Level: UInt16, Comparable, CaseIterable, CustomStringConvertible, S
     case history = 9
     /// Archive commands, and the right to take backups.
     case archive = 10
+    /// Time labels that form runs, so that a wrong clock spoils only its own.
+    case labelRuns = 11
 
     package static let newest = Level.allCases.last!
 
@@ -59,7 +61,7 @@ extension Proposal {
         case .lease where LeaseCommand.choosesID(payload): .leaseIDs
         case .lease: Principal.precedes(payload) ? .tokens : hasFingerprint ? .cleanup : .lifetimes
         case .token: (try? TokenCommand(from: payload))?.rights?.level ?? .tokens
-        case .history: .history
+        case .history: HistoryCommand.level(of: payload)
         case .archive: .archive
         case .clock: .lifetimes
         case .cleanup: .cleanup

@@ -57,6 +57,8 @@ package struct RangeQuery: Equatable, Sendable {
     package var maxCounted = 0
     /// If set, the keys of each subfolder appear as one of ``RangePage/prefixes``, and count as one.
     package var folder: Folder?
+    /// For a count: whether to add up the sizes of the keys and values.
+    package var measuresSize: Bool = false
 
     package init(
         start: [UInt8], end: [UInt8], limit: Int, maxBytes: Int, isDescending: Bool = false,
@@ -187,6 +189,8 @@ package struct RangePage: Equatable, Sendable {
     package var prefixes: [[UInt8]] = []
     /// The number of keys. It is also set if only the count was requested.
     package var count: Int
+    /// The bytes of the counted keys and their values, if ``RangeQuery/measuresSize`` is set.
+    package var size: Int = 0
     /// Where the next page starts: the first omitted key or, in descending order, the next page's exclusive upper
     /// bound. Nil if the range is complete.
     package var next: [UInt8]?

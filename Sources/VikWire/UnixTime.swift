@@ -16,7 +16,8 @@ package struct UnixTime: Comparable, Hashable, Sendable, CustomStringConvertible
 }
 
 extension UnixTime {
-    /// Parses an RFC 3339 time such as `2026-03-01T12:00:00+01:00`, without its fraction of a second.
+    /// Parses an RFC 3339 time such as `2026-03-01T12:00:00+01:00`, without its fraction of a second. The zone may
+    /// lack its colon, as `date +%z` prints it.
     ///
     /// - Returns: nil if the text is anything else, or the time is before 1970.
     package init?(rfc3339 text: some Collection<UInt8>) {
@@ -40,9 +41,10 @@ extension UnixTime {
         var offset = 0
         if zone.count != 1 || sign | 0x20 != UInt8(ascii: "z") {
             // A form decodes an unescaped plus as a space.
-            guard zone.count == 6, "+- ".utf8.contains(sign),
-                let hours = number(at: zone.startIndex + 1, in: 0...23, before: ":"),
-                let minutes = number(at: zone.startIndex + 4, in: 0...59)
+            let hasColon = zone.count == 6
+            guard hasColon || zone.count == 5, "+- ".utf8.contains(sign),
+                let hours = number(at: zone.startIndex + 1, in: 0...23, before: hasColon ? ":" : ""),
+                let minutes = number(at: zone.endIndex - 2, in: 0...59)
             else { return nil }
             offset = (sign == UInt8(ascii: "-") ? -60 : 60) * (60 * hours + minutes)
         }
@@ -53,6 +55,19 @@ extension UnixTime {
         else {
             return nil
         }
+        self.init(seconds: seconds)
+    }
+
+    /// Parses an RFC 3339 time, or `@` and the seconds since 1970, as `date -d` does.
+    package init?(text: some Collection<UInt8>) {
+        guard text.first == UInt8(ascii: "@") else {
+            self.init(rfc3339: text)
+            return
+        }
+        let digits = text.dropFirst()
+        guard digits.allSatisfy(Self.isDigit), let seconds = UInt64(String(decoding: digits, as: UTF8.self)),
+            seconds <= Self.latest.seconds
+        else { return nil }
         self.init(seconds: seconds)
     }
 

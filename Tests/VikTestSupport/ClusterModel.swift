@@ -68,7 +68,7 @@ package struct ClusterModel {
                         }
                         self.records += 1
                         switch ClusterRecord(key: name) {
-                        case .timeLabel, .labelRange, .historyCutoffs, .archivedIndex: self.records -= 1
+                        case .timeLabel, .labelRange, .labelRuns, .historyCutoffs, .archivedIndex: self.records -= 1
                         case .clock: firstTime = ClusterClock(value)!.time
                         case .lease(let id):
                             let lease = LeaseRecord(value)!

@@ -43,7 +43,9 @@ package struct ArchiveReader {
         var state: ReplayedState?
         while true {
             do throws(ArchiveError) {
-                if case .time(let time)? = point, target == nil { target = try index(at: time) }
+                if case .time(let time)? = point, target == nil {
+                    target = try ArchiveTimeline.index(at: time, in: catalog, storage)
+                }
                 let index = target!
                 let period = try catalog.period(containing: index)
                 if state == nil { state = try load(period.backups.last { $0.last.index <= index }!) }
@@ -55,24 +57,6 @@ package struct ArchiveReader {
                 catalog.remove(file)
             }
         }
-    }
-
-    /// The last entry before the second `time`. As in history, a lower label caps earlier, higher ones.
-    private func index(at time: UnixTime) throws(ArchiveError) -> LogIndex {
-        let period = catalog.periods.last { $0.firstTime <= time }
-        if let period {
-            let position = period.runs.lastIndex { $0.labels?.lowerBound ?? .latest < time }
-            var start = period.backups.first { $0.backupTime! < time }?.last.index ?? period.first
-            for file in period.runs[(position ?? 0)...] where file.labels != nil {
-                let labels = try storage.run(in: file).entries.compactMap { entry in
-                    entry.timeLabel.map { (index: entry.index, time: $0) }
-                }
-                start = max(start, labels.last { $0.time < time }?.index ?? 0)
-                if let next = labels.first(where: { $0.index > start }) { return next.index - 1 }
-            }
-        }
-        // Without a later write, nothing shows that the archiver was still running at that time.
-        throw catalog.unreachable(WallClock.text(of: time), after: period)
     }
 
     private func load(_ backup: ArchiveFile) throws(ArchiveError) -> ReplayedState {

@@ -50,8 +50,8 @@ package struct BackgroundJob: Sendable {
 }
 
 extension Engine {
-    /// Returns the next job, or nil if there is none. Dropping history comes first, then flushes, merges and file
-    /// removal.
+    /// Returns the next job, or nil if there is none. Dropping history comes first, then flushes, pruning history,
+    /// merges and file removal.
     ///
     /// - Parameters:
     ///   - probesDisk: true if a write has failed on a full disk. If there is nothing else to do, the job checks
@@ -64,7 +64,8 @@ extension Engine {
             // A sweep for space comes first, because a flush may need the space it frees. A sweep requested by an
             // operator waits until all the memtables it must cover are flushed and the previous sweep is done. It does
             // not wait for a flush that is blocked by a full disk.
-            if needsHistoryTrim(&published) {
+            let overdue = overdueHistoryWork(&published)
+            if overdue == .trim {
                 kind = .trimHistory
             } else if let cause = published.requestedSweep,
                 cause == .space || probesDisk
@@ -76,6 +77,8 @@ extension Engine {
                 kind = .flush
             } else if reclaims, isWorthFlushing(published.state.active) {
                 kind = .sealTombstones
+            } else if overdue == .prune {
+                kind = .mergeHistory
             } else if published.maintenance.needsHistoryMerge,
                 // Writes wait for merges, so history goes first only if its tables pile up.
                 !published.maintenance.needsMerge
@@ -167,9 +170,7 @@ extension Engine {
         case .flush:
             if let oldest = published.withLock({ $0.state.sealed.first }) { try maintenance.flush(oldest) }
         case .merge: return try maintenance.runMergeSlice()
-        case .trimHistory:
-            published.withLock { $0.history.mayNeedTrim = false }
-            try maintenance.trimHistory()
+        case .trimHistory: try maintenance.trimHistory()
         case .mergeHistory:
             if let damage = try maintenance.runHistoryMergeSlice() { published.withLock { $0.history.note(damage) } }
         case .probe: try storage.probe()
@@ -222,6 +223,7 @@ extension Engine {
             let waiting = previous.sealed.drop { $0.last.index <= version.metadata.flushed.index }
             published.state = ReadState(active: previous.active, sealed: Array(waiting), version: version)
             published.maintenance = status
+            published.history.mayBeOverLimits = true
             return previous
         }
         tombstoneLimit.store(version.metadata.tombstonesWorthFlushing(options), ordering: .relaxed)

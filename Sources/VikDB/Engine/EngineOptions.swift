@@ -70,3 +70,13 @@ package struct EngineOptions: Sendable {
         precondition(level1Bytes >= 1 && levelRatio >= 2 && mergeSliceBytes >= 1 && mergeThreads >= 1)
     }
 }
+
+/// How much history a node keeps.
+package struct HistoryOptions: Equatable, Sendable {
+    package var seconds: UInt64 = 24 * 3_600
+    package var maxBytes: UInt64 = 1 << 30
+    /// Beyond this many history tables, small ones are combined. A range of the past reads from all of them.
+    package var maxTables = 32
+
+    package init() {}
+}

@@ -9,6 +9,8 @@ struct TableMaintenance {
         /// Whether a merge is in progress or due, or a sweep is unfinished.
         var needsMerge = false
         var needsHistoryMerge = false
+        /// See ``HistoryKeeper/retryTime``.
+        var historyRetryTime = UnixTime(seconds: 0)
         var isSweeping = false
         var counters = EngineCounters()
         var lastMerge: FinishedMerge?
@@ -40,8 +42,8 @@ struct TableMaintenance {
     var status: Status {
         Status(
             needsMerge: merge != nil || scheduler.isSweeping || scheduler.isDue,
-            needsHistoryMerge: history.needsMerge(version.metadata), isSweeping: scheduler.isSweeping,
-            counters: counters, lastMerge: lastMerge)
+            needsHistoryMerge: history.needsMerge(version.metadata), historyRetryTime: history.retryTime,
+            isSweeping: scheduler.isSweeping, counters: counters, lastMerge: lastMerge)
     }
 
     /// See ``Engine/trimEffects(_:)``.
@@ -67,7 +69,7 @@ struct TableMaintenance {
     /// - Parameter policy: nil to keep none.
     mutating func setHistoryPolicy(_ policy: HistoryPolicy?) { history.policy = policy }
 
-    /// Drops the history that is beyond its limits.
+    /// Drops the history tables that are beyond the limits.
     mutating func trimHistory() throws(StorageError) {
         try versions.renewManifestIfNeeded()
         try apply(VersionEdit(nextFileNumber: storage.nextNumber), discarded: [])
@@ -85,7 +87,8 @@ struct TableMaintenance {
     ///
     /// - Returns: false if history cannot have been the cause.
     mutating func giveUpHistory() -> Bool {
-        guard !version.history.isEmpty || history.policy?.maxBytes ?? 0 > 0 && !history.isPaused else { return false }
+        let writesHistory = history.policy?.limits.spareBytes ?? 0 > 0 && !history.isPaused
+        guard !version.history.isEmpty || writesHistory else { return false }
         history.isPaused = true
         history.abandonMerge()
         for writer in merge?.history ?? [] { writer.abandon() }
@@ -101,9 +104,10 @@ struct TableMaintenance {
     ///   the manifest cannot be written.
     mutating func flush(_ sealed: SealedMemtable) throws(StorageError) {
         try versions.renewManifestIfNeeded()
-        let historyWriter = history.writer(for: version.metadata)
+        let historyWriter = history.writer()
         defer { historyWriter?.abandon() }
-        try history.limit([historyWriter].compactMap(\.self), leaving: sealed.memtable.bytes)
+        try history.beginSlice(
+            [historyWriter].compactMap(\.self), of: version.metadata, leaving: sealed.memtable.bytes, lookup: nil)
         let table = try FlushJob(
             memtable: sealed.memtable, storage: storage, trimsEffects: scheduler.trimsEffects, history: historyWriter
         ).run()
@@ -153,7 +157,11 @@ struct TableMaintenance {
             return false
         }
         do throws(StorageError) {
-            try history.limit(merge.history, leaving: options.mergeSliceBytes)
+            // Only a rewrite has versions in other live tables between those that it reads.
+            let lookup = VersionLookup(version, includesLiveTables: merge.plan.isRewrite)
+            try history.beginSlice(
+                merge.history, of: version.metadata, leaving: options.mergeSliceBytes, lookup: lookup)
+            defer { for writer in merge.history { writer.endSlice() } }
             guard let outputs = try merge.runSlice(writingAtMost: spare) else { return true }
             self.merge = nil
             if !merge.isDryRun {
@@ -172,7 +180,7 @@ struct TableMaintenance {
     private mutating func begin(_ plan: MergePlan, isDryRun: Bool) {
         merge = MergeJob(
             plan, in: version, storage, options, effectsFloor: effectsFloor, trimsEffects: scheduler.trimsEffects,
-            isDryRun: isDryRun, history: { history.writer(for: version.metadata) })
+            isDryRun: isDryRun, history: history.writer)
         for writer in merge?.history ?? [] where isDryRun { writer.abandon() }
     }
 

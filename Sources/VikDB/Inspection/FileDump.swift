@@ -131,6 +131,7 @@ package struct FileDump {
         case .historyCutoffs: "the cutoffs of history"
         case .timeLabel(let number): "time label \(number)"
         case .labelRange: "the time labels"
+        case .labelRuns: "the runs of time labels"
         case .archivedIndex: "the archived index"
         }
     }

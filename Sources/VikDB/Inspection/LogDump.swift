@@ -119,6 +119,8 @@ extension FileDump {
             do throws(WireError) {
                 switch try HistoryCommand(from: entry.payload) {
                 case .label(let time, let limit): out(start + "time \(WallClock.text(of: time)), keep \(limit) labels")
+                case .runLabel(let time, let limit, let cause):
+                    out(start + "time \(WallClock.text(of: time)) (\(cause)), keep \(limit) labels")
                 case .forget(let index): out(start + "forget the states before entry \(index)")
                 case .compact(let index): out(start + "compact the revisions before \(index)")
                 }

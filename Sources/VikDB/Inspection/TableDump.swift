@@ -138,6 +138,10 @@ extension FileDump {
             }
         case .timeLabel: TimeLabel(value).map { "put \(WallClock.text(of: $0.time)) from entry \($0.index)" }
         case .labelRange: TimeLabel.range(value).map { "put \($0.count) from number \($0.lowerBound)" }
+        case .labelRuns:
+            RunStart.list(in: value).map { starts in
+                "put " + starts.map { "from label \($0.number) (\($0.kind))" }.joined(separator: ", ")
+            }
         case .archivedIndex: LogIndex(record: value).map { "put entry \($0)" }
         case .configuration, .leasedKey, .deadline, .ownedIdempotencyKey, .deletedToken, nil: nil
         }

@@ -109,7 +109,9 @@ extension ForwardedReply.Refusal {
             case .diskFull: .diskFull
             case .notEnabled: .notEnabled
             case .tokensChanged: .tokensChanged
-            case .notReady, .failed, .behind, .gone, .beforeHistory, .tooManyPins, .backupUnderWay: .notReady
+            case .notReady, .failed, .behind, .gone, .beforeHistory, .ambiguousTime, .futureIndex, .tooManyPins,
+                .backupUnderWay:
+                .notReady
             }
     }
 }

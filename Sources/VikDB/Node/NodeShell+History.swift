@@ -4,25 +4,42 @@ import VikWire
 extension NodeShell {
     /// History leaves this many disk reserves free, so that it has a second to give way before writes are rejected.
     private static let reservesLeftFree: UInt64 = 2
-    /// How often the extent is looked up although the oldest index is unchanged, since labels are pruned and capped.
+    /// How often the extent is looked up although the oldest index is unchanged, since labels are pruned.
     private static let extentInterval: NodeDuration = .minutes(1)
 
-    /// Logs the time if this second has no label yet and the entries that follow need one.
-    func labelTime(if isNeeded: @autoclosure () -> Bool = true) {
-        guard level >= .history, let time = history.wallClock.map({ min($0(), .latest) }),
-            history.labeled?.time != time || history.labeled?.term != core.term, isNeeded(),
-            core.propose([Proposal(HistoryCommand.label(time, limit: HistoryUpkeep.maxLabels))]) != nil
-        else { return }
-        history.labeled = (core.term, time)
+    /// Logs the time if this second has no label yet and the entries that follow need one, or if a run must begin.
+    func labelTime(if isNeeded: @autoclosure () -> Bool) {
+        guard level >= .history, let wallClock = history.wallClock else { return }
+        let time = min(wallClock(), .latest)
+        guard !history.labels.hasLabel(for: time, in: core.term) else { return }
+        history.labels.observe(wall: time, steadyNanoseconds: steadyClock())
+        let beginsRun = level >= .labelRuns && history.labels.needsNewRun(in: core.term) && !disk.isFull
+        guard beginsRun || isNeeded() else { return }
+        let labels = history.labels.labels(for: time, in: core.term, level: level)
+        if core.propose(labels.map(Proposal.init)) != nil { history.labels.noteProposed(time, in: core.term) }
+    }
+
+    /// A new leader logs its time at once.
+    func labelNewTerm() {
+        guard core.isLeader, !history.labels.hasLabel(in: core.term), phase == .running else { return }
+        labelTime(if: false)
     }
 
     /// Called once per round of housekeeping.
     func keepHistory() {
         guard phase == .running, level >= .history else { return }
         let engine = lanes.engine
-        // No time before the first label can be read, so that one must not wait for a write, which may be the mistake.
-        if core.isLeader, history.labeled?.term != core.term, core.termOfEntry(at: applied) == core.term {
-            labelTime(if: !engine.hasTimeLabels && !disk.isFull)
+        if core.isLeader {
+            // No time before the first label can be read, so that one must not wait for a write, which may be the
+            // mistake.
+            let isCaughtUp = core.termOfEntry(at: applied) == core.term
+            labelTime(
+                if: isCaughtUp && !history.labels.hasLabel(in: core.term) && !engine.hasTimeLabels && !disk.isFull)
+        }
+        engine.setWallTime(history.wallClock?())
+        for step in engine.takeClockSteps() where step.index > history.replayedThrough {
+            status.metrics.clockSteps += 1
+            events.clockStepped(step)
         }
         for error in engine.takeHistoryDamage() {
             status.metrics.damagedHistoryTables += 1

@@ -20,6 +20,7 @@ package final class NodeShell {
     let events: NodeEvents
     /// Nanoseconds of a monotonic clock.
     let clock: () -> UInt64
+    let steadyClock: () -> UInt64
 
     package internal(set) var core: RaftCore { didSet { knownStanding = nil } }
     /// Every request needs it, and asking the core copies the core.
@@ -95,13 +96,17 @@ package final class NodeShell {
     ///   - seed: for election timeouts and read contexts. Must differ for every start of every node.
     ///   - clock: nanoseconds of a monotonic clock, for the ``Timekeeper``.
     ///   - wallClock: the time of day for history; nil to log no times.
+    ///   - steadyClock: nanoseconds of a clock that also runs while the machine is suspended; nil to use `clock`.
     package init(
         identity: NodeIdentity, options: NodeOptions, recovered: RecoveredNode, executor: any Executor,
         inbox: any NodeInbox, peers: any PeerSender, board: StatusBoard, logger: Logger, seed: UInt64,
-        clock: @escaping () -> UInt64 = { MonotonicClock.nanoseconds }, wallClock: (() -> UnixTime)? = nil
+        clock: @escaping () -> UInt64 = { MonotonicClock.nanoseconds }, wallClock: (() -> UnixTime)? = nil,
+        steadyClock: (() -> UInt64)? = nil
     ) {
         history = HistoryUpkeep(wallClock: wallClock)
+        history.replayedThrough = recovered.state.lastIndex
         self.clock = clock
+        self.steadyClock = steadyClock ?? clock
         var random = SplitMix64(seed: seed)
         self.identity = identity
         self.options = options
@@ -251,6 +256,7 @@ package final class NodeShell {
         stopIfStoreIsLost()
         switch phase {
         case .running, .draining:
+            labelNewTerm()
             propose()
             if isTimeDue { keepTime() }
             isTimeDue = false

@@ -33,9 +33,14 @@ package enum WallClock {
 /// The clock for metrics and timeouts. No consensus decision depends on it (invariant 37).
 package enum MonotonicClock {
     /// Nanoseconds since an arbitrary moment in the past.
-    package static var nanoseconds: UInt64 {
+    package static var nanoseconds: UInt64 { nanoseconds(of: CLOCK_MONOTONIC) }
+
+    /// The same, including the time during which the machine was suspended.
+    static var nanosecondsSinceBoot: UInt64 { nanoseconds(of: CLOCK_BOOTTIME) }
+
+    private static func nanoseconds(of clock: clockid_t) -> UInt64 {
         var time = timespec()
-        clock_gettime(CLOCK_MONOTONIC, &time)
+        clock_gettime(clock, &time)
         return UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec)
     }
 }

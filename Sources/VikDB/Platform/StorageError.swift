@@ -39,6 +39,14 @@ package enum StorageError: Error, Equatable, Sendable, CustomStringConvertible {
         }
     }
 
+    /// Whether the file was read and found wrong. Any other error may pass.
+    var isDamage: Bool {
+        switch self {
+        case .corrupt, .incompatible: true
+        case .io, .full, .locked, .rolledBack: false
+        }
+    }
+
     /// Whether the process lacks permission to read or write the file.
     package var isDenial: Bool {
         if case .io(_, _, EACCES) = self { true } else { false }

@@ -34,13 +34,3 @@ extension RaftRole {
         }
     }
 }
-
-/// The first formula that does not hold.
-func firstViolated(_ invariants: [(formula: String, holds: Bool)]) -> String? {
-    invariants.first { !$0.holds }?.formula
-}
-
-extension Collection where Element: Comparable {
-    var isStrictlyAscending: Bool { zip(self, dropFirst()).allSatisfy(<) }
-    var isAscending: Bool { zip(self, dropFirst()).allSatisfy(<=) }
-}

@@ -139,7 +139,7 @@ package enum Succession {
     private static let indexesPerSecond: UInt64 = 1 << 17
     /// The maximum random offset, four seconds' worth. Clusters created at the same time start at different indexes,
     /// while clusters created at different times stay in order.
-    private static let spread = 4 * indexesPerSecond
+    private static let spread = UInt64(WireLimits.minRestoreLeap)
     /// The minimum jump if the clock is wrong, and the maximum random amount added to that jump.
     private static let minLeap: UInt64 = 1 << 32
     /// Indexes kept free for later successions, even if the clock is decades ahead.

@@ -39,6 +39,8 @@ package enum ClusterRecord: Equatable {
     /// The ``TimeLabel`` with this number, and the numbers that are in use.
     case timeLabel(UInt64)
     case labelRange
+    /// The ``RunStart`` of each run of labels, once there has been more than one.
+    case labelRuns
     /// The newest state that an archiver has reported as restorable.
     case archivedIndex
 
@@ -64,6 +66,7 @@ package enum ClusterRecord: Equatable {
         case deletedToken = 0x76
         case labelRange = 0x77
         case timeLabel = 0x78
+        case labelRuns = 0x79
     }
 
     private static let configurationKey = Array("configuration".utf8)
@@ -92,6 +95,7 @@ package enum ClusterRecord: Equatable {
         case .historyCutoffs: [Tag.historyCutoffs.rawValue]
         case .timeLabel(let number): [Tag.timeLabel.rawValue] + [UInt8](bigEndian: number)
         case .labelRange: [Tag.labelRange.rawValue]
+        case .labelRuns: [Tag.labelRuns.rawValue]
         case .archivedIndex: [Tag.archivedIndex.rawValue]
         }
     }
@@ -133,6 +137,7 @@ package enum ClusterRecord: Equatable {
         case .historyCutoffs where key.count == 1: self = .historyCutoffs
         case .timeLabel where key.count == 9: self = .timeLabel(index(at: 1).rawValue)
         case .labelRange where key.count == 1: self = .labelRange
+        case .labelRuns where key.count == 1: self = .labelRuns
         case .archivedIndex where key.count == 1: self = .archivedIndex
         default: return nil
         }
@@ -161,6 +166,7 @@ package enum ClusterRecord: Equatable {
         case .historyCutoffs: HistoryCutoffs(value) != nil
         case .timeLabel: TimeLabel(value) != nil
         case .labelRange: TimeLabel.range(value) != nil
+        case .labelRuns: RunStart.list(in: value) != nil
         case .archivedIndex: LogIndex(record: value) != nil
         }
     }
@@ -173,7 +179,7 @@ package enum ClusterRecord: Equatable {
         case .leasedKey(let lease, let key): (key, .withLease(lease.rawValue))
         case .configuration, .lease, .leaseOffset, .clock, .firstRun, .idempotencyKey, .idempotencyMemory,
             .ownedFirstRun, .ownedIdempotencyKey, .idempotencyShare, .token, .tokenPolicy, .deletedToken,
-            .historyCutoffs, .timeLabel, .labelRange, .archivedIndex:
+            .historyCutoffs, .timeLabel, .labelRange, .labelRuns, .archivedIndex:
             nil
         }
     }
@@ -187,6 +193,7 @@ package enum ClusterRecord: Equatable {
         case .token: Token(name: "", value)?.rights.level ?? .tokens
         case .deletedToken, .historyCutoffs, .timeLabel, .labelRange: .history
         case .archivedIndex: .archive
+        case .labelRuns: .labelRuns
         case .leaseOffset: .leaseIDs
         case .lease where value.count == LeaseRecord.maxBytes: .leaseIDs
         case .lease where value.count > LeaseRecord.ownerlessBytes: .tokens

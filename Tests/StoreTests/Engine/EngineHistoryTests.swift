@@ -159,7 +159,7 @@ struct EngineHistoryTests {
         try log.expectEveryState(in: engine)
     }
 
-    @Test func earlierTimeLabelCapsLaterOnes() throws {
+    @Test func earlierTimeLabelCapsLaterOnesBelowLevel11() throws {
         var log = try HistoryLog(seed: 7)
         let engine = try open()
         var labels: [LogIndex] = []
@@ -173,7 +173,7 @@ struct EngineHistoryTests {
             guard case .found(_, let index) = try engine.execute(query, in: engine.view()) else { return nil }
             return index
         }
-        let expected = [nil, labels[1] - 1, labels[1] - 1, labels[2] - 1, labels[4] - 1, log.last]
+        let expected = [0, labels[1] - 1, labels[1] - 1, labels[2] - 1, labels[4] - 1, log.last]
         #expect(try [100, 101, 110, 120, 121, 131].map(index) == expected)
     }
 }

@@ -40,6 +40,7 @@ struct HistoryLog {
 
     /// Checks every state, and the list of changes.
     func expectEveryState(in engine: Engine, _ comment: Comment? = nil) throws {
+        try #require(try engine.violatedHistoryInvariantInTables() == nil, comment)
         let oldest = engine.oldestIndex(in: engine.view())
         for index in max(oldest, 1) - 1...engine.appliedIndex {
             try engine.expectState(states[Int(index)], at: index, keys: Self.keys, comment)
@@ -79,6 +80,9 @@ extension Engine {
                 return result
             case .gone(let extent):
                 try #require(index < extent.oldest, comment)
+                return nil
+            case let other:
+                Issue.record("\(other) \(comment)")
                 return nil
             }
         }

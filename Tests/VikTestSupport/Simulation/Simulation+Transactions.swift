@@ -107,10 +107,13 @@ extension Simulation {
     /// The true time of day, in seconds.
     var timeOfDay: UInt64 { 1_800_000_000 + now / 1_000_000 }
 
-    /// Some machines' clocks are off by seconds, and a few by a year.
+    /// Some machines' clocks are off by seconds, and a few by an hour or a year in either direction. Half of them are
+    /// corrected after a while.
     func makeWallClock() -> () -> UnixTime {
-        let ahead = chance(70) ? 3 : chance(80) ? draw(0...6) : 31_536_000
-        return { [unowned self] in UnixTime(seconds: timeOfDay + ahead - 3) }
+        let large = [-31_536_000, -3_600, 3_600, 31_536_000][Int(draw(0...3))]
+        let error = chance(60) ? 0 : chance(50) ? Int(draw(0...6)) - 3 : large
+        let correctedAt = chance(50) ? now + draw(0...10_000_000) : .max
+        return { [unowned self] in UnixTime(seconds: UInt64(Int(timeOfDay) + (now < correctedAt ? error : 0))) }
     }
 
     /// Reads the condition's key before and after the transaction's operations.

@@ -204,7 +204,7 @@ package struct SimulationProfile: Sendable {
     mutating func drawHistory(_ random: inout SplitMix64) {
         var history = HistoryOptions()
         history.seconds = [2, 3_600, 3_600].randomElement(using: &random)!
-        history.maxBytes = [20 << 10, 1 << 20, 1 << 30].randomElement(using: &random)!
+        history.maxBytes = [2 << 10, 20 << 10, 1 << 20, 1 << 30].randomElement(using: &random)!
         history.maxTables = [2, 32].randomElement(using: &random)!
         engineOptions.history = history
     }

@@ -26,7 +26,7 @@ struct StateModel {
 
     private var accessHistory: [(index: LogIndex, state: TokenModel)] = [(0, TokenModel())]
 
-    private var timeLabels: [(index: LogIndex, time: UnixTime)] = []
+    private(set) var labels = TimeModel()
 
     init() {}
 
@@ -104,17 +104,7 @@ struct StateModel {
         guard let command = try? HistoryCommand(from: payload) else {
             throw Violation("committed history command \(index) does not decode")
         }
-        if case .label(let time, _) = command { timeLabels.append((index, time)) }
-    }
-
-    var timeLabelCount: Int { timeLabels.count }
-
-    /// The state at the start of a second, for a node that has applied `applied`; nil if no label is earlier.
-    func index(at time: UnixTime, applied: LogIndex) -> LogIndex? {
-        let labels = timeLabels.filter { $0.index <= applied }
-        // A label caps those before it, so everything up to the last earlier one counts as earlier.
-        guard let last = labels.lastIndex(where: { $0.time < time }) else { return nil }
-        return last + 1 < labels.count ? labels[last + 1].index - 1 : applied
+        labels.note(command, at: index)
     }
 
     /// Every state of the tokens from `index` on.

@@ -153,7 +153,15 @@ enum GoldenSamples {
             ("configuration-alone", .configuration(alone)),
             ("configuration-fifteen", .configuration(fifteen)),
         ] + messages + ofVersion2 + questions + ofVersion3 + ofVersion4 + ofVersion5 + ofVersion6 + ofVersion7
-        + health + ofVersion8 + ofVersion9 + ofVersion10
+        + health + ofVersion8 + ofVersion9 + ofVersion10 + ofVersion11
+
+    private static let ofVersion11: [(name: String, value: GoldenValue)] = {
+        let label = Proposal(.runLabel(UnixTime(seconds: 1_800_000_000), limit: 1 << 18, .clockStep))
+        return [
+            ("entry-run-label", .entry(Entry.batch(from: 1_003, term: 7, [label])[0])),
+            ("configuration-level-11", .configuration(configuration.raising(to: .labelRuns))),
+        ]
+    }()
 
     private static let ofVersion10: [(name: String, value: GoldenValue)] = {
         func entry(_ proposal: Proposal) -> GoldenValue { .entry(Entry.batch(from: 1_003, term: 7, [proposal])[0]) }

@@ -4,24 +4,44 @@ import VikWire
 
 /// What an engine knows about its history besides the tables.
 struct HistoryState {
+    private static let maxUnlogged: Int = 16
+
     /// Errors of history tables that have not been logged yet.
     var damage: [StorageError] = []
     /// The file that did not fit and caused all history to be dropped, until that is logged.
     var droppedFor: String?
     /// Whether the level has been applied. Until then the files must stay readable by earlier builds.
     var isEnabled = false
-    var hasLabels = false
+    /// The index of the newest time label; 0 if there is none.
+    var lastLabel: LogIndex = 0
+    /// The steps of leaders' clocks that have not been logged yet.
+    var clockSteps: [ClockStep] = []
+    /// This node's wall clock, up to a second ago; nil if it has none.
+    var wallTime: UnixTime?
     /// The last entry that forgot history since the engine was opened.
     var forgottenAt: LogIndex = 0
     var limits = HistoryLimits()
     /// Earlier states need a table that is damaged.
     var intactSince: LogIndex = 0
-    /// Whether any of the above has changed since history was last trimmed.
-    var mayNeedTrim = true
+    /// Whether the tables or any of the above have changed since history was last found within its limits.
+    var mayBeOverLimits = true
 
     mutating func note(_ error: StorageError) {
-        if damage.count < 16, !damage.contains(error) { damage.append(error) }
+        if damage.count < Self.maxUnlogged, !damage.contains(error) { damage.append(error) }
     }
+
+    mutating func noteLabel(at index: LogIndex, step: ClockStep?) {
+        lastLabel = index
+        if let step, clockSteps.count < Self.maxUnlogged { clockSteps.append(step) }
+    }
+}
+
+/// How history gets back within its limits.
+enum OverdueHistoryWork {
+    /// Whole tables are dropped.
+    case trim
+    /// Tables are written again without the oldest states.
+    case prune
 }
 
 /// The limits of history. Safe on any thread.
@@ -30,15 +50,28 @@ extension Engine {
         published.withLock { published in
             let floor = max(published.history.limits.floor, limits.floor)
             published.history.limits = limits
-            (published.history.limits.floor, published.history.mayNeedTrim) = (floor, true)
+            published.history.limits.floor = floor
+            published.history.mayBeOverLimits = true
         }
     }
 
-    var hasTimeLabels: Bool { published.withLock { $0.history.hasLabels } }
+    package func setWallTime(_ time: UnixTime?) { published.withLock { $0.history.wallTime = time } }
+
+    /// Whether a time label was logged, and not before a restore.
+    var hasTimeLabels: Bool {
+        published.withLock { published in
+            let lastLabel = published.history.lastLabel
+            return lastLabel > 0 && published.state.version.metadata.installed < lastLabel + WireLimits.minRestoreLeap
+        }
+    }
+
     var historyBytes: UInt64 { published.withLock { $0.state.version.metadata.historyBytes } }
 
     /// The errors of the history tables that were found damaged since the last call.
     package func takeHistoryDamage() -> [StorageError] { published.withLock { exchange(&$0.history.damage, with: []) } }
+
+    /// The clock steps in the labels that were applied since the last call.
+    func takeClockSteps() -> [ClockStep] { published.withLock { exchange(&$0.history.clockSteps, with: []) } }
 
     /// The file that did not fit, if all history was dropped for it since the last call.
     func takeHistoryDroppedFor() -> String? { published.withLock { $0.history.droppedFor.take() } }
@@ -67,39 +100,45 @@ extension Engine {
         return HistoryPolicy(options: options, limits: limits)
     }
 
-    func needsHistoryTrim(_ published: inout Published) -> Bool {
-        guard published.history.mayNeedTrim else { return false }
+    /// Nil if history is within its limits, or nothing can be done about it now.
+    func overdueHistoryWork(_ published: inout Published) -> OverdueHistoryWork? {
+        guard published.history.mayBeOverLimits else { return nil }
         let metadata = published.state.version.metadata
-        // A full disk has no room for an edit that frees nothing.
-        let isDue =
-            historyPolicy(published).map {
-                ($0.maxBytes > 0 || !metadata.history.isEmpty)
-                    && $0.oldest(from: metadata.oldest, metadata.history) > metadata.oldest
-            } ?? (metadata.keptSince != nil)
-        published.history.mayNeedTrim = isDue
-        return isDue
+        if let policy = historyPolicy(published) {
+            // A full disk has no room for an edit that frees nothing.
+            let mayTrim = policy.limits.spareBytes > 0 || !metadata.history.isEmpty
+            if mayTrim, policy.oldest(from: metadata.oldest, metadata.history) > metadata.oldest { return .trim }
+            let mayPrune = policy.limits.now >= published.maintenance.historyRetryTime
+            if mayPrune, policy.pruning(of: metadata) != nil { return .prune }
+        } else if metadata.keptSince != nil {
+            return .trim
+        }
+        published.history.mayBeOverLimits = false
+        return nil
     }
 
-    /// If `error` concerns one of the history tables of `view`, gives up the states that need it.
-    ///
-    /// - Returns: whether it does.
-    func noteDamage(_ error: StorageError, in view: EngineView) -> Bool {
-        let tables = view.state.version.metadata.history
-        guard let damaged = tables.first(where: { storage.path($0.table.number) == error.path }) else { return false }
+    /// The history table of `view` that `error` concerns, if any.
+    func historyTable(causing error: StorageError, in view: EngineView) -> HistoryTable? {
+        view.state.version.metadata.history.first { storage.path($0.table.number) == error.path }
+    }
+
+    /// Gives up the states that need a table.
+    func noteDamage(_ error: StorageError, to table: HistoryTable) {
         published.withLock { published in
-            guard damaged.until > published.history.intactSince else { return }
+            guard table.until > published.history.intactSince else { return }
             published.history.note(error)
-            (published.history.intactSince, published.history.mayNeedTrim) = (damaged.until, true)
+            published.history.intactSince = table.until
+            published.history.mayBeOverLimits = true
         }
-        return true
     }
 
     /// Reads the replicated part of the state, after the tables were opened or replaced.
     func loadHistoryState(from view: EngineView) throws(StorageError) {
-        let labels = try view.labelRange()
+        var timeline = try HistoryTimeline(view)
+        let lastLabel = try timeline.lastLabel()?.index ?? 0
         let configuration = try view.get(.system, ClusterRecord.configuration.key)
         cutoffs.replace(with: try view.historyCutoffs())
-        published.withLock { $0.history.hasLabels = !labels.isEmpty }
+        published.withLock { $0.history.lastLabel = lastLabel }
         if let configuration { noteConfiguration(ByteBuffer(bytes: configuration.bytes)) }
     }
 

@@ -2,73 +2,149 @@ import VikWire
 
 /// Writes the versions that a flush, or one range of a merge, discards into a history table. It never fails: if the
 /// table cannot be written, the versions are lost. Used by one thread at a time.
+///
+/// A flush sees all versions that follow the one it discards. A merge does not, because earlier jobs have moved some of
+/// them to history, so a value may have been overwritten long before the version that hides it in the merge. The writer
+/// looks that up where it matters: for samples, and for values that may have been forgotten.
 final class HistoryWriter {
     /// What a job has discarded.
     struct Output {
         /// Nil if the versions were lost.
         var table: TableMetadata?
+        /// As in ``HistoryTable``.
         var first = LogIndex.max
-        /// No state from this index on needs any of them.
-        var until: LogIndex
+        var until: LogIndex = 0
+        var samples: [HistorySample] = []
+        /// Versions that only earlier states need were left out.
+        var oldest: LogIndex = 0
+    }
+
+    /// What a writer knows during one slice of its job.
+    struct Slice {
+        /// No earlier state is read any more.
+        var oldest: LogIndex
+        /// How much the table may grow.
+        var maxGrowth: UInt64
+        /// Nil for a flush.
+        var lookup: VersionLookup?
+        /// A version before this index is written only if the ``lookup`` shows that the oldest state needs it.
+        var checkedBefore: LogIndex
+        /// No history table has a value that a tombstone up to this index hides.
+        var tombstoneFloor: LogIndex
     }
 
     private let storage: TableStorage
-    /// No earlier state is read any more.
-    let oldest: LogIndex
-    private var maxBytes: UInt64
+    private(set) var isAbandoned: Bool = false
+    @exclusivity(unchecked) private var slice: Slice
     /// The size for which the disk has room during this slice.
-    private var diskLimit: UInt64 = .max
+    @exclusivity(unchecked) private var diskLimit: UInt64 = 0
     @exclusivity(unchecked) private var table: NewTable?
-    @exclusivity(unchecked) private var output = Output(until: 0)
+    @exclusivity(unchecked) private var output = Output()
+    @exclusivity(unchecked) private var sampler: HistorySampler
 
-    init(_ storage: TableStorage, oldest: LogIndex, maxBytes: UInt64) {
+    /// - Parameter maxBytes: the size limit of history. The table may exceed it, and is then pruned.
+    init(_ storage: TableStorage, maxBytes: UInt64) {
         self.storage = storage
-        self.oldest = oldest
-        self.maxBytes = maxBytes
+        sampler = HistorySampler(maxBytes: maxBytes)
+        slice = Slice(oldest: 0, maxGrowth: 0, checkedBefore: 0, tombstoneFloor: 0)
     }
 
     var fileBytes: UInt64 { table?.writer.fileBytes ?? 0 }
-    var isAbandoned: Bool { maxBytes == 0 }
+    /// No earlier state is read any more. It rises if the versions of later states fill the size limit.
+    var oldest: LogIndex { output.oldest }
 
-    /// Allows the table to grow by at most this much, until the next call.
-    func limitGrowth(to bytes: UInt64) {
-        diskLimit = fileBytes + min(bytes, .max - fileBytes)
+    /// Must be called before each slice's versions are added, and ``endSlice()`` after them.
+    func begin(_ slice: Slice) {
+        self.slice = slice
+        output.oldest = max(output.oldest, slice.oldest)
+        diskLimit = fileBytes + min(slice.maxGrowth, .max - fileBytes)
     }
 
-    /// Adds a version that a later one hides.
+    func endSlice() {
+        slice.lookup = nil
+    }
+
+    /// Adds a version that was overwritten or deleted no later than at `newer`.
     @inline(__always)
     func add(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, hiddenBy newer: LogIndex) {
+        let index = InternalKey.index(key)
         // Of several operations in one entry, only the last was ever visible.
-        if newer > oldest, newer > InternalKey.index(key) { add(key, value, until: newer) }
+        guard newer > oldest, newer > index, key[0] == KeySpace.user.rawValue else { return }
+        var first = slice.lookup == nil ? max(index, oldest) : index
+        if index < slice.checkedBefore, let isHidden = isHiddenInOldestState(key) {
+            if isHidden { return }
+            first = oldest
+        }
+        let sampledBytes = write(key, value, first: first, until: newer)
+        guard sampledBytes > 0 else { return }
+        let next = try? slice.lookup?.nextIndex(after: key)
+        addSample(until: min(newer, next ?? newer), bytes: sampledBytes)
     }
 
-    /// Adds a version that must be kept, such as a tombstone that may hide one in an earlier history table.
-    func add(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, until: LogIndex) {
-        guard key[0] == KeySpace.user.rawValue else { return }
-        output.first = min(output.first, InternalKey.index(key))
+    /// Adds a tombstone that no later version hides. It may still hide a value in an earlier history table.
+    func addTombstone(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
+        let index = InternalKey.index(key)
+        guard index > slice.tombstoneFloor, key[0] == KeySpace.user.rawValue else { return }
+        let sampledBytes = write(key, value, first: index, until: index)
+        if sampledBytes > 0 { addSample(until: index, bytes: sampledBytes) }
+    }
+
+    /// Adds a version of another history table, whose samples the caller keeps.
+    func copy(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, until: LogIndex) {
+        _ = write(key, value, first: InternalKey.index(key), until: until)
+    }
+
+    /// Nil if that is unknown. The version is then kept, and the next pruning decides.
+    private func isHiddenInOldestState(_ key: UnsafeRawBufferPointer) -> Bool? {
+        guard let lookup = slice.lookup else { return nil }
+        do throws(StorageError) {
+            let newest = try lookup.newestIndex(of: key, upTo: oldest) ?? 0
+            return newest > InternalKey.index(key)
+        } catch {
+            return nil
+        }
+    }
+
+    private func addSample(until: LogIndex, bytes: UInt64) {
+        guard let cutoff = sampler.add(HistorySample(until: until, bytes: bytes)) else { return }
+        output.oldest = max(output.oldest, cutoff)
+    }
+
+    /// - Returns: the bytes that the version stands for if it is picked as a sample, and otherwise 0.
+    private func write(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, first: LogIndex, until: LogIndex)
+        -> UInt64
+    {
+        output.first = min(output.first, first)
         output.until = max(output.until, until)
-        guard min(maxBytes, diskLimit) > 0 else { return abandon() }
+        if diskLimit == 0 { abandon() }
+        guard !isAbandoned else { return 0 }
         do throws(StorageError) {
             let table = if let table { table } else { try storage.create(isHistory: true) }
             self.table = table
             try table.writer.add(key, value)
-            if table.writer.fileBytes > min(maxBytes, diskLimit) { abandon() }
+            if table.writer.fileBytes > diskLimit { abandon() }
         } catch {
             abandon()
         }
+        return sampler.count(bytes: UInt64(key.count + value.count) + TableProperties.entryBytes)
     }
 
     /// - Returns: nil if nothing was added. The table's directory entry is not durable yet.
     func finish() -> Output? {
         guard output.until > 0 else { return nil }
-        output.table = try? table?.writer.finish()
-        if output.table == nil { abandon() } else { table = nil }
+        guard let finished = try? table?.writer.finish() else {
+            abandon()
+            return output
+        }
+        table = nil
+        output.table = finished
+        output.samples = sampler.samples(ofFileBytes: finished.fileBytes)
         return output
     }
 
     /// Removes the table, and writes no more.
     func abandon() {
         if let table = table.take() { storage.discard(table.number) }
-        maxBytes = 0
+        isAbandoned = true
     }
 }

@@ -59,12 +59,11 @@ struct VersionScan {
                 page.next = VersionPage.Position(key: key, from: written)
                 return
             }
-            let change = try version(withValue: !query.isKeysOnly)
             if isLast {
-                // A touch stands for the put that it has extended.
-                if change.value != nil { add(key, change) }
+                if !InternalKey.isDelete(cursor.key) { add(key, try put(of: key, withValue: !query.isKeysOnly)) }
                 return
             }
+            let change = try version(withValue: !query.isKeysOnly)
             hasVersion = try move(within: key, to: written - 1)
             let isChange =
                 change.value == nil ? hasVersion && !InternalKey.isDelete(cursor.key) : change.version == written
@@ -73,22 +72,18 @@ struct VersionScan {
     }
 
     private mutating func listIfDeleted(_ key: [UInt8]) throws(StorageError) {
-        var hasVersion = try move(within: key, to: states.upperBound)
-        var deletion: KeyVersion?
-        // A key that is deleted again and again counts as deleted by the last request that this page can afford.
-        while hasVersion, InternalKey.isDelete(cursor.key), steps < 2 * Self.maxSteps {
-            guard index > states.lowerBound else { return }
-            deletion = try version(withValue: false)
-            hasVersion = try move(within: key, to: index - 1)
-        }
-        if hasVersion, let deletion { add(key, deletion) }
+        guard try move(within: key, to: states.upperBound), InternalKey.isDelete(cursor.key) else { return }
+        if let deletion = try deletion(of: key) { add(key, deletion) }
     }
 
     private mutating func listIfDifferent(_ key: [UInt8]) throws(StorageError) {
         guard try move(within: key, to: states.upperBound), index > states.lowerBound else { return }
-        var change = try version(withValue: true)
-        var before = try move(within: key, to: states.lowerBound) ? try version(withValue: true) : nil
-        if before?.value == nil { before = nil }
+        let isDeleted = InternalKey.isDelete(cursor.key)
+        guard var change = isDeleted ? try deletion(of: key) : try put(of: key, withValue: true) else { return }
+        // It was only touched.
+        guard change.version > states.lowerBound else { return }
+        let existed = try move(within: key, to: states.lowerBound) && !InternalKey.isDelete(cursor.key)
+        var before = existed ? try put(of: key, withValue: true) : nil
         steps += ((change.value?.count ?? 0) + (before?.value?.count ?? 0)) / Self.bytesPerStep
         guard change.value != before?.value else { return }
         if query.isKeysOnly {
@@ -96,6 +91,30 @@ struct VersionScan {
             before?.value?.removeAll()
         }
         add(key, change, before: before)
+    }
+
+    /// The put at the cursor. A touch stands for the put that it has extended, so the cursor moves on to that one.
+    private mutating func put(of key: [UInt8], withValue: Bool) throws(StorageError) -> KeyVersion {
+        var put = try version(withValue: withValue)
+        guard put.version < index else { return put }
+        let hasOriginal = try move(within: key, to: put.version) && index == put.version
+        put.author = hasOriginal ? try version(withValue: false).author : nil
+        return put
+    }
+
+    /// The first of the deletes at the cursor, since the others found nothing to delete. The cursor moves on to the put
+    /// before it.
+    ///
+    /// - Returns: nil if there is no such put, or it was deleted before the first state.
+    private mutating func deletion(of key: [UInt8]) throws(StorageError) -> KeyVersion? {
+        var deletion: KeyVersion?
+        // A key that is deleted again and again counts as deleted by the last request that this page can afford.
+        while InternalKey.isDelete(cursor.key), deletion == nil || steps < 2 * Self.maxSteps {
+            guard index > states.lowerBound else { return nil }
+            deletion = try version(withValue: false)
+            guard try move(within: key, to: index - 1) else { return nil }
+        }
+        return deletion
     }
 
     // MARK: The cursor

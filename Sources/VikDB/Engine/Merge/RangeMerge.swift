@@ -127,7 +127,7 @@ final class RangeMerge {
             return other < index
         }
         guard InternalKey.isDelete(key), isRewrite || !mayExistBelow(key, stem) else { return true }
-        history?.add(key, value, until: index)
+        history?.addTombstone(key, value)
         return false
     }
 

@@ -29,7 +29,8 @@ final class Table: @unchecked Sendable {
         return Table(metadata, in: storage)
     }
 
-    private init(_ metadata: TableMetadata, in storage: TableStorage) {
+    /// A table whose file has not been looked at.
+    init(_ metadata: TableMetadata, in storage: TableStorage) {
         self.metadata = metadata
         smallest = Self.copy(metadata.smallest)
         largest = Self.copy(metadata.largest)

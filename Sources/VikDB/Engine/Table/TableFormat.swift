@@ -55,8 +55,10 @@ struct TableFooter: Equatable {
     static let versionWithHistory: UInt32 = 10
     /// The version of tables with the archived index, or with a token that may take backups.
     static let versionWithArchive: UInt32 = 11
+    /// The version of tables with the runs of time labels.
+    static let versionWithLabelRuns: UInt32 = 12
     /// The newest version.
-    static let version = versionWithArchive
+    static let version = versionWithLabelRuns
     private static let checksummedBytes = 48
     static let magic: UInt64 = 0x5649_4b54_4142_4c45
 

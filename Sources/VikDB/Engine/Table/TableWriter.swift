@@ -95,7 +95,8 @@ final class TableWriter {
             case .tokens: version = max(version, TableFooter.versionWithTokens)
             case .leaseIDs: version = max(version, TableFooter.versionWithLeaseIDs)
             case .history: version = max(version, TableFooter.versionWithHistory)
-            case .archive: version = TableFooter.versionWithArchive
+            case .archive: version = max(version, TableFooter.versionWithArchive)
+            case .labelRuns: version = TableFooter.versionWithLabelRuns
             }
         }
     }

@@ -45,9 +45,12 @@ struct VersionSet {
         for history in metadata.history.reversed() where history.until > metadata.oldest {
             do throws(StorageError) {
                 tables[history.table.number] = try Table.open(history.table, in: storage)
-            } catch {
+            } catch  where error.isDamage {
                 historyDamage.append(error)
                 metadata.dropHistory(before: history.until)
+            } catch {
+                // The first read tries again.
+                tables[history.table.number] = Table(history.table, in: storage)
             }
         }
         let number = storage.takeNumber()

@@ -39,6 +39,10 @@ extension Response {
             response.write(",")
             response.write(extent)
         }
+        if !failure.candidates.isEmpty {
+            let list = failure.candidates.map { "\($0)" }.joined(separator: ",")
+            response.body.writeString(#","candidates":[\#(list)]"#)
+        }
         if let outcome = failure.outcome {
             response.write(#","outcome":"#)
             response.writeQuoted(outcome.rawValue)

@@ -30,6 +30,8 @@ package struct HTTPFailure: Error, Equatable, Sendable {
     var lease: LogIndex?
     /// For a point that is too old: how far back this node's history reaches.
     var history: HistoryExtent?
+    /// For a time that a wrong clock has made ambiguous: the states that it may stand for.
+    var candidates: [LogIndex] = []
     /// Whether this replays the result of an earlier request with the same idempotency key.
     var isReplay = false
     /// Set if etcd's routes must report it with this code and these exact words.

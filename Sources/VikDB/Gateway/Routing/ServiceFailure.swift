@@ -159,6 +159,22 @@ extension HTTPFailure {
         return failure
     }
 
+    private static func ambiguousTime(_ extent: HistoryExtent, _ candidates: [LogIndex]) -> HTTPFailure {
+        let versions = candidates.map { "\($0)" }.joined(separator: " or ")
+        var failure = HTTPFailure(
+            .gone, "the state at that time is uncertain, because a leader's clock was wrong; use version \(versions)")
+        failure.history = extent
+        failure.candidates = candidates
+        return failure
+    }
+
+    private static func future(_ index: LogIndex, newest: LogIndex) -> HTTPFailure {
+        // The years 2001 to 2286.
+        let mayBeTime = 1_000_000_000..<10_000_000_000 ~= index.rawValue
+        let advice = mayBeTime ? "; if that is a Unix time, write @\(index)" : ""
+        return .malformed("version \(index) is in the future, since the newest is \(newest)" + advice)
+    }
+
     private static func common(_ refusal: Refusal) -> HTTPFailure {
         switch refusal {
         case .overloaded: .tryAgain(.overloaded, "the node has too many pending requests, try again")
@@ -168,6 +184,8 @@ extension HTTPFailure {
         case .diskFull: HTTPFailure(.diskFull, "the node's disk is full, nothing can be written")
         case .gone: .gone
         case .beforeHistory(let extent): before(extent)
+        case .ambiguousTime(let extent, let candidates): ambiguousTime(extent, candidates)
+        case .futureIndex(let index, let newest): future(index, newest: newest)
         case .tokensChanged: .tokensChanged
         case .backupUnderWay:
             .tryAgain(

@@ -8,21 +8,26 @@ package struct ArchiveScan: Sendable {
     /// The last entry that was searched.
     fileprivate let through: LogIndex
     fileprivate let hasWrite: Bool
-    /// The first time label after the archived index.
+    /// When that write was made.
     fileprivate let time: UnixTime?
 
     /// May block.
     init(_ engine: Engine, _ log: LogStore, archived: LogIndex, after searched: LogIndex) throws(StorageError) {
         let view = engine.view()
         var timeline = try HistoryTimeline(view)
-        let number = try timeline.firstNumber { $0.index > archived }
         self.archived = archived
-        time = timeline.numbers.contains(number) ? try timeline.label(number).time : nil
         let entries =
             searched < view.index
             ? try log.read(from: searched + 1, through: view.index, maxBytes: Self.maxBytes) : []
+        let write = entries.first(where: \.needsBackup)
+        // A new leader's label may be much older than the first write after it, and configurations have no label.
+        var label = try write.flatMap { write throws(StorageError) in try timeline.label(of: write.index) }
+        if label?.index ?? 0 <= archived || write?.kind == .configuration {
+            label = try timeline.firstLabel(after: write?.index ?? archived)
+        }
+        time = label?.time
         // Where the log no longer has the entries, a label is the only sign of a write.
-        hasWrite = entries.isEmpty ? time != nil : entries.contains(where: \.needsBackup)
+        hasWrite = entries.isEmpty ? time != nil : write != nil
         through = entries.last?.index ?? max(searched, log.base.index)
     }
 }

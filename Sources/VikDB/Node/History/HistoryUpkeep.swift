@@ -2,13 +2,11 @@ import VikWire
 
 /// A node's share in keeping history: the times that it logs as a leader, and the age of what it keeps.
 struct HistoryUpkeep {
-    /// Labels are pruned beyond this many: three days if there is a write in every second.
-    static let maxLabels: UInt32 = 1 << 18
-
     /// Nil for a node that logs no times.
     let wallClock: (() -> UnixTime)?
-    /// The last label that this node has proposed.
-    var labeled: (term: Term, time: UnixTime)?
+    var labels: LabelSchedule = LabelSchedule()
+    /// Clock steps up to this entry were logged before the last start.
+    var replayedThrough: LogIndex = 0
     /// The result of the last lookup; nil while no history is kept.
     var extent: HistoryExtent?
     var isLookingUp = false

@@ -7,7 +7,8 @@ extension NodeLanes {
     ///
     /// - Parameter maxBytes: limits the entries read and, separately, the changes that they expand to, since a small
     ///   entry can delete a thousand keys. Either may be exceeded by one entry. With 0, no entry is read.
-    /// - Returns: nil if the node no longer has the next entry or its effects, or has not reached `index`.
+    /// - Returns: nil if the node no longer has the next entry or its effects, or has not reached `index`. Changes
+    ///   that were forgotten count as missing only with 0, where a watch begins. One that is under way must skip them.
     func changes(after index: LogIndex, maxBytes: Int) throws(StorageError) -> ChangeBatch? {
         let view = engine.view()
         guard index < view.index else { return index == view.index ? ChangeBatch(through: index) : nil }
@@ -29,12 +30,14 @@ extension NodeLanes {
             }
             // The changes of commands are slices of the entries.
             batch.bytes = max(expanded, entries.reduce(0) { $0 + $1.bytes.readableBytes })
+        } else if index < engine.cutoffs.forgotten {
+            return nil
         } else if try view.hasTrimmedEffects(of: index + 1) {
             return nil
         }
         // A transaction's effects are discarded with its entry, which may have happened in the meantime. Also, a
         // snapshot installation may have replaced the tables but not yet the log, whose tail was never committed.
-        return max(log.base.index, engine.installedIndex, engine.cutoffs.forgotten) <= index ? batch : nil
+        return max(log.base.index, engine.installedIndex) <= index ? batch : nil
     }
 
     /// The previous values of one entry are held in memory together.

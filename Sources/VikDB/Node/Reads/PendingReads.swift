@@ -15,6 +15,7 @@ struct PendingReads {
         /// The lowest applied index that the client accepts.
         var minIndex: LogIndex = 0
         var token: TokenID = 0
+        var isStale: Bool = false
         /// The arrival time, on ``MonotonicClock``. Used only for metrics.
         let since: UInt64
         let deadline: NodeInstant

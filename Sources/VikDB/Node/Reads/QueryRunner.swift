@@ -93,7 +93,14 @@ final class QueryRunner: Sendable {
         for read in batch {
             guard case .query(let query, let caller) = read.request else { continue }
             do throws(StorageError) {
-                replies.append(try outcome(of: query, for: read.token, view, now: now), to: caller)
+                let outcome = try outcome(of: query, for: read.token, isStale: read.isStale, view, now: now)
+                if case .notServed(.behind) = outcome {
+                    var options = ReadOptions(.linearizable, minIndex: read.minIndex)
+                    options.token = read.token
+                    lanes.post(.read(query, options, caller))
+                    continue
+                }
+                replies.append(outcome, to: caller)
             } catch .wouldWait where view.state.access == .withoutWaiting {
                 updateDiskReads { $0.append(read, &replies) }
                 continue
@@ -109,8 +116,10 @@ final class QueryRunner: Sendable {
     }
 
     /// Has no effect if it throws, so it can be repeated.
+    ///
+    /// - Returns: ``Refusal/behind`` for a stale query whose result only a linearizable one can give.
     private func outcome(
-        of query: Query, for token: TokenID, _ view: EngineView, now: NodeInstant
+        of query: Query, for token: TokenID, isStale: Bool, _ view: EngineView, now: NodeInstant
     ) throws(StorageError) -> ReadOutcome {
         switch query {
         case .pinned(let pin, let range):
@@ -129,10 +138,10 @@ final class QueryRunner: Sendable {
             if let pin = query.pin {
                 // Its index names the state, so the pin only takes up a slot.
                 try page(pin, for: token, current: view, now: now) { _ throws(StorageError) in
-                    try outcome(of: query, view)
+                    try outcome(of: query, isStale: isStale, view)
                 }
             } else {
-                try outcome(of: query, view)
+                try outcome(of: query, isStale: isStale, view)
             }
         case .log(let index): try logPage(after: index, view)
         case .get, .range, .stateHash, .decide, .lease, .leases, .tokens:
@@ -140,7 +149,8 @@ final class QueryRunner: Sendable {
         }
     }
 
-    private func outcome(of query: HistoryQuery, _ view: EngineView) throws(StorageError) -> ReadOutcome {
+    private func outcome(of query: HistoryQuery, isStale: Bool, _ view: EngineView) throws(StorageError) -> ReadOutcome
+    {
         // A page is bulk work, which must not occupy one of the few threads that serve reads from memory.
         if view.state.access == .withoutWaiting, query.isPaged { throw .wouldWait }
         let floor: LogIndex =
@@ -149,9 +159,13 @@ final class QueryRunner: Sendable {
             case .uncompacted: lanes.engine.cutoffs.compacted
             case .recent: max(lanes.engine.cutoffs.compacted, lanes.log.base.index)
             }
-        return switch try lanes.engine.execute(query, in: view, floor: floor) {
+        return switch try lanes.engine.execute(query, in: view, floor: floor, isStale: isStale) {
         case .found(let result, let index): .served(result, index: index)
         case .gone(let extent): .notServed(.beforeHistory(extent))
+        case .ambiguous(let extent, let candidates): .notServed(.ambiguousTime(extent, candidates: candidates))
+        case .future(let index): .notServed(.futureIndex(index, newest: view.index))
+        case .needsLinearizableView: .notServed(.behind)
+        case .unreadable(let error): .notServed(.notReady("its history cannot be read right now (\(error))"))
         }
     }
 

@@ -30,7 +30,8 @@ struct ReadService {
         now: NodeInstant, _ replies: inout ReplyBatch
     ) {
         let read = PendingReads.Pending(
-            request: request, minIndex: freshness.minIndex, token: freshness.token, since: MonotonicClock.nanoseconds,
+            request: request, minIndex: freshness.minIndex, token: freshness.token,
+            isStale: freshness.consistency == .stale, since: MonotonicClock.nanoseconds,
             deadline: now + options.requestWait)
         if let refusal = obstacle ?? (queue.count >= options.maxWaitingReads ? .overloaded : nil) {
             return read.reject(refusal, &replies)

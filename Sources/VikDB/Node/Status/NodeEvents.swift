@@ -232,6 +232,15 @@ final class NodeEvents {
             metadata: ["error": "\(error)"])
     }
 
+    func clockStepped(_ step: ClockStep) {
+        logger.warning(
+            "the leader's clock was set, or is behind that of the previous leader; history may reject the times in between",
+            metadata: [
+                "from": "\(WallClock.text(of: step.from))", "to": "\(WallClock.text(of: step.to))",
+                "index": "\(step.index)",
+            ])
+    }
+
     func droppedHistory(for file: String) {
         logger.warning(
             "all history was dropped to make room for a file: check the free space, quotas and file size limits",

@@ -92,6 +92,7 @@ package struct NodeMetrics: Sendable, Equatable {
     package var historyTables = 0
     package var historyBytes: UInt64 = 0
     package var damagedHistoryTables: UInt64 = 0
+    package var clockSteps: UInt64 = 0
     package var isSweeping = false
     package var sealedMemtables = 0
     package var blockCache = BlockCacheUsage()

@@ -1,24 +1,26 @@
+import Synchronization
 import VikWire
-
-/// The result of a ``/VikWire/HistoryQuery``.
-package enum HistoryResult: Equatable, Sendable {
-    /// - index: the state that was read.
-    case found(QueryResult, index: LogIndex)
-    case gone(HistoryExtent)
-}
 
 /// Answers queries about earlier states. Safe on any thread, and may block.
 extension Engine {
-    /// - Parameter floor: earlier states count as gone for this query.
-    /// - Throws: ``StorageError`` if a live table cannot be read. A history table that cannot be read is dropped.
-    package func execute(_ query: HistoryQuery, in view: EngineView, floor: LogIndex = 0) throws(StorageError)
-        -> HistoryResult
+    /// - Parameters:
+    ///   - floor: earlier states count as gone for this query.
+    ///   - isStale: whether the view may lack acknowledged writes.
+    /// - Throws: ``StorageError`` if a live table cannot be read. A damaged history table is dropped.
+    package func execute(_ query: HistoryQuery, in view: EngineView, floor: LogIndex = 0, isStale: Bool = false)
+        throws(StorageError) -> HistoryResult
     {
         do throws(StorageError) {
-            return try read(query, view, oldest: min(view.index, max(oldestIndex(in: view), floor)))
-        } catch  where noteDamage(error, in: view) {
+            let points = PointResolver(
+                view: view, oldest: min(view.index, max(oldestIndex(in: view), floor)), isStale: isStale,
+                rejectsFuture: query.reach == .all, now: published.withLock { $0.history.wallTime })
+            return try read(query, view, points)
+        } catch {
+            guard let table = historyTable(causing: error, in: view) else { throw error }
+            guard error.isDamage else { return .unreadable(error) }
+            noteDamage(error, to: table)
             // The oldest state has moved past that table.
-            return try execute(query, in: view, floor: floor)
+            return try execute(query, in: view, floor: floor, isStale: isStale)
         }
     }
 
@@ -27,29 +29,25 @@ extension Engine {
         return try timeline.extent(oldest: oldestIndex(in: view))
     }
 
-    private func read(_ query: HistoryQuery, _ view: EngineView, oldest: LogIndex) throws(StorageError) -> HistoryResult
+    private func read(_ query: HistoryQuery, _ view: EngineView, _ points: PointResolver) throws(StorageError)
+        -> HistoryResult
     {
-        func resolve(_ point: HistoryPoint) throws(StorageError) -> LogIndex? {
-            switch point {
-            case .index(let index): return index < oldest ? nil : min(index, view.index)
-            case .time(let time):
-                var timeline = try HistoryTimeline(view)
-                return try timeline.index(at: time).flatMap { $0 < oldest ? nil : $0 }
-            }
+        let index: LogIndex
+        switch try points.resolve(query.point ?? .index(view.index)) {
+        case .success(let resolved): index = resolved
+        case .failure(let result): return result
         }
-        func extent() throws(StorageError) -> HistoryExtent {
-            var timeline = try HistoryTimeline(view)
-            return try timeline.extent(oldest: oldest)
-        }
-        guard let index = try resolve(query.point ?? .index(view.index)) else { return .gone(try extent()) }
         switch query.subject {
         case .get(let key): return .found(.value(try view.get(key, at: index)), index: index)
         case .range(let range): return .found(.page(try view.page(range, at: index)), index: index)
         case .versions(let versions):
-            var page = VersionPage(try extent(), since: nil)
+            var page = VersionPage(try points.extent(), since: nil)
+            guard page.extent.oldest <= versions.oldest ?? .max else { return .gone(page.extent) }
             if let point = versions.since {
-                guard let since = try resolve(point) else { return .gone(page.extent) }
-                page.since = min(since, index)
+                switch try points.resolve(point) {
+                case .success(let since): page.since = min(since, index)
+                case .failure(let result): return result
+                }
             }
             page = try VersionScan.fill(page, versions, through: index, from: view)
             try addTimesAndNames(to: &page, view)
@@ -61,7 +59,7 @@ extension Engine {
         var timeline = try HistoryTimeline(view)
         var names: [TokenID: String?] = [:]
         func describe(_ version: inout KeyVersion) throws(StorageError) {
-            version.time = try timeline.time(of: version.version)
+            version.time = try timeline.label(of: version.version)?.time
             guard let author = version.author else { return }
             if names[author] == nil {
                 var name = tokens.name(of: author)

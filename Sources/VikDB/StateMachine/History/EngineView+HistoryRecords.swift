@@ -15,6 +15,13 @@ extension EngineView {
         return range
     }
 
+    /// Nil if there has only been one run of labels.
+    func labelRuns() throws(StorageError) -> [RunStart]? {
+        guard let stored = try get(.system, ClusterRecord.labelRuns.key) else { return nil }
+        guard let starts = RunStart.list(in: stored.bytes) else { throw .damagedRecord("the runs of time labels") }
+        return starts
+    }
+
     func nameOfDeletedToken(_ id: TokenID) throws(StorageError) -> String? {
         try get(.system, ClusterRecord.deletedToken(id).key).map { String(decoding: $0.bytes, as: UTF8.self) }
     }

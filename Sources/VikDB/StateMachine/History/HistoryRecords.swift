@@ -19,7 +19,7 @@ package struct HistoryCutoffs: Equatable, Sendable {
 }
 
 /// The entries from ``index`` up to the next label were written in the second ``time``. Labels are numbered
-/// consecutively, and ascend in both fields, so either can be searched for.
+/// consecutively. Their indexes ascend, and within a run (``RunStart``) their times never fall.
 package struct TimeLabel: Equatable, Sendable {
     package var index: LogIndex
     package var time: UnixTime
@@ -41,6 +41,42 @@ package struct TimeLabel: Equatable, Sendable {
     /// Decodes the numbers of the labels that are in use.
     static func range(_ bytes: some Collection<UInt8>) -> Range<UInt64>? {
         numberPair(bytes).flatMap { $0 <= $1 ? $0..<$1 : nil }
+    }
+}
+
+/// The first label of a *run*: consecutive time labels that one clock has produced without being set. Times ascend
+/// within a run, but may jump either way from one run to the next.
+struct RunStart: Equatable, Sendable {
+    enum Kind: UInt8, Sendable {
+        case newLeader = 1
+        case clockStep = 2
+        /// Writes may have happened at any time between the previous run and this one.
+        case unknownGap = 3
+    }
+
+    /// A query reads two labels of each run.
+    static let maxCount: Int = 64
+
+    var number: UInt64
+    var kind: Kind
+}
+
+/// The encoding of the record ``ClusterRecord/labelRuns``.
+extension RunStart {
+    static func record(_ starts: [RunStart]) -> [UInt8] {
+        starts.flatMap { [UInt8](bigEndian: $0.number) + [$0.kind.rawValue] }
+    }
+
+    /// Nil if the encoding is invalid.
+    static func list(in record: some Collection<UInt8>) -> [RunStart]? {
+        var buffer = ByteBuffer(bytes: record)
+        var starts: [RunStart] = []
+        while let (number, rawKind) = buffer.readMultipleIntegers(as: (UInt64, UInt8).self) {
+            guard let kind = Kind(rawValue: rawKind), number <= WireLimits.maxIndex.rawValue else { return nil }
+            starts.append(RunStart(number: number, kind: kind))
+        }
+        let isValid = 1...maxCount ~= starts.count && starts.map(\.number).isStrictlyAscending
+        return isValid && buffer.readableBytes == 0 ? starts : nil
     }
 }
 

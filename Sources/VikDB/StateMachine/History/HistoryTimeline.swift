@@ -1,30 +1,70 @@
 import VikWire
 
-/// Converts between indexes and times, by binary search in the time labels of one view.
+/// Converts between indexes and times, by binary search in the time labels of one view or of an archive.
 struct HistoryTimeline {
-    let numbers: Range<UInt64>
-    private let view: EngineView
+    private(set) var numbers: Range<UInt64>
+    /// Never empty. Each is the number of a label, unless there are none.
+    var runStarts: [RunStart]
+    /// The last entry that the labels cover.
+    let lastIndex: LogIndex
+    private let view: EngineView?
     /// The labels read so far. The searches for the items of a page mostly visit the same ones.
     private var known: [UInt64: TimeLabel] = [:]
 
     init(_ view: EngineView) throws(StorageError) {
+        let numbers = try view.labelRange()
+        // Below level 11 all labels form one run.
+        let stored = try view.labelRuns() ?? [RunStart(number: 0, kind: .newLeader)]
+        let partlyPruned = stored.last { $0.number <= numbers.lowerBound }
+        runStarts = stored.filter { $0.number > numbers.lowerBound }
+        if let partlyPruned { runStarts.insert(RunStart(number: numbers.lowerBound, kind: partlyPruned.kind), at: 0) }
+        guard runStarts.dropFirst().allSatisfy({ numbers.contains($0.number) }) else {
+            throw .damagedRecord("the runs of time labels")
+        }
+        self.numbers = numbers
         self.view = view
-        numbers = try view.labelRange()
+        lastIndex = view.index
+    }
+
+    /// A timeline in memory, without labels yet.
+    init(endingAt lastIndex: LogIndex) {
+        numbers = 0..<0
+        runStarts = [RunStart(number: 0, kind: .newLeader)]
+        view = nil
+        self.lastIndex = lastIndex
+    }
+
+    /// Adds a label to the last run, in memory only.
+    mutating func store(_ label: TimeLabel) {
+        known[numbers.upperBound] = label
+        numbers = numbers.lowerBound..<numbers.upperBound + 1
+    }
+
+    mutating func beginRun(_ kind: RunStart.Kind, with label: TimeLabel) {
+        if !numbers.isEmpty { runStarts.append(RunStart(number: numbers.upperBound, kind: kind)) }
+        store(label)
     }
 
     mutating func label(_ number: UInt64) throws(StorageError) -> TimeLabel {
         if let label = known[number] { return label }
-        guard let stored = try view.get(.system, ClusterRecord.timeLabel(number).key),
+        guard let stored = try view?.get(.system, ClusterRecord.timeLabel(number).key),
             let label = TimeLabel(stored.bytes)
         else { throw .damagedRecord("time label \(number)") }
         known[number] = label
         return label
     }
 
-    /// The number of the first label that satisfies `isLater`, or the one after the last.
-    mutating func firstNumber(where isLater: (TimeLabel) -> Bool) throws(StorageError) -> UInt64 {
-        var (low, high) = (numbers.lowerBound, numbers.upperBound)
-        // The present is the most common answer.
+    mutating func lastLabel() throws(StorageError) -> TimeLabel? {
+        numbers.isEmpty ? nil : try label(numbers.upperBound - 1)
+    }
+
+    /// The number of the first label in `range` that satisfies `isLater`, or the one after the last.
+    mutating func firstNumber(in range: Range<UInt64>, where isLater: (TimeLabel) -> Bool) throws(StorageError)
+        -> UInt64
+    {
+        var low = range.lowerBound
+        var high = range.upperBound
+        // The present is the most common result.
         if low < high, !isLater(try label(high - 1)) { return high }
         while low < high {
             let middle = low + (high - low) / 2
@@ -33,22 +73,29 @@ struct HistoryTimeline {
         return low
     }
 
-    /// The last entry before the second `time`; nil if that may be an entry without a label.
-    mutating func index(at time: UnixTime) throws(StorageError) -> LogIndex? {
-        let number = try firstNumber { $0.time >= time }
-        guard number > numbers.lowerBound else { return nil }
-        return number == numbers.upperBound ? view.index : try label(number).index - 1
+    /// The label of an entry; nil if it has none.
+    mutating func label(of index: LogIndex) throws(StorageError) -> TimeLabel? {
+        let number = try firstNumber(in: numbers) { $0.index > index }
+        return number == numbers.lowerBound ? nil : try label(number - 1)
     }
 
-    /// When the entry was written; nil if it has no label.
-    mutating func time(of index: LogIndex) throws(StorageError) -> UnixTime? {
-        let number = try firstNumber { $0.index > index }
-        return number == numbers.lowerBound ? nil : try label(number - 1).time
+    mutating func firstLabel(after index: LogIndex) throws(StorageError) -> TimeLabel? {
+        let number = try firstNumber(in: numbers) { $0.index > index }
+        return number == numbers.upperBound ? nil : try label(number)
+    }
+
+    /// The same as ``label(of:)``, unless that label is from before a restore. Nothing is known about the time between
+    /// a backup and its restore.
+    mutating func labelSinceRestore(of index: LogIndex) throws(StorageError) -> TimeLabel? {
+        guard let label = try label(of: index) else { return nil }
+        let installed = view?.state.version.metadata.installed ?? 0
+        let mayBeRestored = label.index + WireLimits.minRestoreLeap <= installed
+        return mayBeRestored ? nil : label
     }
 
     mutating func extent(oldest: LogIndex) throws(StorageError) -> HistoryExtent {
-        guard !numbers.isEmpty else { return HistoryExtent(oldest: oldest) }
-        let time = if let time = try time(of: oldest) { time } else { try label(numbers.lowerBound).time }
-        return HistoryExtent(oldest: oldest, time: time.adding(seconds: 1))
+        var label = try labelSinceRestore(of: oldest)
+        if label == nil { label = try firstLabel(after: oldest) }
+        return HistoryExtent(oldest: oldest, time: label?.time.adding(seconds: 1))
     }
 }

@@ -270,7 +270,7 @@ final class HTTPWorkload {
                 sum + 64 + changes(at: index + 1).reduce(0) { $0 + ($1.value == nil ? $1.key.readableBytes + 2 : 25) }
             }
             let bytes = process.engine.statistics.tableBytes
-            let allowed = 4_096 + 2 * effects + 64 * model.timeLabelCount
+            let allowed = 4_096 + 2 * effects + 64 * model.labels.labelCount
             if bytes > allowed { simulation.ask(.mergeTables, at: process.node.position) }
             return bytes > allowed ? "\(bytes) bytes of tables" : nil
         }

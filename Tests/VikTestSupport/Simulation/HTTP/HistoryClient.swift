@@ -23,7 +23,7 @@ final class HistoryClient {
             case 70..<85:
                 readState(at: .time(UnixTime(seconds: workload.simulation.timeOfDay + 1 - workload.draw(0...6))))
             case 85..<98: undo(since: recentIndex())
-            default: forget(through: recentIndex())
+            default: forget(through: recentIndex(), then: next)
             }
         }
     }
@@ -39,22 +39,28 @@ final class HistoryClient {
         workload.call(call, at: workload.anyNode()) { [self] _ in next() }
     }
 
-    private func forget(through index: LogIndex) {
+    private func forget(through index: LogIndex, then proceed: @escaping () -> Void) {
         workload.call(HTTPCall("DELETE", "/history?through=\(index)", level: .history), at: workload.anyNode()) {
             [self] response in
             if response?.status == 200 { forgotten = max(forgotten, index) }
-            next()
+            proceed()
         }
     }
 
     /// Passes on the body of a response, unless the request has failed or the state is gone with good reason.
     private func read(_ target: String, from point: HistoryPoint, _ check: @escaping (HistoryBody) -> String?) {
-        let (call, forgotten) = (HTTPCall("GET", target, level: .history), forgotten)
+        let call = HTTPCall("GET", target, level: .history)
+        // A stale read may reach a node that has not applied the request to forget.
+        let forgotten = target.contains("consistency=stale") ? 0 : forgotten
         let coverage = { [workload] (counter: Coverage.Counter) in workload.simulation.coverage[counter] += 1 }
         workload.call(call, at: workload.anyNode()) { [self] response in
             if response?.status == 410, case .index(let index) = point {
                 if index >= response?.index("oldest") ?? 0 { workload.fail(call, response, "for a state that it has") }
                 coverage(index < forgotten ? .forgottenStates : .goneStates)
+            }
+            if response?.body.contains(#""candidates""#) == true {
+                if !workload.model.labels.hasWrongClock { workload.fail(call, response, "although no clock was wrong") }
+                coverage(.ambiguousTimes)
             }
             guard let response, response.status == 200 else { return next() }
             guard let body = try? JSONDecoder().decode(HistoryBody.self, from: Data(response.body.utf8)) else {
@@ -77,14 +83,18 @@ final class HistoryClient {
             case .index(let index): "\(index)"
             case .time(let time): WallClock.text(of: time)
             }
-        read("/kv/range?prefix=\(prefix)&at=\(text)", from: point) { [self] body in
+        let isStale = workload.chance(30)
+        read("/kv/range?prefix=\(prefix)&at=\(text)" + (isStale ? "&consistency=stale" : ""), from: point) {
+            [self] body in
             next()
             workload.simulation.coverage[.earlierStates] += 1
             let index = LogIndex(rawValue: body.index)
             if case .time(let time) = point {
                 workload.simulation.coverage[.statesByTime] += 1
-                let applied = floor...max(floor, workload.simulation.oracle.committedIndex)
-                if !applied.contains(where: { workload.model.index(at: time, applied: $0) == index }) {
+                let committed = max(floor, workload.simulation.oracle.committedIndex)
+                // A stale node may know that the time has passed from the next label alone.
+                let applied = Array(floor...committed) + (isStale ? [index + 1] : [])
+                if !applied.contains(where: { workload.model.labels.allows(index, at: time, applied: $0) }) {
                     return "which is not the state at that time"
                 }
             } else if point != .index(index) {
@@ -104,12 +114,33 @@ final class HistoryClient {
             guard Set(body.items.map(\.key)) == changed,
                 body.items.allSatisfy({ $0.before?.value == before[$0.key] && $0.value == after[$0.key] })
             else { return "but the state went from \(before) to \(after)" }
-            if changed.isEmpty { next() } else { revert(body.items, to: before) }
+            if changed.isEmpty {
+                next()
+            } else if body.items.count > 1, workload.chance(20) {
+                revertWithInterruption(body.items, to: before)
+            } else {
+                revert(body.items, to: before, then: next)
+            }
             return nil
         }
     }
 
-    private func revert(_ items: [HistoryBody.Item], to state: [Data: Data]) {
+    /// Writes a part of the plan, loses the history that it came from, and then sends all of it again, as `vikdb undo
+    /// -resume` does with steps whose responses were lost.
+    private func revertWithInterruption(_ items: [HistoryBody.Item], to state: [Data: Data]) {
+        revert([items[0]], to: state) { [self] in
+            forget(through: workload.acknowledged) { [self] in
+                revert([items[0]], to: state) { [self] in
+                    revert(Array(items.dropFirst()), to: state, counter: .interruptedUndos, then: next)
+                }
+            }
+        }
+    }
+
+    private func revert(
+        _ items: [HistoryBody.Item], to state: [Data: Data], counter: Coverage.Counter = .undos,
+        then proceed: @escaping () -> Void
+    ) {
         let conditions = items.map {
             #"{"key":"\#($0.key.base64)","target":"version","op":"==","value":\#($0.value == nil ? 0 : $0.version)}"#
         }
@@ -121,11 +152,11 @@ final class HistoryClient {
         let call = HTTPCall("POST", "/kv/txn", body, level: .history)
         workload.call(call, at: workload.anyNode()) { [self] response in
             if let response, response.body.contains(#""succeeded":true"#), let version = response.index("version") {
-                workload.simulation.coverage[.undos] += 1
+                workload.simulation.coverage[counter] += 1
                 let now = self.state(of: Self.ownPrefix, at: version)
                 if items.contains(where: { now[$0.key] != state[$0.key] }) { workload.fail(call, response, "\(now)") }
             }
-            next()
+            proceed()
         }
     }
 }

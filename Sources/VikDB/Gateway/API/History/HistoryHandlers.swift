@@ -7,8 +7,8 @@ struct HistoryHandler: RequestHandler {
 
     func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
         let options = try context.readOptions(request.parameters, at: request.at, request.query.since)
-        return .read(.versions(request.query, at: request.at), options) { [request] read, _ in
-            .respond(.versions(read.value, of: request, index: read.index))
+        return .read(.versions(request.query, at: request.at), options) { [request] read, context in
+            .respond(.versions(read.value, of: request, index: read.index, level: context.host.status.level))
         }
     }
 }

@@ -18,7 +18,9 @@ struct HistoryRequest {
             KeyRange(prefix: []), limit: min(limits.defaultRangeLimit, limits.maxRangeLimit),
             maxBytes: limits.maxRangeBytes)
         if isDiff { query.selection = .differences }
-        var (names, keys) = (QueryParameters(Self.names + (isDiff ? [] : ["deleted", "from"])), KeyParameters())
+        var (names, keys) = (
+            QueryParameters(Self.names + (isDiff ? [] : ["deleted", "from", "oldest"])), KeyParameters()
+        )
         while let parameter = try names.next(in: text) {
             switch parameter.name {
             case "key", "prefix", "start": keys.add(parameter)
@@ -30,6 +32,11 @@ struct HistoryRequest {
                     throw .malformed("parameter \"from\" does not come from a next_path")
                 }
                 query.from = index
+            case "oldest":
+                guard case .index(let index)? = try? HistoryPoint(parameter) else {
+                    throw .malformed("parameter \"oldest\" is not an index")
+                }
+                query.oldest = index
             case "limit": query.limit = try RangeRequest.limit(parameter, limits)
             case "keys_only": query.isKeysOnly = try parameter.flag()
             case "deleted": if try parameter.flag() { query.selection = .deleted }
@@ -58,15 +65,23 @@ struct HistoryRequest {
     }
 
     /// Appends the relative URL of the next page. It names indexes, so that all pages cover the same changes.
+    ///
+    /// - Parameter oldest: where the history of this page begins, if every member accepts that parameter.
     func writeNextPath(
-        _ next: VersionPage.Position, since: LogIndex?, at index: LogIndex, into buffer: inout ByteBuffer
+        _ next: VersionPage.Position, since: LogIndex?, oldest: LogIndex?, at index: LogIndex,
+        into buffer: inout ByteBuffer
     ) {
         buffer.writeString("/history\(query.selection == .differences ? "/diff" : "")?\(subject.name)=")
         Base64.encodeForURL(subject.bytes.span, into: &buffer)
         buffer.writeStaticString("&start=")
         Base64.encodeForURL(next.key.span, into: &buffer)
         if let from = next.from { buffer.writeString("&from=\(from)") }
-        if let since { buffer.writeString("&since=\(since)") }
+        if let since {
+            buffer.writeString("&since=\(since)")
+        } else if let oldest {
+            // A node with less history would leave out changes, or end the list early.
+            buffer.writeString("&oldest=\(oldest)")
+        }
         buffer.writeString("&at=\(index)&limit=\(query.limit)")
         if query.isKeysOnly { buffer.writeStaticString("&keys_only=true") }
         if query.selection == .deleted { buffer.writeStaticString("&deleted=true") }

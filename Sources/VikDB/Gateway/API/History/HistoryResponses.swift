@@ -2,7 +2,7 @@ import NIOCore
 import VikWire
 
 extension Response {
-    static func versions(_ page: VersionPage, of request: HistoryRequest, index: LogIndex) -> Response {
+    static func versions(_ page: VersionPage, of request: HistoryRequest, index: LogIndex, level: Level) -> Response {
         let bytes = page.items.reduce(512) {
             $0 + 256
                 + Base64.encodedCount($1.key.count + ($1.change.value?.count ?? 0) + ($1.before?.value?.count ?? 0))
@@ -31,7 +31,8 @@ extension Response {
         response.write(page.extent)
         if let next = page.next {
             response.write(#","more":true,"next_path":""#)
-            request.writeNextPath(next, since: page.since, at: index, into: &response.body)
+            let oldest = level >= .labelRuns ? page.extent.oldest : nil
+            request.writeNextPath(next, since: page.since, oldest: oldest, at: index, into: &response.body)
             response.write("\"")
         }
         response.write("}")

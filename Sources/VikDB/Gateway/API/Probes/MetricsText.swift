@@ -217,6 +217,9 @@ struct MetricsText {
         counter(
             "vikdb_history_damaged_tables_total", "History tables that were dropped because they could not be read.",
             metrics.damagedHistoryTables)
+        counter(
+            "vikdb_history_clock_steps_total", "Times that a leader's clock was set, or behind the previous leader's.",
+            metrics.clockSteps)
         guard let extent else { return }
         gauge("vikdb_history_oldest_index", "First index that can be read.", extent.oldest.rawValue)
         guard let time = extent.time else { return }

@@ -11,6 +11,8 @@ package struct RangeRequest: Equatable {
     package var parameters = ReadParameters()
     package var isDescending = false
     package var content = RangeQuery.Content.keysAndValues
+    /// For a count: whether the response also has the size of the keys and values.
+    private(set) var measuresSize: Bool = false
     /// Set if the client has given a separator.
     package private(set) var folder: Folder?
     /// All pages read the same state as the first.
@@ -30,7 +32,7 @@ package struct RangeRequest: Equatable {
     /// The parameters common to all range requests, then those specific to each method.
     private static let common = ["start", "end", "prefix", "limit", "encoding"]
     private static let ofGet =
-        ReadParameters.names + ["order", "keys_only", "count_only", "snapshot", "pin", "separator", "at"]
+        ReadParameters.names + ["order", "keys_only", "count_only", "size", "snapshot", "pin", "separator", "at"]
     private static let ofDelete = ["all", "forward"]
 
     /// Reads the query of `GET /kv/range` or `DELETE /kv/range`.
@@ -50,6 +52,7 @@ package struct RangeRequest: Equatable {
                 isDescending = value.span.isEqual(to: "desc")
             case "keys_only": if try parameter.flag() { try show(.keys) }
             case "count_only": if try parameter.flag() { try show(.count) }
+            case "size": measuresSize = try parameter.flag()
             case "snapshot": isSnapshot = try parameter.flag()
             case "pin": pin = try PinToken(parameter: value)
             // See ``RequestTarget/asksToForward(_:)``.
@@ -65,6 +68,9 @@ package struct RangeRequest: Equatable {
         let bounds = try keys.decoded()
         try setBounds(
             start: bounds["start"], end: bounds["end"], prefix: bounds["prefix"], separator: bounds["separator"])
+        if measuresSize, content != .count || folder != nil {
+            throw .malformed("\"size\" needs \"count_only\", and no \"separator\"")
+        }
     }
 
     /// Reads the query of `DELETE /kv/range`.
@@ -116,6 +122,7 @@ package struct RangeRequest: Equatable {
             limit: content == .count ? maxCount : limit ?? min(limits.defaultRangeLimit, limits.maxRangeLimit),
             maxBytes: limits.maxRangeBytes, isDescending: isDescending, content: content)
         range.folder = folder
+        range.measuresSize = measuresSize
         if let at { return .page(range, at: at) }
         return .page(range, pin: pin.map { .kept($0.id) } ?? (isSnapshot ? .new : nil))
     }
@@ -146,6 +153,7 @@ package struct RangeRequest: Equatable {
         case .keys: buffer.writeStaticString("&keys_only=true")
         case .count: buffer.writeStaticString("&count_only=true")
         }
+        if measuresSize { buffer.writeStaticString("&size=true") }
         if let limit {
             buffer.writeStaticString("&limit=")
             buffer.writeString(String(limit))

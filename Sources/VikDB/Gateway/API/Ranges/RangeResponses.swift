@@ -11,6 +11,10 @@ extension Response {
         if request.content == .count {
             response.write(#"{"success":true,"count":"#)
             response.write(UInt64(page.count))
+            if request.measuresSize {
+                response.write(#","size":"#)
+                response.write(UInt64(page.size))
+            }
         } else {
             response.write(#"{"success":true,"items":["#)
             var separator: StaticString = #"{"key":""#

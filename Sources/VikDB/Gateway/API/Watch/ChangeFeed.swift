@@ -272,10 +272,12 @@ final class ChangeFeed {
     }
 
     private func render(_ window: ChangeWindow, for subscription: Subscription) {
-        // The window may have been read before its values were forgotten.
-        guard subscription.watcher.position ?? .max >= cutoffs.forgotten else { return end(subscription, .gone) }
         var comparisons = 0
         defer { scheduler.work += comparisons * FeedCost.comparison }
+        // Every watcher is a little behind the log, so it ends only if it has missed a change that concerns it.
+        if subscription.watcher.wantsChange(in: window, through: cutoffs.forgotten, comparisons: &comparisons) {
+            return end(subscription, .gone)
+        }
         if subscription.watcher.needsPrevious(for: window, comparisons: &comparisons) {
             return previousValues.add(subscription)
         }

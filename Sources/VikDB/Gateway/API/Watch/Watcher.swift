@@ -246,6 +246,14 @@ package struct Watcher {
         return .following(position: window.through, nil)
     }
 
+    /// Whether `window` has a change up to `index` that it has yet to send.
+    func wantsChange(in window: ChangeWindow, through index: LogIndex, comparisons: inout Int) -> Bool {
+        guard let position, position < index, window.continues(position) else { return false }
+        let first = window.firstChange(after: position)
+        let match = window.matches(request.filter, from: first, comparisons: &comparisons).first
+        return match.map { window.indexes[$0] <= index } ?? false
+    }
+
     /// Whether it needs the previous versions of changes that `window` has without them. If so, it skips to those.
     mutating func needsPrevious(for window: ChangeWindow, comparisons: inout Int) -> Bool {
         guard !window.hasPrevious, request.etcd?.wantsPrevious == true, let position, window.continues(position),

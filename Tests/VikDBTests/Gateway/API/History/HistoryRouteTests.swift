@@ -61,8 +61,8 @@ import VikWire
                 try get(node, "/raw/k?at=2027-01-15T\($0)").text
             }
             #expect(values == ["first", "first", "first", "second"])
-            let early = try get(node, "/raw/k?at=2027-01-15T08:00:00Z")
-            #expect(early.status == 410 && early.json["oldest_time"] as? String == "2027-01-15T08:00:01Z")
+            #expect(try get(node, "/raw/k?at=2027-01-15T09:00:00%2B0100").status == 404)
+            #expect(try get(node, "/history?key=k").json["oldest_time"] as? String == "2027-01-15T08:00:01Z")
             #expect(try get(node, "/history?key=k&limit=1").text.contains(#""time":"2027-01-15T08:00:10Z""#))
         }
     }
@@ -82,6 +82,44 @@ import VikWire
             }
             #expect(node.watch("?key=k&since=\(leaked - 1)").head().hasPrefix("http/1.1 410"))
             #expect(try list(node, "/history?key=k") == ["k=rotated"])
+        }
+    }
+
+    @Test func forgettingEndsNoWatchOfAnUntouchedKey() throws {
+        try withNode { node in
+            let watch = node.watch("?key=quiet")
+            _ = try watch.begin()
+            for round in 0..<100 {
+                let version = try (0..<3).map { _ in try node.put("busy", "") }[2]
+                #expect(node.client().request("DELETE", "/history?through=\(version)")?.status == 200)
+                let written = try node.put("quiet", "\(round)")
+                var line = watch.line()
+                while line?.contains("progress") == true { line = watch.line() }
+                try #require(line?.contains(#""id":\#(written)"#) == true, "\(line ?? "")")
+            }
+        }
+    }
+
+    @Test func laterPageIsRejectedIfItsHistoryHasBecomeShorter() throws {
+        try withNode { node in
+            let versions = try ["1", "2", "3"].map { try node.put("k", $0) }
+            let next = try #require(try get(node, "/history?key=k&limit=1").json["next_path"] as? String)
+            #expect(node.client().request("DELETE", "/history?through=\(versions[2])")?.status == 200)
+            #expect(try get(node, next).status == 410)
+        }
+    }
+
+    @Test func differenceNamesTheTokenThatMadeTheChange() throws {
+        try TokenNode.run { node in
+            let first = try node.create("first", "write:a/", "history:a/")
+            let second = try node.create("second", "write:a/", "read:a/")
+            let since = try #require(try node.send("PUT", "/raw/a/deleted", "1", as: second).json["version"] as? Int)
+            for token in [first, second] { try node.send("DELETE", "/raw/a/deleted", as: token) }
+            try node.send("PUT", "/raw/a/touched?ttl=500", "1", as: first)
+            let touch = #"{"then":[{"op":"touch","key":"YS90b3VjaGVk","ttl":900,"any_version":true}]}"#
+            #expect(try node.status("POST", "/kv/txn", touch, as: second) == 200)
+            let items = try node.send("GET", "/history/diff?prefix=a/&since=\(since)", as: first).json["items"]
+            #expect((items as? [[String: Any]])?.map { $0["token"] as? String } == ["first", "first"])
         }
     }
 

@@ -1,0 +1,97 @@
+import VikWire
+
+/// Finds the state that a time stands for in an archive, by the same rule as a node. Calls block.
+///
+/// It reads only the files in which the labels pass that time. Of any other file it is enough to know how close its
+/// labels come, and its name says that.
+struct ArchiveTimeline {
+    /// Where the labels of a file lie.
+    private enum Side {
+        case before, after, both
+    }
+
+    private let time: UnixTime
+    private let catalog: ArchiveCatalog
+    private let storage: any ArchiveStorage
+    private var timeline: HistoryTimeline
+    /// The term of the last label, if that was read from a file.
+    private var lastTerm: Term?
+
+    /// The last entry before the second `time`.
+    ///
+    /// - Throws: ``ArchiveError/unreachable(_:)`` unless the archive has exactly one such state.
+    static func index(at time: UnixTime, in catalog: ArchiveCatalog, _ storage: any ArchiveStorage)
+        throws(ArchiveError) -> LogIndex
+    {
+        var search = ArchiveTimeline(
+            time: time, catalog: catalog, storage: storage, timeline: HistoryTimeline(endingAt: catalog.lastIndex))
+        for period in catalog.periods { try search.add(period) }
+        return try search.resolve()
+    }
+
+    private mutating func resolve() throws(ArchiveError) -> LogIndex {
+        let text = WallClock.text(of: time)
+        let earlier = catalog.periods.last { $0.firstTime <= time }
+        // The labels are in memory, so this cannot fail.
+        switch try? timeline.resolve(time) {
+        case .state(let index): return index
+        case .ambiguous(let candidates) where !isInHole:
+            let restorable = candidates.filter { (try? catalog.period(containing: $0)) != nil }
+            guard !restorable.isEmpty else { throw catalog.unreachable(text, after: nil) }
+            let options = restorable.map { "-at \($0)" }.joined(separator: " or ")
+            throw .unreachable("the state at \(text) is uncertain, because a leader's clock was wrong; use \(options)")
+        // Without a later write, nothing shows that the archiver was still running at that time.
+        case .ambiguous, .afterLastLabel, .beforeFirstLabel, nil: throw catalog.unreachable(text, after: earlier)
+        }
+    }
+
+    private var isInHole: Bool {
+        zip(catalog.periods, catalog.periods.dropFirst()).contains { $0.lastTime < time && time < $1.firstTime }
+    }
+
+    private mutating func add(_ period: ArchiveCatalog.Period) throws(ArchiveError) {
+        let backupTime = period.earliestBackupTime
+        timeline.beginRun(.unknownGap, with: TimeLabel(index: period.first + 1, time: backupTime))
+        lastTerm = nil
+        let files = period.runs.filter { $0.labels != nil }
+        let sides = [side(of: backupTime...backupTime)] + files.compactMap(\.labels).map(side)
+        for (position, file) in files.enumerated() {
+            let neighbours = sides[position...].prefix(3)
+            if neighbours.allSatisfy({ $0 == .before }) || neighbours.allSatisfy({ $0 == .after }) {
+                addName(of: file)
+            } else {
+                try addLabels(of: file)
+            }
+        }
+    }
+
+    private func side(of labels: ClosedRange<UnixTime>) -> Side {
+        if labels.upperBound < time { return .before }
+        return labels.lowerBound >= time ? .after : .both
+    }
+
+    private mutating func addName(of file: ArchiveFile) {
+        guard let labels = file.labels else { return }
+        append(labels.lowerBound, at: file.previous + 1, .sameClock)
+        append(labels.upperBound, at: file.last.index, .sameClock)
+        lastTerm = nil
+    }
+
+    private mutating func addLabels(of file: ArchiveFile) throws(ArchiveError) {
+        for entry in try storage.run(in: file).entries where entry.kind == .history {
+            switch try? HistoryCommand(from: entry.payload) {
+            case .runLabel(let time, _, let cause): append(time, at: entry.index, cause)
+            case .label(let time, _):
+                append(time, at: entry.index, lastTerm ?? entry.term == entry.term ? .sameClock : .newLeader)
+            case .forget, .compact, nil: continue
+            }
+            lastTerm = entry.term
+        }
+    }
+
+    private mutating func append(_ time: UnixTime, at index: LogIndex, _ cause: LabelCause) {
+        // Files overlap each other, and the backup before them.
+        guard let last = try? timeline.lastLabel(), index >= last.index else { return }
+        _ = try? timeline.append(TimeLabel(index: index, time: time), cause)
+    }
+}

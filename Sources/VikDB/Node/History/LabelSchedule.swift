@@ -1,0 +1,47 @@
+import VikWire
+
+/// Decides which time labels a leader logs. It notices that the wall clock was set by comparing it with a steady one.
+struct LabelSchedule {
+    /// Labels are pruned beyond this many: three days if there is a write in every second.
+    private static let maxLabels: UInt32 = 1 << 18
+    private static let nanosecondsPerSecond: UInt64 = 1_000_000_000
+
+    /// The last label that this node has proposed.
+    private var last: (term: Term, time: UnixTime)?
+    private var reading: (wall: UnixTime, steadyNanoseconds: UInt64)?
+    /// What the wall clock would have shown had it not been set, until a label records that.
+    private var timeBeforeStep: UnixTime?
+
+    func hasLabel(in term: Term) -> Bool { last?.term == term }
+
+    func hasLabel(for time: UnixTime, in term: Term) -> Bool { hasLabel(in: term) && last?.time == time }
+
+    /// Whether a run must begin now. If it waited for a write, the previous run would seem to last until then.
+    func needsNewRun(in term: Term) -> Bool { !hasLabel(in: term) || timeBeforeStep != nil }
+
+    /// Each reading is compared only with the one before it, so a clock that is slewed never counts as set.
+    mutating func observe(wall: UnixTime, steadyNanoseconds: UInt64) {
+        defer { reading = (wall, steadyNanoseconds) }
+        guard let reading, timeBeforeStep == nil else { return }
+        let elapsed = steadyNanoseconds - min(steadyNanoseconds, reading.steadyNanoseconds)
+        let roundedSeconds = (elapsed + Self.nanosecondsPerSecond / 2) / Self.nanosecondsPerSecond
+        let expected = min(reading.wall.adding(seconds: roundedSeconds), .latest)
+        let difference = max(wall, expected).seconds - min(wall, expected).seconds
+        if difference > HistoryTimeline.toleranceSeconds { timeBeforeStep = expected }
+    }
+
+    /// The labels that bring the log up to `time`.
+    func labels(for time: UnixTime, in term: Term, level: Level) -> [HistoryCommand] {
+        let limit = Self.maxLabels
+        guard level >= .labelRuns else { return [.label(time, limit: limit)] }
+        guard hasLabel(in: term) else { return [.runLabel(time, limit: limit, .newLeader)] }
+        guard let timeBeforeStep else { return [.runLabel(time, limit: limit, .sameClock)] }
+        // The first of these shows how long the old run has lasted.
+        return [.runLabel(timeBeforeStep, limit: limit, .sameClock), .runLabel(time, limit: limit, .clockStep)]
+    }
+
+    mutating func noteProposed(_ time: UnixTime, in term: Term) {
+        last = (term, time)
+        timeBeforeStep = nil
+    }
+}

@@ -1,0 +1,115 @@
+import VikWire
+
+/// The times that a run covers.
+private struct Run {
+    let numbers: Range<UInt64>
+    let kind: RunStart.Kind
+    let firstTime: UnixTime
+    var lastTime: UnixTime
+}
+
+/// The state that a time stands for.
+enum TimeResolution: Equatable {
+    case state(LogIndex)
+    /// The last state, provided that no later write is missing.
+    case afterLastLabel
+    case beforeFirstLabel
+    /// A clock was wrong, so it may be any of these states, oldest first.
+    case ambiguous([LogIndex])
+}
+
+/// The rule for clocks that are set or differ between leaders, which nodes and archives share (invariant 51).
+extension HistoryTimeline {
+    /// Clocks that differ by no more than this count as one.
+    static let toleranceSeconds: UInt64 = 2
+
+    /// Adds a label, which begins a run unless it agrees with the last one.
+    ///
+    /// - Returns: the label as it is stored, and the time of the label before it if it begins a run.
+    @discardableResult
+    mutating func append(_ label: TimeLabel, _ cause: LabelCause) throws(StorageError) -> (
+        label: TimeLabel, previousRun: UnixTime?
+    ) {
+        guard let last = try lastLabel() else {
+            store(label)
+            return (label, nil)
+        }
+        let isBehind = label.time.adding(seconds: Self.toleranceSeconds) < last.time
+        let isAhead = label.time > last.time.adding(seconds: Self.toleranceSeconds)
+        guard isBehind || cause == .clockStep || cause == .newLeader && isAhead else {
+            let absorbed = TimeLabel(index: label.index, time: max(label.time, last.time))
+            store(absorbed)
+            return (absorbed, nil)
+        }
+        // If the clock of a new leader is set forward, it was probably behind from the start. Its writes then belong
+        // after the gap that the step leaves, although their labels are before it.
+        let followsNewLeader = runStarts.count > 1 && runStarts.last?.kind == .newLeader
+        let stepKind: RunStart.Kind = followsNewLeader ? .unknownGap : .clockStep
+        beginRun(cause == .newLeader ? .newLeader : stepKind, with: label)
+        return (label, last.time)
+    }
+
+    /// Makes room for one more run by joining the two closest neighbours whose times ascend. That changes no result,
+    /// except that the joined run also covers the time between them. Without such a pair, the oldest run is given up.
+    mutating func limitRuns() throws(StorageError) {
+        guard runStarts.count > RunStart.maxCount else { return }
+        let runs = try runs()
+        func gap(before position: Int) -> UInt64 {
+            runs[position].firstTime.seconds - runs[position - 1].lastTime.seconds
+        }
+        let joinable = runs.indices.dropFirst().filter { position in
+            runs[position].kind != .unknownGap && runs[position - 1].lastTime <= runs[position].firstTime
+        }
+        runStarts.remove(at: joinable.min { gap(before: $0) < gap(before: $1) } ?? 0)
+    }
+
+    /// The state at the start of the second `time`.
+    ///
+    /// - Parameter now: the last run has lasted until then, although nothing was written.
+    mutating func resolve(_ time: UnixTime, now: UnixTime? = nil) throws(StorageError) -> TimeResolution {
+        var runs = try runs()
+        guard let first = runs.first, let last = runs.last else { return .beforeFirstLabel }
+        // Labels that are no longer known may have covered any time before those that are.
+        if first.numbers.lowerBound > 0, time <= first.firstTime { return .beforeFirstLabel }
+        if let now { runs[runs.count - 1].lastTime = max(last.lastTime, now.adding(seconds: Self.toleranceSeconds)) }
+
+        var covering: [UInt64] = []
+        for run in runs where run.firstTime < time && time <= run.lastTime {
+            covering.append(try firstNumber(in: run.numbers) { $0.time >= time })
+        }
+        guard covering.isEmpty else { return try resolution(beforeLabels: covering) }
+
+        // The time is in a gap. Ties are broken towards the neighbours in the log.
+        let earlier = runs.reversed().filter { $0.lastTime < time }.max { $0.lastTime < $1.lastTime }
+        let later = runs.filter { $0.firstTime >= time }.min { $0.firstTime < $1.firstTime }
+        let afterEarlier = earlier?.numbers.upperBound ?? first.numbers.lowerBound
+        let beforeLater = later?.numbers.lowerBound ?? last.numbers.upperBound
+        if afterEarlier == beforeLater, earlier == nil { return .beforeFirstLabel }
+        if afterEarlier == beforeLater, let earlier, later?.kind == .unknownGap {
+            return try resolution(beforeLabels: [earlier.numbers.lowerBound, beforeLater])
+        }
+        return try resolution(beforeLabels: Set([afterEarlier, beforeLater]).sorted())
+    }
+
+    /// - Parameter candidates: the numbers of labels, or the number after the last.
+    private mutating func resolution(beforeLabels candidates: [UInt64]) throws(StorageError) -> TimeResolution {
+        if candidates == [numbers.upperBound] { return .afterLastLabel }
+        var states: [LogIndex] = []
+        for number in candidates {
+            states.append(number == numbers.upperBound ? lastIndex : try label(number).index - 1)
+        }
+        return states.count == 1 ? .state(states[0]) : .ambiguous(states)
+    }
+
+    private mutating func runs() throws(StorageError) -> [Run] {
+        guard !numbers.isEmpty else { return [] }
+        let ends = runStarts.dropFirst().map(\.number) + [numbers.upperBound]
+        var runs: [Run] = []
+        for (start, end) in zip(runStarts, ends) {
+            let firstTime = try label(start.number).time
+            let lastTime = try label(end - 1).time
+            runs.append(Run(numbers: start.number..<end, kind: start.kind, firstTime: firstTime, lastTime: lastTime))
+        }
+        return runs
+    }
+}

@@ -1,3 +1,5 @@
+import NIOCore
+
 #if canImport(FoundationEssentials)
     import FoundationEssentials
 #else
@@ -80,6 +82,7 @@ extension VikClient {
             /// Nil after the last page, and after an error.
             fileprivate var path: String?
             fileprivate var items: ArraySlice<Element> = []
+            fileprivate var isFirstPage: Bool = true
 
             public mutating func next() async throws -> Element? {
                 if Task.isCancelled { items = [] }
@@ -90,10 +93,30 @@ extension VikClient {
             package mutating func nextPage() async throws -> HistoryPage<Element>? {
                 guard let path = path.take() else { return nil }
                 try Task.checkCancellation()
-                let body = try await scan.client.send(.history(path), for: HistoryResponse.self)
+                var body = try await read(path)
+                if isFirstPage, body.since == nil { body = try await longestHistory(path, known: body) }
+                isFirstPage = false
                 let items = try body.items.map(scan.element)
                 self.path = body.nextPath
                 return HistoryPage(items: items, since: body.since, index: body.index, oldest: body.oldest)
+            }
+
+            private func read(_ path: String) async throws -> HistoryResponse {
+                guard let body: HistoryResponse = try await scan.client.sendWithinPageLimit(.history(path)).decoded()
+                else { throw VikError.unexpectedResponse() }
+                return body
+            }
+
+            /// The first page from the node whose history goes back furthest. A node rejects a request for more
+            /// history than it has, and the client then tries the others.
+            private func longestHistory(_ path: String, known: HistoryResponse) async throws -> HistoryResponse {
+                var longest = known
+                for _ in scan.client.endpoints.dropFirst() where longest.oldest > 0 {
+                    guard let longer = try? await read(path + "&oldest=\(longest.oldest - 1)") else { break }
+                    longest = longer
+                }
+                try Task.checkCancellation()
+                return longest
             }
         }
     }
@@ -118,7 +141,7 @@ extension VikClient {
         }
     }
 
-    /// Lists the changes to a key, newest first. Without `since`, they go back as far as the node's history.
+    /// Lists the changes to a key, newest first. Without `since`, they go back as far as any node's history.
     public func history(of key: some VikBytesConvertible, since: Point? = nil) -> HistoryScan<Revision> {
         revisions("key=\(key.urlSafeBase64)", since)
     }

@@ -1,3 +1,5 @@
+import NIOCore
+
 extension VikClient {
     /// The entries of a range in the byte order of their keys, fetched a page at a time as you iterate.
     ///
@@ -23,15 +25,24 @@ extension VikClient {
         public var pages: Pages { Pages(scan: self) }
 
         /// The number of keys, which the cluster counts without sending them.
-        public func count() async throws -> Int {
+        public func count() async throws -> Int { try await totals().count }
+
+        /// The number of keys, and the size of those and their values.
+        package func measure() async throws -> (count: Int, bytes: Int) { try await setting("size", "true").totals() }
+
+        private func totals() async throws -> (count: Int, bytes: Int) {
             var scan = setting("count_only", "true")
             for name in ["limit", "keys_only", "order"] { scan.parameters[name] = nil }
-            var (pages, total) = (scan.pages.makeAsyncIterator(), 0)
+            var pages = scan.pages.makeAsyncIterator()
+            var totals = (count: 0, bytes: 0)
             while let page = try await pages.nextPage() {
-                guard let count = page.count, 0...Int.max - total ~= count else { throw VikError.unexpectedResponse() }
-                total += count
+                guard let count = page.count, 0...Int.max - totals.count ~= count,
+                    0...Int.max - totals.bytes ~= page.size ?? 0
+                else { throw VikError.unexpectedResponse() }
+                totals.count += count
+                totals.bytes += page.size ?? 0
             }
-            return total
+            return totals
         }
 
         func setting(_ name: String, _ value: String) -> Scan {
@@ -87,12 +98,25 @@ extension VikClient {
 
                 mutating func nextPage() async throws -> RangeResponse? {
                     guard let path else { return nil }
-                    let page = try RangeResponse.parse(
-                        await client.send(readsHistory ? .history(path) : APIRequest(.get, path)))
+                    let request = readsHistory ? .history(path) : APIRequest(.get, path)
+                    let page = try RangeResponse.parse(await client.sendWithinPageLimit(request))
                     self.path = page.nextPath
                     return page
                 }
             }
+        }
+    }
+
+    /// Reads a page. If the node allows fewer items than the request asks for, it gets to choose their number.
+    func sendWithinPageLimit(_ request: APIRequest) async throws -> ByteBuffer {
+        do {
+            return try await send(request)
+        } catch let error as VikError where error.code == .tooLarge {
+            let parts = request.path.split(separator: "&")
+            guard parts.contains(where: { $0.hasPrefix("limit=") }) else { throw error }
+            var unlimited = request
+            unlimited.path = parts.filter { !$0.hasPrefix("limit=") }.joined(separator: "&")
+            return try await send(unlimited)
         }
     }
 

@@ -77,6 +77,83 @@ extension ProcessTests {
             #expect(try shell.run("vikdb delete -prefix b/").errors.contains("an undo may be impossible"))
         }
 
+        @Test func deletionIsMeasuredWhateverItsFirstKeysAre() throws {
+            let node = try SingleNode(flags: ["-history-max", "4MiB"])
+            defer { extendLifetime(node) }
+            let run = try CommandShell(node).run(
+                #"""
+                for n in $(seq 100 299); do printf '{"key":"%s","value":""}\n' $(printf a/$n | base64); done | vikdb import - >/dev/null
+                for n in 1 2 3 4; do head -c 950000 /dev/urandom | vikdb put a/z$n -file - >/dev/null; done
+                vikdb delete -prefix a/
+                """#)
+            #expect(run.output == "204\n" && run.errors.contains("an undo may be impossible"), "\(run.errors)")
+        }
+
+        @Test func recentDeleteCanBeUndoneAfterAFlushThatExceedsTheLimit() throws {
+            let node = try SingleNode(flags: ["-history-max", "4MiB"])
+            defer { extendLifetime(node) }
+            let run = try CommandShell(node).run(
+                #"""
+                overwrite() { for n in $(seq $1); do head -c 200000 /dev/urandom | vikdb put big -file -; done >/dev/null; }
+                vikdb put small 1 >/dev/null; overwrite 35; before=$(vikdb put other 1); vikdb delete small; overwrite 4
+                curl -sX POST $VIKDB_ENDPOINTS/maintenance/merge >/dev/null
+                metric() { curl -s $VIKDB_ENDPOINTS/metrics | sed -n "s/^$1 //p"; }
+                until [ $(metric vikdb_history_oldest_index) -gt 0 -a $(metric vikdb_history_size_bytes) -le 4194304 ]
+                do sleep 0.1; done
+                vikdb undo small -since $before -yes >/dev/null; vikdb get small
+                """#)
+            #expect(run.output == "1\n", "\(run.errors)")
+        }
+
+        @Test func commandsWorkWithASmallRangeLimit() throws {
+            let node = try SingleNode(flags: ["-max-range-limit", "3"])
+            defer { extendLifetime(node) }
+            let run = try CommandShell(node).run(
+                #"""
+                for n in $(seq 8); do vikdb put a/$n $n; done >/dev/null
+                vikdb scan | wc -l; vikdb scan -limit 5 | wc -l; vikdb scan -prefix a/ -separator / | wc -l
+                vikdb history -prefix a/ | grep -c put; vikdb delete -prefix a/ -dry-run 2>&1 | grep -c would
+                """#)
+            #expect(run.output == "8\n5\n8\n8\n8\n", "\(run.errors)")
+        }
+
+        @Test func versionFarInTheFutureIsRejectedAtOnce() throws {
+            let node = try SingleNode()
+            defer { extendLifetime(node) }
+            let run = try CommandShell(node).run("vikdb get k -at 1767000000; echo $?; vikdb scan -stale -at 99999")
+            #expect(run.output == "5\n" && run.errors.contains("write @1767000000"), "\(run.errors)")
+            #expect(run.errors.contains("version 99999 is in the future"))
+        }
+
+        @Test(arguments: ["seq 9000", "seq 9000 | grep -o .$"])
+        func diffOfALongTextShowsOnlyItsChanges(text: String) throws {
+            let node = try SingleNode()
+            defer { extendLifetime(node) }
+            let run = try CommandShell(node).run(
+                #"""
+                before=$(\#(text) | vikdb put text -file -)
+                \#(text) | sed -e 5d -e 4000s/.*/x/ -e '8990a 7' | vikdb put text -file - >/dev/null
+                vikdb diff text -since $before | tail -n +3 | grep -c '^[-+]'
+                before=$(seq -s , 900 | vikdb put line -file -)
+                seq -s , 900 | sed s/,700,/,x,/ | vikdb put line -file - >/dev/null
+                vikdb diff line -since $before | grep -c '^? at byte 2689: .*,699,700,.* became .*,699,x,'
+                """#)
+            #expect(run.output == "4\n1\n", "\(run.errors)")
+        }
+
+        @Test func historyIsListedByTheNodeThatHasTheMost() throws {
+            let forgetful = try SingleNode(flags: ["-history", "0"])
+            let node = try SingleNode()
+            defer { extendLifetime((forgetful, node)) }
+            let first = "127.0.0.1:\(forgetful.process.apiPort)"
+            let run = try CommandShell(node).run(
+                #"""
+                for at in \#(first) $VIKDB_ENDPOINTS; do vikdb put k 1 -endpoints $at; vikdb delete k -endpoints $at; done >/dev/null
+                vikdb history -prefix '' -deleted -endpoints \#(first),$VIKDB_ENDPOINTS | grep -c deleted
+                """#)
+            #expect(run.output == "1\n" && run.errors == "")
+        }
+
         @Test func clientTriesOtherNodesAfterGoneAndRestartedNodeAppliesForget() async throws {
             let (cluster, forgetful) = (ClusterProcess(), try SingleNode(flags: ["-history", "0"]))
             defer { extendLifetime((cluster, forgetful)) }

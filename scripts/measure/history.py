@@ -110,7 +110,7 @@ def read(cluster: Cluster, node: Node, last: int) -> dict[str, float]:
 def undo(node: Node, since: int) -> dict[str, float]:
     def vikdb(*arguments: str) -> "subprocess.Popen[bytes]":
         command = [f"{ROOT}/vikdb", *arguments, "-prefix", "undo/", "-endpoints", f"127.0.0.1:{node.api}"]
-        return subprocess.Popen(command, stdout=subprocess.DEVNULL)
+        return subprocess.Popen(command, stdout=subprocess.DEVNULL, env=os.environ | {"XDG_STATE_HOME": node.directory})
 
     vikdb("delete").wait()
     start = time.monotonic()

@@ -28,7 +28,7 @@ package struct APIRequest: Sendable {
     package var idempotencyKey: String?
     /// Whether to retry until the timeout. Otherwise each endpoint is tried once.
     package var isPatient = true
-    var isWrite: Bool
+    package var isWrite: Bool
     /// Whether other nodes are asked after a 410, since each has its own history.
     package var readsHistory = false
     /// How long the node is asked to hold back its response.

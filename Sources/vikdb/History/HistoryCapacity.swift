@@ -13,11 +13,12 @@ struct HistoryStatus: Decodable {
     }
 }
 
-/// Estimates whether a deletion can be undone.
+/// Tells whether a deletion can be undone.
 enum HistoryCapacity {
-    private static let sampleKeys: Int = 100
-    /// A value and its tombstone, besides the key and the value themselves.
-    private static let overheadPerKey: Int = 40
+    /// What history adds to a value and its tombstone, besides their keys.
+    private static let overheadPerKey: Int = 48
+    /// When history is full, a node cuts it down to about three quarters of its limit.
+    private static let safePercent: Int = 70
     /// For each request: a struggling node must not hold up a deletion that may be meant to relieve it.
     private static let timeout: Duration = .seconds(2)
 
@@ -39,14 +40,11 @@ enum HistoryCapacity {
     static func warning(beforeDeleting prefix: Data, _ db: VikClient) async -> String? {
         do {
             guard let status = try await status(db) else { return "this node keeps no history, so there is no undo" }
-            let scan = db.withTimeout(timeout).scan(prefix: prefix, consistency: .stale)
-            var pages = scan.pageSize(sampleKeys).pages.makeAsyncIterator()
-            guard let sample = try await pages.next(), !sample.isEmpty else { return nil }
-            let average = sample.reduce(0) { $0 + $1.key.data.count + $1.value.data.count } / sample.count
-            let bytes = try await scan.count() * (average + overheadPerKey)
-            guard bytes > status.maxSize else { return nil }
-            return "these keys take about \(size(bytes)), but -history-max and the free disk space leave "
-                + "\(size(status.maxSize)) for history, so an undo may be impossible"
+            let keys = try await db.withTimeout(timeout).scan(prefix: prefix, consistency: .stale).measure()
+            let bytes = keys.bytes + keys.count * (prefix.count + overheadPerKey)
+            guard bytes > status.maxSize / 100 * safePercent else { return nil }
+            return "these keys take \(size(bytes)), but history may be cut to \(safePercent) % of the "
+                + "\(size(status.maxSize)) that -history-max and the free disk space leave, so an undo may be impossible"
         } catch {
             return nil
         }

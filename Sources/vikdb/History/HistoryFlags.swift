@@ -65,10 +65,10 @@ extension String {
 }
 
 extension FlagValues {
-    /// Parses a version, an RFC 3339 time, or a duration that stands for that long ago.
+    /// Parses a version, a time, or a duration that stands for that long ago.
     @Sendable static func point(_ text: String) throws -> VikClient.Point {
         if let version = UInt64(text) { return .version(version) }
-        if let time = UnixTime(rfc3339: Array(text.utf8)) {
+        if let time = UnixTime(text: text.utf8) {
             // A minute allows for clocks that differ.
             guard time <= WallClock.now.adding(seconds: 60) else {
                 throw ValidationError(
@@ -77,7 +77,9 @@ extension FlagValues {
             return .time(Date(timeIntervalSince1970: Double(time.seconds)))
         }
         guard text.last?.isLetter == true, let age = try? duration(WireLimits.lifetimes)(text) else {
-            throw ValidationError("expected a version, a time such as 2026-03-01T12:00:00Z, or an age such as 15m")
+            throw ValidationError(
+                "expected a version, a time such as 2026-03-01T12:00:00Z or @1767000000, or an age such as 15m or 1h30m"
+            )
         }
         return .time(Date.now.addingTimeInterval(-Double(age) / 1_000))
     }

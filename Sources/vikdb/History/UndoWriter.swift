@@ -2,7 +2,23 @@ import VikClient
 
 /// Writes earlier values back, each only if its key is still as the plan found it.
 struct UndoWriter: Sendable {
-    typealias Batch = ArraySlice<UndoStep>
+    /// A step that has no result yet.
+    struct Item: Sendable {
+        let position: Int
+        let step: UndoStep
+        /// Whether an earlier run may have written it.
+        let isUncertain: Bool
+    }
+
+    typealias Batch = ArraySlice<Item>
+
+    /// What became of some items. An item without a result may or may not have been written.
+    enum Result: Sendable {
+        case written(Batch, version: UInt64)
+        case conflict(Batch)
+        /// This run has certainly not written them.
+        case unwritten(Batch)
+    }
 
     /// Each key takes a condition and an operation, of which a node allows 128 by default.
     private static let keysPerTransaction: Int = 64
@@ -12,50 +28,89 @@ struct UndoWriter: Sendable {
     let db: VikClient
 
     /// Divides keys among transactions.
-    static func batches(of steps: [UndoStep]) -> [Batch] {
-        var (batches, start, bytes): ([Batch], Int, Int) = ([], 0, 0)
-        for (position, step) in steps.enumerated() {
-            let size = 2 * step.key.data.count + (step.value?.data.count ?? 0)
+    static func batches(of items: [Item]) -> [Batch] {
+        var batches: [Batch] = []
+        var start = 0
+        var bytes = 0
+        for (position, item) in items.enumerated() {
+            let size = 2 * item.step.key.data.count + (item.step.value?.data.count ?? 0)
             if position > start, position - start == keysPerTransaction || bytes + size > bytesPerTransaction {
-                batches.append(steps[start..<position])
-                (start, bytes) = (position, 0)
+                batches.append(items[start..<position])
+                start = position
+                bytes = 0
             }
             bytes += size
         }
-        return steps.isEmpty ? [] : batches + [steps[start...]]
+        return items.isEmpty ? [] : batches + [items[start...]]
     }
 
-    /// - Returns: the keys that have changed in the meantime, which are left alone.
-    func write(_ batches: [Batch]) async throws -> Set<VikBytes> {
-        try await withThrowingTaskGroup(of: [VikBytes].self) { group in
-            var conflicts: Set<VikBytes> = []
-            for (position, batch) in batches.enumerated() {
-                if position >= Self.concurrency { conflicts.formUnion(try await group.next() ?? []) }
-                group.addTask { try await write(batch) }
+    /// Reports each result as it arrives. After an error it starts no more transactions, but waits for those under way,
+    /// so that as few outcomes as possible stay unknown.
+    func write(_ batches: [Batch], report: (Result) throws -> Void) async throws {
+        try await withThrowingTaskGroup(of: (results: [Result], error: (any Error)?).self) { group in
+            var waiting = batches[...]
+            for _ in 0..<Self.concurrency {
+                if let batch = waiting.popFirst() { group.addTask { await write(batch) } }
             }
-            for try await keys in group { conflicts.formUnion(keys) }
-            return conflicts
+            var failure: (any Error)?
+            for try await (results, error) in group {
+                try results.forEach(report)
+                failure = failure ?? error
+                if failure == nil, let batch = waiting.popFirst() { group.addTask { await write(batch) } }
+            }
+            for batch in waiting { try report(.unwritten(batch)) }
+            if let failure { throw failure }
         }
     }
 
     /// Halves a batch that fails, until the keys that cause it are alone.
-    private func write(_ batch: Batch) async throws -> [VikBytes] {
-        let conditions: [VikClient.Condition] = batch.map {
-            .version(of: $0.key, .equal, $0.version)
+    private func write(_ whole: Batch) async -> (results: [Result], error: (any Error)?) {
+        var results: [Result] = []
+        var waiting: [Batch] = [whole]
+        while let batch = waiting.popLast() {
+            do {
+                if let result = try await attempt(batch) {
+                    results.append(result)
+                } else {
+                    waiting += [batch.dropFirst(batch.count / 2), batch.prefix(batch.count / 2)]
+                }
+            } catch {
+                if (error as? VikError)?.outcome == .notApplied { waiting.append(batch) }
+                return (results + waiting.map(Result.unwritten), error)
+            }
         }
+        return (results, nil)
+    }
+
+    /// - Returns: nil if the batch must be divided.
+    private func attempt(_ batch: Batch) async throws -> Result? {
+        let conditions: [VikClient.Condition] = batch.map { .version(of: $0.step.key, .equal, $0.step.version) }
+        let result: VikClient.TransactionResult
         do {
-            let result = try await db.transaction(if: conditions) { operations in
-                for step in batch {
-                    if let value = step.value {
-                        operations.put(step.key, value)
+            result = try await db.transaction(if: conditions) { operations in
+                for item in batch {
+                    if let value = item.step.value {
+                        operations.put(item.step.key, value)
                     } else {
-                        operations.delete(step.key)
+                        operations.delete(item.step.key)
                     }
                 }
             }
-            if result.succeeded { return [] }
-            if batch.count == 1 { return batch.map(\.key) }
-        } catch let error as VikError where error.code == .tooLarge && batch.count > 1 {}
-        return try await write(batch.prefix(batch.count / 2)) + write(batch.dropFirst(batch.count / 2))
+        } catch let error as VikError where error.code == .tooLarge && batch.count > 1 {
+            return nil
+        }
+        if result.succeeded { return .written(batch, version: result.version) }
+        guard batch.count == 1, let item = batch.first else { return nil }
+        guard item.isUncertain, let version = try await versionIfWritten(item.step) else { return .conflict(batch) }
+        return .written(batch, version: version)
+    }
+
+    /// Settles a step whose response was lost: it counts as written if its key has its value.
+    ///
+    /// - Returns: the key's version, or 0 if the step has deleted it; nil if the step was not written.
+    func versionIfWritten(_ step: UndoStep) async throws -> UInt64? {
+        guard let entry = try await db.get(step.key) else { return step.value == nil ? 0 : nil }
+        let expires = entry.expiresIn != nil || entry.lease != nil
+        return entry.value == step.value && !expires ? entry.version : nil
     }
 }

@@ -1,14 +1,15 @@
 /// Compares two texts line by line, in the format of `diff -u`.
 enum UnifiedDiff {
     struct Line {
-        /// A space, `-` or `+`; `@@` or `\` for the format's own lines.
+        /// A space, `-` or `+`; `@@` or `\` for the format's own lines; `?` for the place at which long lines differ.
         let mark: String
         let text: String
     }
 
     private static let context: Int = 3
-    /// Finding the fewest changes takes quadratic time, so a longer stretch is shown as replaced.
-    private static let maxComparedLines: Int = 4_000
+    /// Two lines that agree in more bytes than this before their first difference get a hint.
+    private static let readableBytes: Int = 120
+    private static let hintBytes: Int = 30
 
     static func lines(from before: String, to after: String) -> [Line] {
         let (old, new) = (split(before), split(after))
@@ -27,6 +28,7 @@ enum UnifiedDiff {
                 lines.append(Line(mark: mark, text: String(decoding: bytes.dropLast(isEnded ? 1 : 0), as: UTF8.self)))
                 if !isEnded, notesNewline { lines.append(Line(mark: "\\", text: " No newline at the end")) }
             }
+            lines += hints(for: edits[hunk])
             (oldLine, newLine, done) = (oldLine + removed, newLine + added, hunk.upperBound)
         }
         return lines
@@ -41,26 +43,34 @@ enum UnifiedDiff {
 
     /// Every line of both texts, once if they share it.
     private static func edits(from old: [[UInt8]], to new: [[UInt8]]) -> [(mark: String, bytes: [UInt8])] {
-        let head = zip(old, new).prefix { $0 == $1 }.count
-        let tail = zip(old[head...].reversed(), new[head...].reversed()).prefix { $0 == $1 }.count
-        let (oldRest, newRest) = (old[head..<old.count - tail], new[head..<new.count - tail])
-        var (removed, inserted) = (Set(oldRest.indices), Set(newRest.indices))
-        if oldRest.count + newRest.count <= maxComparedLines {
-            (removed, inserted) = ([], [])
-            for change in newRest.difference(from: oldRest) {
-                switch change {
-                case .remove(let offset, _, _): removed.insert(head + offset)
-                case .insert(let offset, _, _): inserted.insert(head + offset)
-                }
-            }
-        }
-        var (edits, left, right): ([(mark: String, bytes: [UInt8])], Int, Int) = ([], 0, 0)
+        let comparison = LineComparison(from: old, to: new)
+        var edits: [(mark: String, bytes: [UInt8])] = []
+        var left = 0
+        var right = 0
         while left < old.count || right < new.count {
-            let mark = removed.contains(left) ? "-" : inserted.contains(right) ? "+" : " "
+            let mark = comparison.removed.contains(left) ? "-" : comparison.inserted.contains(right) ? "+" : " "
             edits.append((mark, mark == "+" ? new[right] : old[left]))
-            (left, right) = (left + (mark == "+" ? 0 : 1), right + (mark == "-" ? 0 : 1))
+            if mark != "+" { left += 1 }
+            if mark != "-" { right += 1 }
         }
         return edits
+    }
+
+    /// Shows where each long line of a hunk first differs from the one that replaces it, as in minified JSON.
+    private static func hints(for edits: ArraySlice<(mark: String, bytes: [UInt8])>) -> [Line] {
+        let removed = edits.filter { $0.mark == "-" }
+        let added = edits.filter { $0.mark == "+" }
+        return zip(removed, added).compactMap { old, new in
+            let shared = zip(old.bytes, new.bytes).prefix { $0 == $1 }.count
+            guard shared > readableBytes else { return nil }
+            func excerpt(_ bytes: [UInt8]) -> String {
+                let part = bytes[(shared - hintBytes)...].prefix(2 * hintBytes).filter { $0 != UInt8(ascii: "\n") }
+                // The cut may fall within a character.
+                return String(decoding: part, as: UTF8.self).filter { $0 != "\u{fffd}" }
+            }
+            return Line(
+                mark: "?", text: " at byte \(shared + 1): …\(excerpt(old.bytes))… became …\(excerpt(new.bytes))…")
+        }
     }
 
     private static func hunks(of isChanged: [Bool]) -> [Range<Int>] {

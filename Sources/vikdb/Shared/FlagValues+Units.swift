@@ -54,9 +54,23 @@ extension FlagValues {
 
     // MARK: Times
 
+    /// Parses a bare number, or numbers with ever smaller units, as in `1h30m`.
     private static func time(_ text: some StringProtocol, bareUnit: String) -> UInt64? {
-        let (number, unit) = split(text)
-        return amount(number, timeUnits.first { $0.name == (unit.isEmpty ? bareUnit : unit) }?.value)
+        var units: Units = [("w", 7 * 86_400_000)] + timeUnits
+        var rest = String(text)
+        var total: UInt64 = 0
+        repeat {
+            let (number, tail) = split(rest)
+            let isBare = tail.isEmpty && rest == text
+            let name = isBare ? bareUnit : String(tail.prefix(while: \.isLetter))
+            guard let position = units.firstIndex(where: { $0.name == name }),
+                let part = amount(number, units[position].value), part <= .max - total
+            else { return nil }
+            total += part
+            units.removeFirst(position + 1)
+            rest = String(tail.drop(while: \.isLetter))
+        } while !rest.isEmpty
+        return total
     }
 
     private static func expectation(_ range: ClosedRange<UInt64>, bareUnit: String) -> String {
@@ -65,7 +79,7 @@ extension FlagValues {
             + "(a bare number is in \(bareUnit))"
     }
 
-    /// Parses a time such as `30`, `1.5s`, `10m` or `2h`. The result is in milliseconds, and in `range`.
+    /// Parses a time such as `30`, `1.5s`, `10m`, `1h30m` or `1w`. The result is in milliseconds, and in `range`.
     static func duration(_ range: ClosedRange<UInt64>, bareUnit: String = "s") -> @Sendable (String) throws -> UInt64 {
         { text in
             guard let time = time(text, bareUnit: bareUnit), range.contains(time) else {

@@ -46,11 +46,24 @@ final class TemporaryFile {
         Glibc.rewind(file)
     }
 
+    /// The next bytes; nil at the end of the file.
+    func read(upTo maxBytes: Int) throws(CommandFailure) -> Data? {
+        var bytes = Data(count: maxBytes)
+        let count = bytes.withUnsafeMutableBytes { fread($0.baseAddress, 1, maxBytes, file) }
+        guard ferror(file) == 0 else { throw Self.failure() }
+        return count > 0 ? bytes.prefix(count) : nil
+    }
+
+    func line() -> Data? { file.nextLine() }
+}
+
+extension UnsafeMutablePointer<FILE> {
     /// The next line, including its newline; nil at the end of the file.
-    func line() -> Data? {
-        var (line, capacity) = (UnsafeMutablePointer<CChar>?.none, 0)
+    func nextLine() -> Data? {
+        var line: UnsafeMutablePointer<CChar>?
+        var capacity = 0
         defer { free(line) }
-        let count = getline(&line, &capacity, file)
+        let count = getline(&line, &capacity, self)
         return count > 0 ? line.map { Data(bytes: $0, count: count) } : nil
     }
 }

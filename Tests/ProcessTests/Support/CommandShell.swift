@@ -28,8 +28,8 @@ final class CommandShell {
     private func arguments(_ script: String) -> [String] {
         let programs = Program.vikdb.dropLast("/vikdb".count)
         return [
-            "--chdir", directory.path, "VIKDB_ENDPOINTS=" + endpoints, "/bin/bash", "-c",
-            "PATH=\(programs):$PATH; " + script,
+            "--chdir", directory.path, "VIKDB_ENDPOINTS=" + endpoints, "XDG_STATE_HOME=" + path("state"), "/bin/bash",
+            "-c", "PATH=\(programs):$PATH; " + script,
         ]
     }
 }

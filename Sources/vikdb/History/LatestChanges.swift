@@ -1,0 +1,109 @@
+import FoundationEssentials
+import VikClient
+
+/// Finds the latest changes to some keys that an undo would take back, newest first.
+///
+/// A node lists changes by key, so this reads ever longer stretches of versions, going back from the present.
+struct LatestChanges {
+    /// What one version did to the keys.
+    struct Change {
+        let version: UInt64
+        let differences: [VikClient.Difference]
+        /// Those that an undo does not skip; at least one.
+        let undoable: [VikClient.Difference]
+    }
+
+    /// The keys of a version that may be a change.
+    private struct Candidate {
+        let firstKey: VikBytes
+        var lastKey: VikBytes
+        /// Whether the list has shown a change that an undo would take back, or has not shown what one replaced.
+        var mayBeUndoable: Bool
+    }
+
+    private static let firstStretch: UInt64 = 256
+    private static let growth: UInt64 = 8
+    /// The search gives up after reading this much. Each change counts as at least ``bytesPerChange``.
+    private static let maxReadBytes: Int = 256 << 20
+    private static let bytesPerChange: Int = 256
+
+    private let selection: HistoryFlags
+    private let db: VikClient
+    /// The state in which the search began.
+    let index: UInt64
+    private let oldest: UInt64
+    /// The versions after this one have been read.
+    private(set) var searchedAfter: UInt64
+    private var stretch: UInt64 = firstStretch
+    private var readBytes: Int = 0
+    /// Oldest first.
+    private var candidates: [(version: UInt64, candidate: Candidate)] = []
+
+    init(_ selection: HistoryFlags, _ db: VikClient) async throws {
+        self.selection = selection
+        self.db = db
+        var pages = try selection.revisions(db, since: nil).keysOnly().pageSize(1).makeAsyncIterator()
+        guard let page = try await pages.nextPage() else { throw VikError.unexpectedResponse() }
+        index = page.index
+        oldest = page.oldest
+        searchedAfter = page.index
+    }
+
+    /// - Parameter readsFurther: false to return only what is among the versions read so far.
+    /// - Returns: nil if there are no more, or the search has reached its limit.
+    mutating func next(readsFurther: Bool = true) async throws -> Change? {
+        while true {
+            while let (version, candidate) = candidates.popLast() {
+                if let change = try await change(at: version, candidate) { return change }
+            }
+            guard readsFurther, searchedAfter > oldest, readBytes < Self.maxReadBytes else { return nil }
+            try await readStretch()
+        }
+    }
+
+    /// The next few. This is only advice, so an error just ends the list.
+    mutating func prefix(_ count: Int, readsFurther: Bool = true) async -> [Change] {
+        var changes: [Change] = []
+        while changes.count < count, let change = try? await next(readsFurther: readsFurther) { changes.append(change) }
+        return changes
+    }
+
+    private mutating func readStretch() async throws {
+        let since = searchedAfter - min(stretch, searchedAfter - oldest)
+        var found: [UInt64: Candidate] = [:]
+        func note(_ change: VikClient.Revision, replacing before: VikClient.Revision?) {
+            let isSkipped = UndoAction.skips(change) || before?.expires == true
+            let mayBeUndoable = !isSkipped && (before == nil || before?.value != change.value)
+            var candidate =
+                found[change.version]
+                ?? Candidate(firstKey: change.key, lastKey: change.key, mayBeUndoable: false)
+            candidate.lastKey = change.key
+            candidate.mayBeUndoable = candidate.mayBeUndoable || mayBeUndoable
+            found[change.version] = candidate
+        }
+        var later: VikClient.Revision?
+        for try await change in try selection.revisions(db, since: .version(since)).until(.version(searchedAfter)) {
+            if let later { note(later, replacing: later.key == change.key ? change : nil) }
+            later = change
+            readBytes += max(Self.bytesPerChange, change.value?.data.count ?? 0)
+            guard readBytes < Self.maxReadBytes else { return }
+        }
+        if let later { note(later, replacing: nil) }
+        candidates = found.filter(\.value.mayBeUndoable).map { ($0, $1) }.sorted { $0.version < $1.version }
+        searchedAfter = since
+        stretch = min(stretch, .max / Self.growth) * Self.growth
+        StandardError.writeProgress("vikdb undo: searching, back to version \(searchedAfter)")
+    }
+
+    private func change(at version: UInt64, _ candidate: Candidate) async throws -> Change? {
+        let since = VikClient.Point.version(version - 1)
+        let shared = zip(candidate.firstKey.data, candidate.lastKey.data).prefix { $0 == $1 }.map(\.0)
+        let scan =
+            candidate.firstKey == candidate.lastKey
+            ? db.differences(of: candidate.firstKey, since: since) : db.differences(prefix: Data(shared), since: since)
+        var differences: [VikClient.Difference] = []
+        for try await difference in scan.until(.version(version)) { differences.append(difference) }
+        let undoable = differences.filter { UndoAction($0) != .skip }
+        return undoable.isEmpty ? nil : Change(version: version, differences: differences, undoable: undoable)
+    }
+}

@@ -1,0 +1,159 @@
+import FoundationEssentials
+import VikClient
+
+/// Makes the plan for each form of `vikdb undo`, and shows it.
+struct UndoPlanner {
+    private static let listedChanges: Int = 5
+
+    let selection: HistoryFlags
+    let db: VikClient
+    let output: UndoOutput
+    let isDryRun: Bool
+
+    // MARK: Back to a point
+
+    func plan(since: VikClient.Point) async throws -> UndoPlan {
+        var plan = try UndoPlan(keepsSteps: !isDryRun)
+        let scan = try selection.differences(db, since: since)
+        var pages = (isDryRun ? scan.keysOnly() : scan).makeAsyncIterator()
+        while let page = try await pages.nextPage() {
+            plan.since = page.since ?? page.index
+            plan.index = page.index
+            if plan.since == 0, case .time = since {
+                try await listLatestChanges()
+                throw CommandFailure(
+                    "the cluster is younger than that, so this undo would delete all of these keys; choose a later "
+                        + "point, or leave out -since to take back the latest change", status: ClusterStatus.refused)
+            }
+            try add(page.items, to: &plan)
+        }
+        if plan.counts.isEmpty {
+            try output.say(["Nothing to undo: no value differs from version \(plan.since)."])
+        } else {
+            try output.show(plan, under: ["Plan to return to version \(plan.since):"])
+        }
+        if plan.writeCount == 0 { try await listLatestChanges() }
+        return plan
+    }
+
+    private func listLatestChanges() async throws {
+        guard var search = try? await LatestChanges(selection, db) else { return }
+        try output.list(await search.prefix(Self.listedChanges), under: "These are the latest changes.")
+    }
+
+    private func add(_ differences: [VikClient.Difference], to plan: inout UndoPlan) throws {
+        var listed: [(key: VikBytes, name: String)] = []
+        for difference in differences {
+            let action = UndoAction(difference)
+            let origin = Terminal.dim("(\(difference.after.origin))")
+            try plan.add(UndoStep(difference), action, example: "\(selection.text(of: difference.key))  \(origin)")
+            if isDryRun || action == .skip { listed.append((difference.key, action.rawValue)) }
+        }
+        try output.report(listed, asText: isDryRun)
+        StandardError.writeProgress("vikdb undo: planning, \(UndoOutput.keys(plan.writeCount))")
+    }
+
+    // MARK: The latest change
+
+    /// - Parameter records: those of earlier undos in this cluster.
+    func planForLatestChange(records: [UndoRecord]) async throws -> UndoPlan {
+        var plan = try UndoPlan(keepsSteps: !isDryRun)
+        var search = try await LatestChanges(selection, db)
+        plan.index = search.index
+        while let change = try await search.next() {
+            let differences = try await currentDifferences(of: change, at: search.index)
+            guard differences.contains(where: { UndoAction($0) != .skip }) else { continue }
+            plan.since = change.version - 1
+            try add(differences, to: &plan)
+            // A large delete or import takes several versions, of which this is only the last.
+            let time = change.undoable[0].after.time ?? .distantFuture
+            let earlier = await search.prefix(Self.listedChanges, readsFurther: false)
+            let close = earlier.filter { time.timeIntervalSince($0.undoable[0].after.time ?? .distantPast) <= 1 }
+            try output.list(close, under: "Other changes were made just before the latest one.")
+            let heading = "Plan to take back the latest change (\(change.undoable[0].after.origin)):"
+            try output.show(plan, under: [heading])
+            try output.say(await remark(on: change, records).map { [$0] } ?? [])
+            return plan
+        }
+        plan.since = search.index
+        try output.say([
+            "Nothing to undo: no change since version \(search.searchedAfter) can be taken back. "
+                + "vikdb history lists the changes."
+        ])
+        return plan
+    }
+
+    /// The keys of a change as they are now. Any later changes to them are those that were passed over, and keys that
+    /// have another value by now stay as they are.
+    private func currentDifferences(of change: LatestChanges.Change, at index: UInt64) async throws
+        -> [VikClient.Difference]
+    {
+        let written = Dictionary(uniqueKeysWithValues: change.differences.map { ($0.key, $0) })
+        var differences: [VikClient.Difference] = []
+        let scan = try selection.differences(db, since: .version(change.version - 1)).until(.version(index))
+        for try await current in scan {
+            guard let original = written[current.key] else { continue }
+            if UndoAction(original) == .skip {
+                differences.append(original)
+            } else if UndoAction(current) == .skip || current.after.value == original.after.value {
+                differences.append(current)
+            }
+        }
+        return differences
+    }
+
+    /// Only a record proves that a change was an undo. One from the page or another machine can only be suspected.
+    private func remark(on change: LatestChanges.Change, _ records: [UndoRecord]) async -> String? {
+        if records.contains(where: { $0.journal.states.contains(.written(change.version)) }) {
+            return "That change was itself an undo, so this brings back what it took back."
+        }
+        guard let put = change.undoable.first(where: { $0.after.value != nil }) else { return nil }
+        var changes = db.history(of: put.key).until(.version(change.version - 1)).pageSize(2).makeAsyncIterator()
+        _ = try? await changes.next()
+        guard let earlier = try? await changes.next(), earlier.value == put.after.value else { return nil }
+        return "That change restored an earlier value, as an undo does."
+    }
+
+    // MARK: From a record
+
+    /// The steps of a record that have no result yet.
+    func remainder(of record: UndoRecord) throws -> UndoPlan {
+        var plan = try UndoPlan(keepsSteps: false)
+        plan.since = record.header.since
+        plan.index = record.header.index
+        record.rewindSteps()
+        for position in record.journal.states.indices {
+            let step = try record.nextStep()
+            if record.journal.isOpen(position) { try add(step, to: &plan) }
+        }
+        if plan.writeCount > 0 { try output.show(plan, under: ["Plan to finish the undo:"]) }
+        return plan
+    }
+
+    /// The steps that take back what the undo of a record has written, and nothing else.
+    func reversal(of record: UndoRecord) async throws -> UndoPlan {
+        var plan = try UndoPlan(keepsSteps: !isDryRun)
+        plan.since = record.header.index
+        plan.index = record.header.index
+        record.rewindSteps()
+        for state in record.journal.states {
+            let step = try record.nextStep()
+            let written: UInt64? =
+                switch state {
+                case .written(let version): version
+                case .uncertain: try await UndoWriter(db: db).versionIfWritten(step)
+                case .pending, .conflict: nil
+                }
+            guard let written else { continue }
+            plan.index = max(plan.index, written)
+            try add(step.inverse(writtenAt: written), to: &plan)
+        }
+        try output.show(plan, under: [plan.writeCount > 0 ? "Plan to take back the undo:" : "The undo wrote nothing."])
+        return plan
+    }
+
+    private func add(_ step: UndoStep, to plan: inout UndoPlan) throws {
+        try plan.add(step, step.action, example: selection.text(of: step.key))
+        if isDryRun { try output.report([(step.key, step.action.rawValue)], asText: true) }
+    }
+}

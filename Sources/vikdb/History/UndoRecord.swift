@@ -1,0 +1,169 @@
+import FoundationEssentials
+import Glibc
+import VikDB
+
+/// The file from which an undo can be finished or taken back, whatever has happened to history (invariant 52).
+///
+/// It has a header line, a line for each step, and then the ``UndoJournal``. The steps are durable before the first
+/// write is sent, and so is each `sending` event before its writes are. Results may be lost in a crash, which leaves
+/// their steps uncertain.
+final class UndoRecord {
+    struct Header: Codable {
+        static let currentFormat: Int = 1
+
+        var format: Int = currentFormat
+        /// Nil if the cluster did not reveal its id.
+        let cluster: String?
+        let since: UInt64
+        let index: UInt64
+        let steps: Int
+        let bytes: Int
+    }
+
+    enum Access {
+        /// Only the journal is wanted, even if another process is adding to it.
+        case reading
+        /// The file is locked until the record is released.
+        case exclusive
+    }
+
+    let path: String
+    let header: Header
+    private(set) var journal: UndoJournal
+    private let file: UnsafeMutablePointer<FILE>
+    private let firstStepOffset: Int
+    /// Where the next event is written.
+    private var endOffset: Int
+
+    /// Writes a plan to a new file, and makes it durable.
+    static func create(at path: String, _ plan: UndoPlan, cluster: String?) throws(CommandFailure) -> UndoRecord {
+        let descriptor = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+        guard descriptor >= 0 else { throw failure(path) }
+        defer { close(descriptor) }
+        do throws(CommandFailure) {
+            let header = Header(
+                cluster: cluster, since: plan.since, index: plan.index, steps: plan.writeCount, bytes: plan.fileBytes)
+            var offset = try write(line(of: header), to: descriptor, at: 0, path)
+            try plan.file?.rewind()
+            while let chunk = try plan.file?.read(upTo: 1 << 20) {
+                offset = try write(chunk, to: descriptor, at: offset, path)
+            }
+            guard fsync(descriptor) == 0 else { throw failure(path) }
+            return try UndoRecord(path, .exclusive)
+        } catch {
+            unlink(path)
+            throw error
+        }
+    }
+
+    init(_ path: String, _ access: Access) throws(CommandFailure) {
+        guard let file = fopen(path, access == .reading ? "re" : "r+e") else {
+            guard errno == ENOENT else { throw Self.failure(path) }
+            throw CommandFailure(
+                "there is no record \(path); records stay on the machine of their undo for "
+                    + "\(UndoDirectory.retentionDays) days", status: EX_NOINPUT)
+        }
+        do throws(CommandFailure) {
+            if access == .exclusive, flock(fileno(file), LOCK_EX | LOCK_NB) != 0, errno == EWOULDBLOCK {
+                throw CommandFailure("another vikdb undo is using \(path)", status: ClusterStatus.refused)
+            }
+            header = try Self.readHeader(from: file, path)
+        } catch {
+            fclose(file)
+            throw error
+        }
+        self.path = path
+        self.file = file
+        firstStepOffset = ftell(file)
+        endOffset = firstStepOffset + header.bytes
+        journal = UndoJournal(stepCount: header.steps)
+        readJournal()
+        // A crash may have left part of a line.
+        guard access == .reading || ftruncate(fileno(file), endOffset) == 0 else { throw Self.failure(path) }
+        rewindSteps()
+    }
+
+    deinit {
+        fclose(file)
+    }
+
+    private static func readHeader(from file: UnsafeMutablePointer<FILE>, _ path: String) throws(CommandFailure)
+        -> Header
+    {
+        var line = [CChar](repeating: 0, count: 1_024)
+        var status = stat()
+        guard fgets(&line, Int32(line.count), file) != nil, fstat(fileno(file), &status) == 0,
+            let header = try? JSONDecoder().decode(Header.self, from: Data(bytes: line, count: strlen(line))),
+            header.format == Header.currentFormat, 0...status.st_size - ftell(file) ~= header.bytes,
+            0...header.bytes ~= header.steps
+        else { throw damaged(path) }
+        return header
+    }
+
+    private func readJournal() {
+        fseek(file, endOffset, SEEK_SET)
+        let decoder = JSONDecoder()
+        while let line = file.nextLine(), line.last == UInt8(ascii: "\n"),
+            let event = try? decoder.decode(UndoJournal.Event.self, from: line), journal.apply(event)
+        {
+            endOffset += line.count
+        }
+    }
+
+    // MARK: Steps
+
+    func rewindSteps() { fseek(file, firstStepOffset, SEEK_SET) }
+
+    /// To be called at most once for each step of the header, after ``rewindSteps()``.
+    func nextStep() throws(CommandFailure) -> UndoStep {
+        guard let step = file.nextLine().flatMap(UndoStep.init(line:)) else { throw Self.damaged(path) }
+        return step
+    }
+
+    // MARK: The journal
+
+    func append(_ event: UndoJournal.Event) throws(CommandFailure) {
+        let isValid = journal.apply(event)
+        precondition(isValid, "a step has only one result")
+        endOffset = try Self.write(Self.line(of: event), to: fileno(file), at: endOffset, path)
+    }
+
+    func sync() throws(CommandFailure) {
+        guard fdatasync(fileno(file)) == 0 else { throw Self.failure(path) }
+    }
+
+    func remove() { unlink(path) }
+
+    // MARK: Writing
+
+    private static func line(of value: some Encodable) throws(CommandFailure) -> Data {
+        do {
+            return try JSONEncoder().encode(value) + [UInt8(ascii: "\n")]
+        } catch {
+            throw CommandFailure(error)
+        }
+    }
+
+    /// - Returns: the offset after the bytes.
+    private static func write(_ bytes: Data, to descriptor: Int32, at offset: Int, _ path: String)
+        throws(CommandFailure) -> Int
+    {
+        var done = 0
+        while done < bytes.count {
+            let count = bytes.dropFirst(done).withUnsafeBytes {
+                pwrite(descriptor, $0.baseAddress, $0.count, offset + done)
+            }
+            guard count > 0 else { throw failure(path) }
+            done += count
+        }
+        return offset + done
+    }
+
+    private static func failure(_ path: String) -> CommandFailure {
+        CommandFailure("\(path): \(errorText(errno))", status: EX_IOERR)
+    }
+
+    private static func damaged(_ path: String) -> CommandFailure {
+        CommandFailure("\(path) is not the record of an undo, or is damaged", status: EX_DATAERR)
+    }
+}

@@ -1,0 +1,81 @@
+import VikClient
+
+/// Carries out the steps of a record that have no result yet, in rounds that fit in memory.
+struct UndoRun {
+    private static let stepsPerRound: Int = 2_048
+    private static let bytesPerRound: Int = 4 << 20
+
+    let record: UndoRecord
+    let db: VikClient
+    let output: UndoOutput
+
+    /// - Throws: a ``CommandFailure`` that says how to go on, and one for keys that were left alone.
+    func finish() async throws {
+        do {
+            try await writeOpenSteps()
+        } catch {
+            throw advice(after: CommandFailure(error))
+        }
+        StandardError.writeProgress("")
+        let journal = record.journal
+        try output.say(["Undid the changes to \(UndoOutput.keys(journal.writtenCount))."])
+        if journal.writtenCount > 0 {
+            try output.say(["To take this back: \(output.command("-revert", record))"])
+        } else {
+            record.remove()
+        }
+    }
+
+    private func advice(after failure: CommandFailure) -> CommandFailure {
+        guard record.journal.mayHaveWritten else {
+            // The undo's own writes have not shortened history, so the same command can simply be run again.
+            if !output.hasNamedRecord { record.remove() }
+            return CommandFailure("\(failure.sentence). Nothing was changed", status: failure.status)
+        }
+        return CommandFailure(
+            "\(failure.sentence). The undo may be partly done; finish it with: \(output.command("-resume", record))",
+            status: failure.status)
+    }
+
+    private func writeOpenSteps() async throws {
+        record.rewindSteps()
+        var positions = record.journal.states.indices[...]
+        while !positions.isEmpty {
+            let items = try nextRound(&positions)
+            let batches = UndoWriter.batches(of: items)
+            guard let first = batches.first else { continue }
+            if first.count < record.header.steps { try output.nameRecord(record) }
+            try record.append(.sending(items.map(\.position)))
+            try record.sync()
+            try await UndoWriter(db: db).write(batches, report: note)
+        }
+        try record.sync()
+    }
+
+    private func nextRound(_ positions: inout Range<Int>) throws(CommandFailure) -> [UndoWriter.Item] {
+        var items: [UndoWriter.Item] = []
+        var bytes = 0
+        while items.count < Self.stepsPerRound, bytes < Self.bytesPerRound, let position = positions.popFirst() {
+            let step = try record.nextStep()
+            guard record.journal.isOpen(position) else { continue }
+            let isUncertain = record.journal.states[position] == .uncertain
+            items.append(UndoWriter.Item(position: position, step: step, isUncertain: isUncertain))
+            bytes += step.key.data.count + (step.value?.data.count ?? 0) + (step.replaced?.data.count ?? 0)
+        }
+        return items
+    }
+
+    private func note(_ result: UndoWriter.Result) throws {
+        switch result {
+        case .written(let batch, let version):
+            try record.append(.written(batch.map(\.position), version: version))
+            try output.report(batch.map { ($0.step.key, $0.step.action.rawValue) }, asText: false)
+        case .conflict(let batch):
+            try record.append(.conflict(batch.map(\.position)))
+            try output.report(batch.map { ($0.step.key, "conflict") }, asText: true)
+        case .unwritten(let batch): try record.append(.rejected(batch.filter { !$0.isUncertain }.map(\.position)))
+        }
+        let total = UndoOutput.keys(record.header.steps)
+        StandardError.writeProgress("vikdb undo: \(record.journal.writtenCount) of \(total)")
+    }
+}

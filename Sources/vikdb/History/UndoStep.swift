@@ -1,0 +1,89 @@
+import FoundationEssentials
+import VikClient
+
+/// What an undo does to one key.
+enum UndoAction: String, CaseIterable {
+    /// The key was deleted.
+    case restore
+    /// It was overwritten.
+    case revert
+    /// It was created.
+    case delete
+    /// No lock or session may come back, and no live one may be removed.
+    case skip
+
+    private static let lockQueues = Data(".vikdb/waiters/".utf8)
+
+    init(_ difference: VikClient.Difference) {
+        if Self.skips(difference.after) || difference.before?.expires == true {
+            self = .skip
+        } else {
+            self = UndoStep(difference).action
+        }
+    }
+
+    /// Whether a change is skipped, whatever it has replaced.
+    static func skips(_ change: VikClient.Revision) -> Bool {
+        change.expires || change.key.data.starts(with: lockQueues)
+    }
+}
+
+/// One write of an undo.
+struct UndoStep: Sendable {
+    let key: VikBytes
+    /// Nil to delete the key.
+    let value: VikBytes?
+    /// The version that the key must still have; 0 if it must not exist.
+    let version: UInt64
+    /// The value of that version, with which the step can be taken back.
+    let replaced: VikBytes?
+
+    var action: UndoAction {
+        if value == nil { return .delete }
+        return version == 0 ? .restore : .revert
+    }
+
+    /// The step that takes this one back, after it was written with this version.
+    func inverse(writtenAt written: UInt64) -> UndoStep {
+        UndoStep(key: key, value: replaced, version: value == nil ? 0 : written, replaced: value)
+    }
+}
+
+extension UndoStep {
+    private static let separator = UInt8(ascii: " ")
+    /// Stands for nil, and is not Base64.
+    private static let none = Data("-".utf8)
+
+    init(_ difference: VikClient.Difference) {
+        let after = difference.after
+        self.init(
+            key: after.key, value: difference.before?.value, version: after.value == nil ? 0 : after.version,
+            replaced: after.value)
+    }
+
+    /// The version, and in Base64 the key, the value and the replaced value.
+    var line: Data {
+        var line = Data("\(version)".utf8)
+        for bytes in [key, value, replaced] {
+            line.append(Self.separator)
+            line.append(bytes?.data.base64EncodedData() ?? Self.none)
+        }
+        line.append(UInt8(ascii: "\n"))
+        return line
+    }
+
+    /// Nil unless the text is the ``line`` of a step.
+    init?(line: Data) {
+        guard line.last == UInt8(ascii: "\n") else { return nil }
+        let fields = line.dropLast().split(separator: Self.separator, omittingEmptySubsequences: false)
+        guard fields.count == 4, let version = UInt64(String(decoding: fields[0], as: UTF8.self)) else { return nil }
+        var decoded: [VikBytes?] = []
+        for field in fields.dropFirst() {
+            let bytes = Data(base64Encoded: Data(field))?.vikBytes
+            guard bytes != nil || field == Self.none else { return nil }
+            decoded.append(field == Self.none ? nil : bytes)
+        }
+        guard let key = decoded[0] else { return nil }
+        self.init(key: key, value: decoded[1], version: version, replaced: decoded[2])
+    }
+}

@@ -1,0 +1,188 @@
+import Foundation
+import Testing
+import VikClient
+import VikTestSupport
+
+extension ProcessTests {
+    /// `vikdb undo`: its records, and the latest change (invariant 52).
+    @Suite(.ownThreads) struct UndoCommandTests {
+        /// Shell functions. `answer` runs a command on a terminal, and `$2` before it says yes.
+        private static let functions = #"""
+            fill() { v=$(printf "$1%.0s" $(seq 400) | base64 -w0); printf "{\"key\":\"%s\",\"value\":\"$v\"}\n" $(seq 1000 $2); }
+            answer() {
+                rm -f screen
+                { until grep -qs 'y/N\|vikdb undo: [^ps]' screen; do sleep 0.05; done; eval "$2" >/dev/null; echo y; } |
+                    script -qefc "$1" screen >/dev/null
+            }
+            printed() { sed -n "s/^.*$1: //p" "$2" | tr -d '\r' | head -1; }
+
+            """#
+
+        private func run(_ script: String, flags: [String] = []) throws -> Finished {
+            let node = try SingleNode(flags: flags)
+            defer { extendLifetime(node) }
+            return try CommandShell(node).run(Self.functions + script)
+        }
+
+        /// Kills an undo of 6,000 keys once some are written, and then forgets all history.
+        private static let interruption = #"""
+            fill a 6999 | vikdb import - >/dev/null; before=$(vikdb put other ''); fill b 6999 | vikdb import - >/dev/null
+            mkfifo keys; vikdb undo -prefix '' -since $before -yes -output json >keys 2>out & undo=$!
+            exec 3<keys; head -100 <&3 >/dev/null; kill -9 $undo; wait $undo 2>/dev/null
+            done=$(vikdb scan | grep -c aaaaaaaa); [ $done -gt 0 -a $done -lt 6000 ] || echo "not interrupted: $done"
+            vikdb history -forget >/dev/null
+
+            """#
+
+        @Test func killedUndoCanBeFinishedWithoutHistory() throws {
+            let run = try run(
+                Self.interruption + #"""
+                    vikdb undo other -dry-run 2>&1 | grep -c 'is unfinished'
+                    eval "$(printed 'finish it with' out) -yes" >finished; echo $?; vikdb scan | grep -c aaaaaaaa
+                    eval "$(printed 'take this back' finished) -yes" >/dev/null; echo $?; vikdb scan | grep -c bbbbbbbb
+                    """#)
+            #expect(run.output == "1\n0\n6000\n0\n6000\n", "\(run.errors)")
+        }
+
+        @Test func killedUndoCanBeTakenBackAndIsThenNotFinished() throws {
+            let run = try run(
+                Self.interruption + #"""
+                    eval "$(printed 'take it back with' out) -yes" >/dev/null; echo $?; vikdb scan | grep -c bbbbbbbb
+                    eval "$(printed 'finish it with' out) -yes" >/dev/null; echo $?; vikdb scan | grep -c bbbbbbbb
+                    """#)
+            #expect(run.output == "0\n6000\n5\n6000\n", "\(run.errors)")
+        }
+
+        @Test func recordIsPrivateExpiresAndFitsOnlyItsCluster() throws {
+            let other = try SingleNode()
+            defer { extendLifetime(other) }
+            let run = try run(
+                #"""
+                before=$(vikdb put k 1); vikdb delete k; vikdb undo k -since $before -yes >/dev/null
+                record=$(echo state/vikdb/undo/*); stat -c %a state/vikdb/undo $record
+                vikdb undo -revert $record -yes -endpoints 127.0.0.1:\#(other.process.apiPort); echo $?
+                head -c 60 $record >cut; vikdb undo -resume cut -yes; echo $?
+                touch -d '8 days ago' $record; vikdb undo k -dry-run >/dev/null; vikdb undo -revert $record -yes; echo $?
+                """#)
+            #expect(run.output == "700\n600\n5\n65\n66\n", "\(run.errors)")
+        }
+
+        @Test func undoWithoutAPointTakesBackTheLatestChangeThatItWouldNotSkip() throws {
+            let run = try run(
+                #"""
+                { vikdb put c/a 1; vikdb put c/b 2; vikdb put c/a 3; vikdb put c/lock me -ttl 1h; vikdb delete -prefix c/
+                  vikdb put c/session x -ttl 1h; vikdb delete c/session; vikdb delete c/a; vikdb put other 1; } >/dev/null
+                vikdb undo -prefix c/ -yes 2>/dev/null; echo $?
+                answer 'vikdb undo -prefix c/'; vikdb scan -prefix c/; grep -c 'itself an undo' screen
+                answer 'vikdb undo -prefix c/'; vikdb scan -prefix c/; grep -c 'itself an undo' screen
+                """#)
+            #expect(run.output == "64\nc/a\t3\nc/b\t2\n0\n1\n", "\(run.errors)")
+        }
+
+        @Test func timeBeforeANewClusterIsEmptyButCannotBeUndoneTo() throws {
+            let run = try run(
+                #"""
+                { vikdb put c/a 1; vikdb put c/a 2; } >/dev/null
+                vikdb history c/a -since 1h | grep -c put; vikdb diff -prefix c/ -since 1w | tail -1
+                vikdb get c/a -at 1h30m; echo $?; vikdb scan -count -at @1767000000
+                vikdb undo -prefix c/ -since 5m -yes >list; echo $?
+                eval "$(grep -m1 'vikdb undo' list) -yes" >/dev/null; vikdb get c/a
+                """#)
+            #expect(run.output == "2\n+2\n1\n0\n5\n1\n", "\(run.errors)")
+        }
+
+        @Test func rejectedUndoSaysThatNothingWasChanged() throws {
+            let run = try run(
+                #"""
+                vikdb token create admin -allow admin >admin 2>/dev/null; chmod 600 admin; export VIKDB_TOKEN=$(cat admin)
+                before=$(vikdb put other 1); { vikdb put c/a 1; vikdb put c/b 1; } >/dev/null
+                reader=$(vikdb token create reader -allow history:c/ 2>/dev/null); vikdb token mode enforce >/dev/null
+                VIKDB_TOKEN=$reader vikdb undo -prefix c/ -since $before -yes >/dev/null; echo $?; ls state/vikdb/undo
+                """#)
+            #expect(run.output == "5\n" && run.errors.contains("Nothing was changed"), "\(run.errors)")
+        }
+
+        // MARK: The cases that the page must pass too
+
+        struct Case: Decodable, CustomTestStringConvertible {
+            struct Write: Decodable {
+                let key: String
+                let value: String?
+                let `repeat`: Int?
+                let count: Int?
+                let ttl: Int?
+
+                var keys: [String] { count.map { (0..<$0).map { key + String(format: "%04d", $0) } } ?? [key] }
+                var text: String? { value.map { String(repeating: $0, count: self.repeat ?? 1) } }
+            }
+
+            let name: String
+            let before, mistake, afterPlan, undone, afterUndo, takenBack: [Write]
+            let plan: [String: Int]
+            let conflicts: Int
+            let transactions: Int?
+
+            var testDescription: String { name }
+
+            static let all: [Case] = {
+                let url = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../Undo/cases.json")
+                return try! JSONDecoder().decode([Case].self, from: Data(contentsOf: url))
+            }()
+        }
+
+        private func apply(_ writes: [Case.Write], _ db: VikClient) async throws {
+            for write in writes {
+                for key in write.keys {
+                    if let text = write.text {
+                        try await db.put("p/" + key, text, expires: write.ttl.map { .after(.seconds($0)) } ?? .never)
+                    } else {
+                        try await db.delete("p/" + key)
+                    }
+                }
+            }
+        }
+
+        private func expect(_ state: [Case.Write], _ db: VikClient) async throws {
+            let expected = state.flatMap { write in write.keys.map { ("p/" + $0, write.text) } }
+            let found = try await db.scan(prefix: "p/").reduce(into: [String: String?]()) { found, entry in
+                found[entry.key.string ?? ""] = entry.value.string
+            }
+            #expect(found == Dictionary(uniqueKeysWithValues: expected))
+        }
+
+        @Test(.serialized, arguments: Case.all) func commandPassesTheSharedCase(_ sample: Case) async throws {
+            let node = try SingleNode()
+            defer { extendLifetime(node) }
+            let shell = CommandShell(node)
+            let db = VikClient(["http://127.0.0.1:\(node.process.apiPort)"], timeout: .seconds(30))
+            try await apply(sample.before, db)
+            let since = try await db.put("other", "")
+            try await apply(sample.mistake, db)
+            let undo = try shell.start(
+                "undo",
+                Self.functions + #"""
+                    answer 'vikdb undo -prefix p/ -since \#(since)' 'touch shown; until [ -e go ]; do sleep 0.05; done'
+                    """#)
+            try poll(within: 30, for: "the plan") {
+                FileManager.default.fileExists(atPath: shell.path("shown")) ? () : nil
+            }
+            try await apply(sample.afterPlan, db)
+            let planned = try await db.put("other", "")
+            TextFile.write("", to: shell.path("go"))
+            #expect(try undo.wait(within: 30) == .code(sample.conflicts > 0 ? 2 : 0))
+
+            let screen = TextFile.read(shell.path("screen"))
+            for (action, count) in sample.plan { #expect(screen.contains("\(action) \(count) key") == (count > 0)) }
+            #expect(screen.ranges(of: "conflict p/").count == sample.conflicts)
+            try await expect(sample.undone, db)
+            let versions = try await db.history(prefix: "p/", since: .version(planned)).reduce(into: Set<UInt64>()) {
+                $0.insert($1.version)
+            }
+            #expect(versions.count == sample.transactions ?? versions.count)
+
+            try await apply(sample.afterUndo, db)
+            try shell.run(Self.functions + #"command=$(printed 'take this back' screen); eval "${command:-true} -yes""#)
+            try await expect(sample.takenBack, db)
+        }
+    }
+}

@@ -181,6 +181,29 @@ extension ProcessTests {
             }
         }
 
+        @Test func exportSurvivesDownloadsThatFailOrBreakOff() throws {
+            let single = try SingleNode()
+            defer { extendLifetime(single) }
+            let (node, shell) = (single.process, CommandShell(single))
+            let archiver = try shell.start("archiver", Self.follow + "archive")
+            defer { archiver.kill() }
+            try Self.waitUntilArchived(try Self.put("k", "1", at: node), at: node)
+            let script = """
+                #!/bin/sh
+                echo >>calls-$1
+                case $1-$(wc -l <calls-$1) in
+                    lsf-1|cat-1|cat-2) echo 'status 503' >&2; exit 1 ;;
+                    cat-3) PATH=${PATH#*:} rclone "$@" | head -c 60; exit 1 ;;
+                esac
+                PATH=${PATH#*:} exec rclone "$@"
+                """
+            try shell.run("mkdir bin")
+            TextFile.write(script, to: shell.path("bin/rclone"))
+            chmod(shell.path("bin/rclone"), 0o700)
+            let run = try shell.run("PATH=$PWD/bin:$PATH; vikdb export rclone::local:archive | wc -l")
+            #expect(run.output == "1\n" && !run.errors.contains("without it"), "\(run.errors)")
+        }
+
         @Test(arguments: [
             ("PATH=/nowhere $(command -v vikdb) backup -follow rclone:s3:bucket", 2, "rclone is not installed"),
             ("RCLONE_CONFIG=none vikdb backup -follow rclone:unknown:bucket", 2, "config file"),

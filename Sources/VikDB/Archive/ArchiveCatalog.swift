@@ -103,16 +103,22 @@ package struct ArchiveCatalog: Sendable {
                 + "-at \(first.first), or \(WallClock.text(of: first.firstTime))")
     }
 
-    /// The paths, oldest first, of the files that no state from the time `cutoff` on needs.
-    package func expiredPaths(before cutoff: UnixTime) -> [String] {
-        let backups = periods.flatMap(\.backups)
-        let base = backups.last { $0.backupTime! < cutoff }
-        let expired = files.filter { file in
-            guard let base else { return false }
-            return file.backupTime == nil ? file.last.index <= base.last.index : file.last.index < base.last.index
-        }
-        // Whoever was writing one of these has had the time of a whole backup interval to finish.
-        let abandoned = partialFiles.filter { $0.last.index < backups.dropLast().last?.last.index ?? 0 }
-        return expired.map(\.path) + abandoned.map { $0.path + ArchiveFile.partialSuffix }
+    /// The backup from which every state since the time `cutoff` can be restored; nil if there is none that old.
+    ///
+    /// - Parameter keptBackups: it is not among this many of the newest, unless it is the oldest of them.
+    func oldestNeededBackup(since cutoff: UnixTime, keeping keptBackups: Int) -> ArchiveFile? {
+        periods.flatMap(\.backups).dropLast(keptBackups - 1).last { $0.backupTime! < cutoff }
+    }
+
+    /// The paths, oldest first, of the files that no state from `backup` on needs.
+    func paths(replacedBy backup: ArchiveFile) -> [String] {
+        let index = backup.last.index
+        return files.filter { $0.backupTime == nil ? $0.last.index <= index : $0.last.index < index }.map(\.path)
+    }
+
+    /// Whoever was writing one of these has had the time of a whole backup interval to finish.
+    var abandonedPaths: [String] {
+        let index = periods.flatMap(\.backups).dropLast().last?.last.index ?? 0
+        return partialFiles.filter { $0.last.index < index }.map { $0.path + ArchiveFile.partialSuffix }
     }
 }

@@ -41,6 +41,7 @@ package struct ArchiveReader {
         var target: LogIndex? =
             if case .index(let index)? = point { index } else { point == nil ? catalog.lastIndex : nil }
         var state: ReplayedState?
+        var unreadable: ArchiveError?
         while true {
             do throws(ArchiveError) {
                 if case .time(let time)? = point, target == nil {
@@ -52,7 +53,10 @@ package struct ArchiveReader {
                 try advance(state!, through: index, in: period)
                 return state!
             } catch {
-                guard case .damaged(let file, _) = error else { throw error }
+                // The state may well be there, so advising an older one would lose writes.
+                if case .unreachable = error, let unreadable { throw .storage("\(unreadable); try again") }
+                guard let file = error.file else { throw error }
+                if case .unreadable = error { unreadable = error }
                 report(.skipped(error))
                 catalog.remove(file)
             }
@@ -91,7 +95,10 @@ package struct ArchiveReader {
                 return true
             } catch {
                 switch error {
-                case .damaged(let file, _): unread.remove(file)
+                case .missing(let file):
+                    unread.remove(file)
+                    if try hasExpired(file) { return false }
+                case .damaged(let file, _), .unreadable(let file, _): unread.remove(file)
                 case .unreachable: break
                 case .storage, .cluster, .scratch, .diverged: throw error
                 }
@@ -128,5 +135,11 @@ package struct ArchiveReader {
         }
         _ = try attempt { () throws(ArchiveError) in _ = try catalog.period(containing: catalog.lastIndex) }
         return verdict
+    }
+
+    /// Whether an archiver has deleted the file since the listing: the archive now begins with a later backup.
+    private func hasExpired(_ file: ArchiveFile) throws(ArchiveError) -> Bool {
+        let current = try storage.catalog(of: catalog.cluster)
+        return current.periods.last.map { file.last.index <= $0.first } ?? false
     }
 }

@@ -12,6 +12,9 @@ package struct ArchiveOptions: Sendable {
     package var reviewInterval: Duration = .seconds(3_600)
 
     package init() {}
+
+    /// This many full backups span ``retention`` if they are taken on time. They are kept whatever the clocks say.
+    var minBackups: Int { Int((retention / backupInterval).rounded(.up)) + 1 }
 }
 
 /// Decides what an archiver fetches, stores, reports and deletes next. It does no I/O; times are on any steady clock.

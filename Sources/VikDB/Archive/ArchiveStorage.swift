@@ -10,6 +10,10 @@ package protocol ArchiveStorage: Sendable {
     /// The paths of all files in folders, or in the one given. A folder that does not exist is empty.
     func list(_ folder: ClusterID?) throws(ArchiveError) -> [String]
     func open(_ path: String) throws(ArchiveError) -> Bytes
+    /// Continues a read that has failed after `offset` bytes.
+    func open(_ path: String, from offset: Int) throws(ArchiveError) -> Bytes
+    /// Waits before a read is tried again, after this many failures in a row.
+    func pause(afterFailures count: Int)
     /// Announces that these files will be opened in this order.
     func prefetch(_ paths: [String])
     /// Creates a file durably. It has its name only once it is complete, and ``ArchiveFile/partialSuffix`` before.
@@ -21,27 +25,64 @@ package protocol ArchiveStorage: Sendable {
 extension ArchiveStorage {
     package func prefetch(_ paths: [String]) {}
 
+    package func pause(afterFailures count: Int) {}
+
+    /// Reads the file again from its start, and skips what the caller has.
+    package func open(_ path: String, from offset: Int) throws(ArchiveError) -> Bytes {
+        let next = try open(path)
+        var unwanted = offset
+        return { () throws(ArchiveError) in
+            while true {
+                var piece = try next()
+                let skipped = min(unwanted, piece.readableBytes)
+                unwanted -= skipped
+                piece.moveReaderIndex(forwardBy: skipped)
+                if piece.readableBytes > 0 || skipped == 0 { return piece }
+            }
+        }
+    }
+
     func catalog(of cluster: ClusterID) throws(ArchiveError) -> ArchiveCatalog {
         ArchiveCatalog.all(in: try list(cluster)).first { $0.cluster == cluster } ?? ArchiveCatalog(of: cluster)
     }
 
-    /// If the file cannot be read although the storage responds, it counts as damaged.
-    private func open(_ file: ArchiveFile) throws(ArchiveError) -> Bytes {
-        func attempt<Value>(_ read: () throws(ArchiveError) -> Value) throws(ArchiveError) -> Value {
-            do throws(ArchiveError) {
-                return try read()
-            } catch {
-                _ = try list(.zero)
-                throw .damaged(file, "\(error)")
+    /// A read fails once this many attempts in a row have brought no bytes.
+    private static var maxAttempts: Int { 5 }
+
+    /// Reads a file, and resumes after errors.
+    private func open(_ file: ArchiveFile) -> Bytes {
+        var next: Bytes?
+        var offset = 0
+        return { () throws(ArchiveError) in
+            var failures = 0
+            while true {
+                do throws(ArchiveError) {
+                    if next == nil { next = offset == 0 ? try open(file.path) : try open(file.path, from: offset) }
+                    let piece = try next?() ?? ByteBuffer()
+                    offset += piece.readableBytes
+                    return piece
+                } catch {
+                    next = nil
+                    failures += 1
+                    guard failures < Self.maxAttempts else {
+                        throw try unlessMissing(file, .unreadable(file, "\(error)"))
+                    }
+                    pause(afterFailures: failures)
+                }
             }
         }
-        let next = try attempt { () throws(ArchiveError) in try open(file.path) }
-        return { () throws(ArchiveError) in try attempt(next) }
+    }
+
+    /// Only a listing shows that a file is missing: a read of it fails like any other, or in a bucket is empty.
+    ///
+    /// - Throws: if the listing fails too, since then no other file can be read either.
+    private func unlessMissing(_ file: ArchiveFile, _ error: ArchiveError) throws(ArchiveError) -> ArchiveError {
+        try list(file.cluster).contains(file.path) ? error : .missing(file)
     }
 
     /// Reads and verifies a file of entries.
     func run(in file: ArchiveFile) throws(ArchiveError) -> EntryRun {
-        let next = try open(file)
+        let next = open(file)
         var bytes = ByteBuffer()
         while bytes.readableBytes <= EntryRun.headerBytes + EntryRun.maxBytes, case var piece = try next(),
             piece.readableBytes > 0
@@ -52,7 +93,7 @@ extension ArchiveStorage {
         do throws(WireError) {
             run = try EntryRun(from: bytes)
         } catch {
-            throw .damaged(file, error.asReasonAboutRun)
+            throw try unlessMissing(file, .damaged(file, error.asReasonAboutRun))
         }
         let found = ArchiveFile(run, nonce: 0)
         guard
@@ -66,7 +107,7 @@ extension ArchiveStorage {
     /// Passes a backup to `body`, which must read it to its end to verify it.
     func withBackup(in file: ArchiveFile, _ body: (inout BackupReader) throws(BackupError) -> Void) throws(ArchiveError)
     {
-        let next = try open(file)
+        let next = open(file)
         var readError: ArchiveError?
         do throws(BackupError) {
             var reader = try BackupReader {
@@ -84,7 +125,15 @@ extension ArchiveStorage {
         } catch .storage(let error) {
             throw .scratch(error)
         } catch {
-            throw readError ?? .damaged(file, "\(error)")
+            if let readError { throw readError }
+            throw try unlessMissing(file, .damaged(file, "\(error)"))
+        }
+    }
+
+    /// Reads a backup to its end.
+    func verifyBackup(in file: ArchiveFile) throws(ArchiveError) {
+        try withBackup(in: file) { reader throws(BackupError) in
+            while try reader.next() != nil {}
         }
     }
 }

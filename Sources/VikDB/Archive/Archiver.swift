@@ -39,6 +39,7 @@ package final class Archiver: Sendable {
 
     private let source: any ArchiveSource
     private let storage: any ArchiveStorage
+    private let minBackups: Int
     private let clock: Clock
     private let notify: @Sendable (Event) -> Void
     private let schedule: Mutex<ArchiveSchedule>
@@ -50,6 +51,7 @@ package final class Archiver: Sendable {
         clock: @escaping Clock, notify: @escaping @Sendable (Event) -> Void
     ) {
         (self.source, self.storage, self.clock, self.notify) = (source, storage, clock, notify)
+        minBackups = options.minBackups
         schedule = Mutex(ArchiveSchedule(options))
         random = Mutex(SplitMix64(seed: seed))
     }
@@ -124,7 +126,7 @@ package final class Archiver: Sendable {
                 if let file = period.runs.last { try compareWithLog(try storage.run(in: file)) }
                 break
             } catch {
-                guard case .damaged(let file, _) = error else { throw error }
+                guard let file = error.file else { throw error }
                 notify(.damaged(error))
                 catalog.remove(file)
             }
@@ -211,10 +213,32 @@ package final class Archiver: Sendable {
         let isIntact = catalog.periods.last?.last.index ?? 0 >= index
         if !isIntact {
             notify(.filesMissing)
-        } else if let paths = cutoff.map(catalog.expiredPaths), !paths.isEmpty {
-            try storage.remove(paths)
-            notify(.deleted(files: paths.count))
+        } else if let cutoff {
+            let paths = try expiredPaths(in: catalog, before: cutoff) + catalog.abandonedPaths
+            if !paths.isEmpty {
+                try storage.remove(paths)
+                notify(.deleted(files: paths.count))
+            }
         }
         schedule.withLock { $0.reviewed(cluster, isIntact: isIntact, at: now) }
+    }
+
+    /// The files that no state since `cutoff` needs. The backup that replaces them is read back first, because its name
+    /// proves nothing about its bytes (invariant 50).
+    private func expiredPaths(in catalog: ArchiveCatalog, before cutoff: UnixTime) throws(ArchiveError) -> [String] {
+        var usable = catalog
+        while let backup = usable.oldestNeededBackup(since: cutoff, keeping: minBackups) {
+            let paths = catalog.paths(replacedBy: backup)
+            guard !paths.isEmpty else { break }
+            do throws(ArchiveError) {
+                try storage.verifyBackup(in: backup)
+                return paths
+            } catch {
+                guard case .damaged = error else { throw error }
+                notify(.damaged(error))
+                usable.remove(backup)
+            }
+        }
+        return []
     }
 }

@@ -57,7 +57,7 @@ struct ArchiveLocation {
         if directory == nil { try RcloneStorage.cleanUpAtSignals() }
         let catalogs: [ArchiveCatalog]
         do throws(ArchiveError) {
-            catalogs = ArchiveCatalog.all(in: try storage.list(nil)).filter { !$0.files.isEmpty }
+            catalogs = ArchiveCatalog.all(in: try listAll()).filter { !$0.files.isEmpty }
         } catch {
             throw CommandFailure("\(error)", status: 2)
         }
@@ -68,6 +68,15 @@ struct ArchiveLocation {
                 status: 2)
         }
         return catalogs
+    }
+
+    /// A wrong password is reported after a few seconds, and a server that fails for a moment is not.
+    private func listAll() throws(ArchiveError) -> [String] {
+        for failures in 1...3 {
+            if let paths = try? storage.list(nil) { return paths }
+            storage.pause(afterFailures: failures)
+        }
+        return try storage.list(nil)
     }
 
     /// A reader that shows its progress as that of `command`.

@@ -21,6 +21,9 @@ enum ArchiverProgram {
         } catch {
             throw CommandFailure("\(error)", status: 2)
         }
+        if options.retention < options.backupInterval {
+            ArchiverLog.write("warning", "-keep is shorter than -full-every; note that the unit m means minutes")
+        }
         let log = ArchiverLog()
         let archiver = Archiver(
             from: source, to: location.storage, options: options, seed: .random(in: .min ... .max),

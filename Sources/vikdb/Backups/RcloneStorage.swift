@@ -23,6 +23,8 @@ final class RcloneStorage: ArchiveStorage {
     private static let maxBufferedBytes: Int = 40 << 20
     private static let slowestUpload: Int = 128 << 10
     private static let slowestCopy: Int = 4 << 20
+    /// It doubles with each failure, so the attempts at one read span about eight seconds.
+    private static let firstPauseMicroseconds: UInt32 = 500_000
 
     private let remote: String
     private let silence: Duration
@@ -109,7 +111,14 @@ final class RcloneStorage: ArchiveStorage {
             return upcoming.copies.removeValue(forKey: path)
         }
         if let copy { return DirectoryStorage.bytes(of: copy) }
-        let rclone = try RcloneProcess("cat", flags: ["--no-traverse"], paths: [remote + path], patience: silence)
+        return try open(path, from: 0)
+    }
+
+    func pause(afterFailures count: Int) { usleep(Self.firstPauseMicroseconds << UInt32(count - 1)) }
+
+    func open(_ path: String, from offset: Int) throws(ArchiveError) -> Bytes {
+        let flags = ["--no-traverse", "--offset", "\(offset)"]
+        let rclone = try RcloneProcess("cat", flags: flags, paths: [remote + path], patience: silence)
         return { () throws(ArchiveError) in
             let piece = try rclone.read()
             // Only the exit status tells the end of the file from a broken connection.

@@ -20,6 +20,8 @@ final class ArchiveHarness: ArchiveSource, ArchiveStorage, @unchecked Sendable {
     var refusesBackups = false
     /// Added to the archivers' wall clock.
     var clockError: UInt64 = 0
+    /// Added to the wall clocks of both the cluster and the archivers.
+    var clockJump: UInt64 = 0
     private(set) var archivers: [Archiver] = []
     private(set) var events: [Archiver.Event] = []
     private(set) var reported: LogIndex = 0
@@ -35,7 +37,7 @@ final class ArchiveHarness: ArchiveSource, ArchiveStorage, @unchecked Sendable {
         (options.maxRunBytes, options.reviewInterval) = (1_500, .seconds(20))
     }
 
-    var time: UnixTime { UnixTime(seconds: Self.start + UInt64(now.components.seconds)) }
+    var time: UnixTime { UnixTime(seconds: Self.start + clockJump + UInt64(now.components.seconds)) }
     var directory: DirectoryStorage { DirectoryStorage("/archive", fileSystem: disk) }
 
     func draw(_ range: ClosedRange<Int>) -> Int { .random(in: range, using: &random) }
@@ -137,8 +139,9 @@ final class ArchiveHarness: ArchiveSource, ArchiveStorage, @unchecked Sendable {
         }
     }
 
-    func reader() throws -> ArchiveReader {
-        ArchiveReader(try catalog, in: directory, options: .tiny, scratch: { MemoryFileSystem() }, report: { _ in })
+    func reader(of storage: (any ArchiveStorage)? = nil) throws -> ArchiveReader {
+        ArchiveReader(
+            try catalog, in: storage ?? directory, options: .tiny, scratch: { MemoryFileSystem() }, report: { _ in })
     }
 
     /// Restores a point, compares it with the model, and returns its index.

@@ -169,7 +169,57 @@ import VikWire
             (harness.options.retention, harness.options.backupInterval) = (.seconds(1), .seconds(1_000))
             harness.start()
             try harness.run(seconds: 1)
-            #expect(try harness.catalog.periods.map(\.backups.count) == [1])
+            #expect(try harness.catalog.periods.map(\.backups.count) == [2])
+        }
+    }
+
+    @Test(arguments: [false, true]) func damagedBackupNeverReplacesItsPredecessor(isEmpty: Bool) throws {
+        try withFilledArchive { harness in
+            let backups = try harness.catalog.periods[0].backups
+            for backup in backups.dropFirst() {
+                let file = try harness.disk.open("/archive/" + backup.path, .readWrite)
+                try file.truncate(to: isEmpty ? 0 : file.size() - 1)
+            }
+            (harness.options.retention, harness.options.backupInterval) = (.seconds(1), .seconds(1_000))
+            harness.start()
+            try harness.run(seconds: 5)
+            #expect(try harness.restore(nil) >= harness.cluster.lastWrite)
+            #expect(try harness.paths.contains(backups[0].path))
+        }
+    }
+
+    @Test func clocksThatJumpAheadTogetherDeleteNothingEarly() throws {
+        try withFilledArchive { harness in
+            let paths = try harness.paths
+            harness.clockJump = 30 * 86_400
+            try harness.run(seconds: 40, writes: 1)
+            #expect(Set(try harness.paths).isStrictSuperset(of: paths))
+        }
+    }
+
+    @Test func readThatFailsHalfwayIsResumed() throws {
+        try withFilledArchive { harness in
+            var reader = try harness.reader(of: FailingStorage(harness.directory, failsAfter: 100))
+            #expect(try reader.state(at: nil).stateHash() == harness.cluster.hashes[Int(try harness.catalog.lastIndex)])
+        }
+    }
+
+    @Test func fileThatCannotBeReadIsNotCalledDamaged() throws {
+        try withFilledArchive { harness in
+            var reader = try harness.reader(of: FailingStorage(harness.directory, failsAfter: 0))
+            let message = #expect(throws: ArchiveError.self) { try reader.state(at: nil) }?.description ?? ""
+            #expect(message.contains("try again") && !message.contains("damaged") && !message.contains("intact"))
+        }
+    }
+
+    @Test func filesThatExpireDuringAVerificationAreNoProblem() throws {
+        try withFilledArchive { harness in
+            let reader = try harness.reader()
+            (harness.options.retention, harness.options.backupInterval) = (.seconds(1), .seconds(1_000))
+            harness.start()
+            try harness.run(seconds: 1)
+            try #require(harness.events.contains { if case .deleted = $0 { true } else { false } })
+            #expect(try reader.verify().problems == [])
         }
     }
 
@@ -278,6 +328,32 @@ import VikWire
                     to: folder.appending(path: "expected.json"))
                 try checkFixture(folder)
             }
+        }
+    }
+}
+
+/// A directory whose every read breaks off after some bytes.
+private struct FailingStorage: ArchiveStorage {
+    let directory: DirectoryStorage
+    let maxBytes: Int
+
+    init(_ directory: DirectoryStorage, failsAfter maxBytes: Int) {
+        self.directory = directory
+        self.maxBytes = maxBytes
+    }
+
+    func list(_ folder: ClusterID?) throws(ArchiveError) -> [String] { try directory.list(folder) }
+    func create(_ path: String, from next: Bytes) throws(ArchiveError) { try directory.create(path, from: next) }
+    func remove(_ paths: [String]) throws(ArchiveError) { try directory.remove(paths) }
+    func open(_ path: String) throws(ArchiveError) -> Bytes { try open(path, from: 0) }
+
+    func open(_ path: String, from offset: Int) throws(ArchiveError) -> Bytes {
+        let next = try directory.open(path, from: offset)
+        var isBroken = maxBytes == 0
+        return { [maxBytes] () throws(ArchiveError) in
+            guard !exchange(&isBroken, with: true) else { throw .storage("status 503") }
+            var piece = try next()
+            return piece.readSlice(length: min(piece.readableBytes, maxBytes))!
         }
     }
 }

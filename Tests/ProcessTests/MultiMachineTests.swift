@@ -49,8 +49,8 @@ extension ProcessTests {
             }
             #expect(try read.json().value == "eA==")
 
+            try poll(within: 60, for: "200 successful operations") { load.successCount > 200 ? () : nil }
             let history = try load.finish()
-            #expect(history.operations.count { $0.outcome == .ok } > 200)
             #expect(LinearizabilityChecker.check(history) == .linearizable)
         }
     }

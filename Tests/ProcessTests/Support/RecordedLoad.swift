@@ -25,6 +25,7 @@ final class RecordedLoad: Sendable {
     /// The indexes of the nodes that clients contact, in order.
     private let known: Shared<[Int]>
     private let stop = StopFlag()
+    private let successes = Shared(0)
     private let records: Mutex<[HistoryOperation]> = Mutex([])
     private let workers: Mutex<Workers?> = Mutex(nil)
 
@@ -38,6 +39,8 @@ final class RecordedLoad: Sendable {
     func tell(_ nodes: [NodeProcess]) {
         known.change { $0 = cluster.nodes.indices.filter { place in nodes.contains { $0 === cluster.nodes[place] } } }
     }
+
+    var successCount: Int { successes.value }
 
     func start(seed: UInt64) {
         let workers = Workers(mix.clients) { [self] number in
@@ -57,6 +60,7 @@ final class RecordedLoad: Sendable {
                     default: client.put(key)
                     }
                 }
+                if client.operations.last?.outcome == .ok { successes.change { $0 += 1 } }
                 usleep(mix.pauseMilliseconds * 1_000)
             }
             records.withLock { $0.append(contentsOf: client.operations) }

@@ -53,6 +53,39 @@ extension ProcessTests {
             #expect(run.output == "0\n6000\n5\n6000\n", "\(run.errors)")
         }
 
+        @Test func revertThatIsRejectedLeavesTheUndoToBeFinished() throws {
+            let run = try run(
+                Self.interruption + #"""
+                    export VIKDB_TOKEN=$(vikdb token create admin -allow admin)
+                    reader=$(vikdb token create reader -allow history:); vikdb token mode enforce >/dev/null
+                    VIKDB_TOKEN=$reader eval "$(printed 'take it back with' out) -yes" >/dev/null; echo $?
+                    eval "$(printed 'finish it with' out) -yes" >/dev/null; echo $?; vikdb scan | grep -c aaaaaaaa
+                    """#)
+            #expect(run.output == "5\n0\n6000\n", "\(run.errors)")
+        }
+
+        @Test func revertDoesNotTouchKeysThatTheUndoHadNotSent() throws {
+            let run = try run(
+                #"""
+                before=$(vikdb put other ''); fill b 2999 | vikdb import - >/dev/null
+                # The undo ends at its first result, which it cannot print.
+                vikdb undo -prefix '' -since $before -yes -output json 2>out >/dev/full
+                vikdb delete -key-encoding hex -prefix d7 >/dev/null; vikdb delete -key-encoding hex -prefix db >/dev/null
+                eval "$(printed 'take it back with' out) -yes" >/dev/null; vikdb scan -count
+                """#)
+            #expect(2...513 ~= Int(run.output.dropLast()) ?? 0, "\(run.output) \(run.errors)")
+        }
+
+        @Test func planForTheEndOfALargeDeleteNamesTheCommandForAllOfIt() throws {
+            let run = try run(
+                #"""
+                printf '{"key":"YS8v%s","value":""}\n' $(seq 1000 8499) | vikdb import - >/dev/null
+                vikdb delete -prefix a/; vikdb undo -prefix a/ >plan 2>/dev/null
+                eval "$(printed 'take back all of it' plan) -yes" >/dev/null; vikdb scan -count
+                """#)
+            #expect(run.output == "7500\n7500\n", "\(run.errors)")
+        }
+
         @Test func recordIsPrivateExpiresAndFitsOnlyItsCluster() throws {
             let other = try SingleNode()
             defer { extendLifetime(other) }

@@ -17,21 +17,28 @@ struct LatestChanges {
     private struct Candidate {
         let firstKey: VikBytes
         var lastKey: VikBytes
+        let time: Date?
         /// Whether the list has shown a change that an undo would take back, or has not shown what one replaced.
-        var mayBeUndoable: Bool
+        var mayBeUndoable: Bool = false
+        var deletes: Int = 0
     }
 
-    private static let firstStretch: UInt64 = 256
+    /// Even with the largest entries, this many fit in ``maxReadBytes``.
+    private static let firstStretch: UInt64 = 16
     private static let growth: UInt64 = 8
     /// The search gives up after reading this much. Each change counts as at least ``bytesPerChange``.
     private static let maxReadBytes: Int = 256 << 20
     private static let bytesPerChange: Int = 256
+    /// Each version of a range delete but the last has this many keys.
+    private static let keysPerRangeDelete: Int = 1_000
+    /// Those versions follow each other at once, unless a request had to be retried.
+    private static let maxSecondsBetweenParts: Double = 10
 
     private let selection: HistoryFlags
     private let db: VikClient
     /// The state in which the search began.
     let index: UInt64
-    private let oldest: UInt64
+    private var oldest: UInt64
     /// The versions after this one have been read.
     private(set) var searchedAfter: UInt64
     private var stretch: UInt64 = firstStretch
@@ -42,12 +49,22 @@ struct LatestChanges {
     init(_ selection: HistoryFlags, _ db: VikClient) async throws {
         self.selection = selection
         self.db = db
-        var pages = try selection.revisions(db, since: nil).keysOnly().pageSize(1).makeAsyncIterator()
-        guard let page = try await pages.nextPage() else { throw VikError.unexpectedResponse() }
+        let page = try await Self.firstPage(selection, db)
         index = page.index
         oldest = page.oldest
         searchedAfter = page.index
     }
+
+    private static func firstPage(_ selection: HistoryFlags, _ db: VikClient) async throws
+        -> VikClient.HistoryPage<VikClient.Revision>
+    {
+        var pages = try selection.revisions(db, since: nil).keysOnly().pageSize(1).makeAsyncIterator()
+        guard let page = try await pages.nextPage() else { throw VikError.unexpectedResponse() }
+        return page
+    }
+
+    /// Whether the search has stopped before the beginning of history.
+    var hasGivenUp: Bool { readBytes >= Self.maxReadBytes }
 
     /// - Parameter readsFurther: false to return only what is among the versions read so far.
     /// - Returns: nil if there are no more, or the search has reached its limit.
@@ -56,9 +73,44 @@ struct LatestChanges {
             while let (version, candidate) = candidates.popLast() {
                 if let change = try await change(at: version, candidate) { return change }
             }
-            guard readsFurther, searchedAfter > oldest, readBytes < Self.maxReadBytes else { return nil }
-            try await readStretch()
+            guard readsFurther, try await readFurther() else { return nil }
         }
+    }
+
+    /// The versions of a range delete that directly precede the change that was last returned, if that one is a delete.
+    ///
+    /// - Parameter time: of that change.
+    /// - Returns: the first of them, and their number of keys; nil if there are none.
+    mutating func earlierPartsOfDelete(at time: Date?) async -> (first: UInt64, keys: Int)? {
+        var later = time ?? .distantFuture
+        var parts: (first: UInt64, keys: Int)?
+        while true {
+            if let (version, candidate) = candidates.last {
+                guard candidate.deletes == Self.keysPerRangeDelete, let time = candidate.time,
+                    later.timeIntervalSince(time) <= Self.maxSecondsBetweenParts
+                else { return parts }
+                later = time
+                parts = (version, (parts?.keys ?? 0) + candidate.deletes)
+                candidates.removeLast()
+            } else {
+                // A range delete takes consecutive requests, so it is pointless to search far for its first part.
+                let isNear = parts != nil || index - searchedAfter <= Self.firstStretch
+                guard isNear, (try? await readFurther()) == true else { return parts }
+            }
+        }
+    }
+
+    /// - Returns: false at the beginning of history, and at the limit of the search.
+    private mutating func readFurther() async throws -> Bool {
+        guard searchedAfter > oldest, !hasGivenUp else { return false }
+        do {
+            try await readStretch()
+        } catch let error as VikError where error.code == .gone {
+            // The beginning of history has moved, and will again, so keep some distance from it.
+            let current = try await Self.firstPage(selection, db).oldest
+            oldest = current + max(current - min(current, oldest), 1)
+        }
+        return true
     }
 
     /// The next few. This is only advice, so an error just ends the list.
@@ -75,8 +127,8 @@ struct LatestChanges {
             let isSkipped = UndoAction.skips(change) || before?.expires == true
             let mayBeUndoable = !isSkipped && (before == nil || before?.value != change.value)
             var candidate =
-                found[change.version]
-                ?? Candidate(firstKey: change.key, lastKey: change.key, mayBeUndoable: false)
+                found[change.version] ?? Candidate(firstKey: change.key, lastKey: change.key, time: change.time)
+            if change.value == nil { candidate.deletes += 1 }
             candidate.lastKey = change.key
             candidate.mayBeUndoable = candidate.mayBeUndoable || mayBeUndoable
             found[change.version] = candidate
@@ -86,7 +138,7 @@ struct LatestChanges {
             if let later { note(later, replacing: later.key == change.key ? change : nil) }
             later = change
             readBytes += max(Self.bytesPerChange, change.value?.data.count ?? 0)
-            guard readBytes < Self.maxReadBytes else { return }
+            if hasGivenUp { return }
         }
         if let later { note(later, replacing: nil) }
         candidates = found.filter(\.value.mayBeUndoable).map { ($0, $1) }.sorted { $0.version < $1.version }

@@ -67,7 +67,7 @@ struct UndoCommand: RemoteCommand {
         let clusterID = try await db.clusterID()
         let records = UndoDirectory.currentRecords().compactMap { try? UndoRecord($0, .reading) }
             .filter { $0.header.cluster == clusterID }
-        for record in records where record.journal.isInterrupted {
+        for record in records where record.isInterrupted {
             StandardError.warn("undo", "an earlier undo is unfinished; see \(output.command("-resume", record))")
         }
         let plan =
@@ -80,21 +80,20 @@ struct UndoCommand: RemoteCommand {
     }
 
     private func resume(_ record: UndoRecord, _ planner: UndoPlanner) async throws {
-        guard record.journal.revertedBy == nil else {
-            throw CommandFailure(
-                "this undo was taken back; to make sure that is complete, run "
-                    + planner.output.command("-revert", record), status: ClusterStatus.refused)
-        }
+        if let reversal = record.reversal { throw takenBack(by: reversal, planner.output) }
         let plan = try planner.remainder(of: record)
         if plan.writeCount == 0 { try planner.output.say(["This undo is finished already."]) }
         try await carryOut(plan, planner) { record }
     }
 
     private func revert(_ record: UndoRecord, _ planner: UndoPlanner) async throws {
-        // If an earlier attempt was interrupted, its own record knows how far it came.
-        if let path = record.journal.revertedBy, access(path, F_OK) == 0 {
-            return try await resume(try UndoRecord(path, .exclusive), planner)
+        if let reversal = record.reversal {
+            guard reversal.reversal == nil else { throw takenBack(by: reversal, planner.output) }
+            // If that was interrupted, its own record knows how far it came.
+            return try await resume(try UndoRecord(reversal.path, .exclusive), planner)
         }
+        // An attempt that has written nothing would miss whatever the undo has written since.
+        if let path = record.journal.revertedBy, !isDryRun { try? UndoRecord(path, .exclusive).remove() }
         let plan = try await planner.reversal(of: record)
         try await carryOut(plan, planner) {
             let reversal = try UndoDirectory.createRecord(plan, cluster: record.header.cluster)
@@ -102,6 +101,19 @@ struct UndoCommand: RemoteCommand {
             try record.sync()
             return reversal
         }
+    }
+
+    /// Only the newest of several undos that have taken each other back still matches the keys.
+    private func takenBack(by reversal: UndoRecord, _ output: UndoOutput) -> CommandFailure {
+        var newest = reversal
+        var seen: Set<String> = [newest.path]
+        while let next = newest.reversal, seen.insert(next.path).inserted { newest = next }
+        let what = seen.count == 1 ? "this undo was taken back" : "this undo was taken back, and so was that"
+        let advice =
+            newest.journal.isFinished
+            ? "take back the last of them with: " + output.command("-revert", newest)
+            : "finish the last of them with: " + output.command("-resume", newest)
+        return CommandFailure("\(what); \(advice)", status: ClusterStatus.refused)
     }
 
     private func open(_ path: String, _ db: VikClient) async throws -> UndoRecord {

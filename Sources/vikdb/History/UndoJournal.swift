@@ -20,7 +20,7 @@ struct UndoJournal {
         case rejected([Int])
         case conflict([Int])
         case written([Int], version: UInt64)
-        /// The undo with this record takes this one back.
+        /// The undo with this record is about to take this one back.
         case reverted(by: String)
     }
 
@@ -35,7 +35,6 @@ struct UndoJournal {
 
     var isFinished: Bool { writtenCount + conflictCount == states.count }
     var mayHaveWritten: Bool { writtenCount > 0 || states.contains(.uncertain) }
-    var isInterrupted: Bool { !isFinished && mayHaveWritten && revertedBy == nil }
 
     func isOpen(_ position: Int) -> Bool { states[position] == .pending || states[position] == .uncertain }
 

@@ -65,15 +65,13 @@ struct UndoPlanner {
             guard differences.contains(where: { UndoAction($0) != .skip }) else { continue }
             plan.since = change.version - 1
             try add(differences, to: &plan)
-            // A large delete or import takes several versions, of which this is only the last.
-            let time = change.undoable[0].after.time ?? .distantFuture
-            let earlier = await search.prefix(Self.listedChanges, readsFurther: false)
-            let close = earlier.filter { time.timeIntervalSince($0.undoable[0].after.time ?? .distantPast) <= 1 }
-            try output.list(close, under: "Other changes were made just before the latest one.")
-            let heading = "Plan to take back the latest change (\(change.undoable[0].after.origin)):"
-            try output.show(plan, under: [heading])
-            try output.say(await remark(on: change, records).map { [$0] } ?? [])
+            try await show(plan, for: change, &search, records)
             return plan
+        }
+        guard !search.hasGivenUp else {
+            throw CommandFailure(
+                "none of the changes since version \(search.searchedAfter) can be taken back, and there are too many "
+                    + "to search further; name a point with -since", status: ClusterStatus.refused)
         }
         plan.since = search.index
         try output.say([
@@ -81,6 +79,30 @@ struct UndoPlanner {
                 + "vikdb history lists the changes."
         ])
         return plan
+    }
+
+    /// A large delete, import or undo takes several versions, so this also says how to take back more than the last.
+    private func show(
+        _ plan: UndoPlan, for change: LatestChanges.Change, _ search: inout LatestChanges, _ records: [UndoRecord]
+    ) async throws {
+        let latest = change.undoable[0].after
+        let isDelete = change.differences.allSatisfy { $0.after.value == nil }
+        var remark: String?
+        if let record = records.first(where: { $0.journal.states.contains(.written(change.version)) }) {
+            remark = "That change was itself an undo. To take back all of it: " + output.command("-revert", record)
+        } else if isDelete, let parts = await search.earlierPartsOfDelete(at: latest.time) {
+            let total = UndoOutput.keys(parts.keys + change.differences.count)
+            let command = try output.command(since: parts.first - 1)
+            remark = "That change ends a delete of at least \(total). To take back all of it: " + command
+        } else {
+            let time = latest.time ?? .distantFuture
+            let earlier = await search.prefix(Self.listedChanges, readsFurther: false)
+            let close = earlier.filter { time.timeIntervalSince($0.undoable[0].after.time ?? .distantPast) <= 1 }
+            try output.list(close, under: "These are some of the changes just before the latest one.")
+            if await restoresEarlierValue(change) { remark = "That change restored an earlier value, as an undo does." }
+        }
+        try output.show(plan, under: ["Plan to take back the latest change (\(latest.origin)):"])
+        if let remark { try output.say([Terminal.bold(remark)]) }
     }
 
     /// The keys of a change as they are now. Any later changes to them are those that were passed over, and keys that
@@ -103,15 +125,12 @@ struct UndoPlanner {
     }
 
     /// Only a record proves that a change was an undo. One from the page or another machine can only be suspected.
-    private func remark(on change: LatestChanges.Change, _ records: [UndoRecord]) async -> String? {
-        if records.contains(where: { $0.journal.states.contains(.written(change.version)) }) {
-            return "That change was itself an undo, so this brings back what it took back."
-        }
-        guard let put = change.undoable.first(where: { $0.after.value != nil }) else { return nil }
+    private func restoresEarlierValue(_ change: LatestChanges.Change) async -> Bool {
+        guard let put = change.undoable.first(where: { $0.after.value != nil }) else { return false }
         var changes = db.history(of: put.key).until(.version(change.version - 1)).pageSize(2).makeAsyncIterator()
         _ = try? await changes.next()
-        guard let earlier = try? await changes.next(), earlier.value == put.after.value else { return nil }
-        return "That change restored an earlier value, as an undo does."
+        let earlier = try? await changes.next()
+        return earlier?.value == put.after.value
     }
 
     // MARK: From a record

@@ -110,6 +110,14 @@ final class UndoRecord {
         }
     }
 
+    /// The record of the undo that takes this one back; nil unless that may have written something.
+    var reversal: UndoRecord? {
+        guard let path = journal.revertedBy, let record = try? UndoRecord(path, .reading) else { return nil }
+        return record.journal.mayHaveWritten ? record : nil
+    }
+
+    var isInterrupted: Bool { !journal.isFinished && journal.mayHaveWritten && reversal == nil }
+
     // MARK: Steps
 
     func rewindSteps() { fseek(file, firstStepOffset, SEEK_SET) }

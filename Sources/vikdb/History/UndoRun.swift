@@ -4,6 +4,8 @@ import VikClient
 struct UndoRun {
     private static let stepsPerRound: Int = 2_048
     private static let bytesPerRound: Int = 4 << 20
+    /// They share one sync of the record. Only their steps are uncertain after a crash.
+    private static let concurrentTransactions: Int = 8
 
     let record: UndoRecord
     let db: VikClient
@@ -45,9 +47,12 @@ struct UndoRun {
             let batches = UndoWriter.batches(of: items)
             guard let first = batches.first else { continue }
             if first.count < record.header.steps { try output.nameRecord(record) }
-            try record.append(.sending(items.map(\.position)))
-            try record.sync()
-            try await UndoWriter(db: db).write(batches, report: note)
+            for start in stride(from: 0, to: batches.count, by: Self.concurrentTransactions) {
+                let group = batches[start...].prefix(Self.concurrentTransactions)
+                try record.append(.sending(group.joined().map(\.position)))
+                try record.sync()
+                try await UndoWriter(db: db).write(group, report: note)
+            }
         }
         try record.sync()
     }

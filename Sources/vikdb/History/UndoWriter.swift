@@ -23,7 +23,6 @@ struct UndoWriter: Sendable {
     /// Each key takes a condition and an operation, of which a node allows 128 by default.
     private static let keysPerTransaction: Int = 64
     private static let bytesPerTransaction: Int = 512 << 10
-    private static let concurrency: Int = 8
 
     let db: VikClient
 
@@ -44,21 +43,16 @@ struct UndoWriter: Sendable {
         return items.isEmpty ? [] : batches + [items[start...]]
     }
 
-    /// Reports each result as it arrives. After an error it starts no more transactions, but waits for those under way,
+    /// Sends all batches at once, and reports each result as it arrives. After an error it still waits for the others,
     /// so that as few outcomes as possible stay unknown.
-    func write(_ batches: [Batch], report: (Result) throws -> Void) async throws {
+    func write(_ batches: ArraySlice<Batch>, report: (Result) throws -> Void) async throws {
         try await withThrowingTaskGroup(of: (results: [Result], error: (any Error)?).self) { group in
-            var waiting = batches[...]
-            for _ in 0..<Self.concurrency {
-                if let batch = waiting.popFirst() { group.addTask { await write(batch) } }
-            }
+            for batch in batches { group.addTask { await write(batch) } }
             var failure: (any Error)?
             for try await (results, error) in group {
                 try results.forEach(report)
                 failure = failure ?? error
-                if failure == nil, let batch = waiting.popFirst() { group.addTask { await write(batch) } }
             }
-            for batch in waiting { try report(.unwritten(batch)) }
             if let failure { throw failure }
         }
     }

@@ -1,7 +1,7 @@
 /// Compares two texts line by line, in the format of `diff -u`.
 enum UnifiedDiff {
     struct Line {
-        /// A space, `-` or `+`; `@@` or `\` for the format's own lines; `?` for the place at which long lines differ.
+        /// A space, `-` or `+`; `@@` or `\` for the format's own lines; `?` for a remark on long lines.
         let mark: String
         let text: String
     }
@@ -10,13 +10,43 @@ enum UnifiedDiff {
     /// Two lines that agree in more bytes than this before their first difference get a hint.
     private static let readableBytes: Int = 120
     private static let hintBytes: Int = 30
+    /// A longer line, such as minified JSON, is compared and shown in pieces.
+    private static let maxLineBytes: Int = 1_000
+    private static let maxPieceBytes: Int = 120
 
     static func lines(from before: String, to after: String) -> [Line] {
         let (old, new) = (split(before), split(after))
+        guard (old + new).contains(where: { $0.count > maxLineBytes }) else {
+            return lines(from: old, to: new, notesNewline: hasNewlineChanged(before, after))
+        }
+        let note = Line(mark: "?", text: " long lines are shown in pieces, which end with …")
+        return [note]
+            + lines(from: old.flatMap(pieces), to: new.flatMap(pieces), notesNewline: hasNewlineChanged(before, after))
+    }
+
+    /// Most values have no final newline, so it is mentioned only if it has changed.
+    private static func hasNewlineChanged(_ before: String, _ after: String) -> Bool {
+        !before.isEmpty && !after.isEmpty && [before, after].count { $0.utf8.last == UInt8(ascii: "\n") } == 1
+    }
+
+    /// Cuts after each comma, so that a change does not move the cuts that follow it.
+    private static func pieces(of line: [UInt8]) -> [[UInt8]] {
+        guard line.count > maxLineBytes else { return [line] }
+        var pieces: [[UInt8]] = []
+        var piece: [UInt8] = []
+        for byte in line {
+            let beginsCharacter = byte & 0xC0 != 0x80
+            if piece.last == UInt8(ascii: ",") || piece.count >= maxPieceBytes && beginsCharacter {
+                pieces.append(piece + "…\n".utf8)
+                piece = []
+            }
+            piece.append(byte)
+        }
+        return pieces + [piece]
+    }
+
+    private static func lines(from old: [[UInt8]], to new: [[UInt8]], notesNewline: Bool) -> [Line] {
         let edits = edits(from: old, to: new)
-        // Most values have no final newline, so it is mentioned only if it has changed.
-        let notesNewline =
-            !old.isEmpty && !new.isEmpty && [before, after].count { $0.utf8.last == UInt8(ascii: "\n") } == 1
         var (lines, oldLine, newLine, done): ([Line], Int, Int, Int) = ([], 0, 0, 0)
         for hunk in hunks(of: edits.map { $0.mark != " " }) {
             (oldLine, newLine) = (oldLine + hunk.lowerBound - done, newLine + hunk.lowerBound - done)
@@ -56,7 +86,7 @@ enum UnifiedDiff {
         return edits
     }
 
-    /// Shows where each long line of a hunk first differs from the one that replaces it, as in minified JSON.
+    /// Shows where each long line of a hunk first differs from the one that replaces it.
     private static func hints(for edits: ArraySlice<(mark: String, bytes: [UInt8])>) -> [Line] {
         let removed = edits.filter { $0.mark == "-" }
         let added = edits.filter { $0.mark == "+" }

@@ -433,7 +433,7 @@ paths:
           schema: {type: boolean, default: false}
         - name: size
           in: query
-          description: Adds `size` to the response. Needs `count_only`, and cannot be combined with `separator`.
+          description: Adds `size` and `key_size`. Needs `count_only`, and cannot be combined with `separator`.
           schema: {type: boolean, default: false}
         - name: snapshot
           in: query
@@ -2509,6 +2509,7 @@ components:
                 items: {$ref: "#/components/schemas/Key"}
               count: {type: integer, minimum: 0, maximum: 100000, description: Replaces `items` with `count_only`.}
               size: {type: integer, format: int64, minimum: 0, description: The bytes of the counted keys and values.}
+              key_size: {type: integer, format: int64, minimum: 0, description: The keys' part of `size`.}
               index: {$ref: "#/components/schemas/ReadIndex"}
               more: {$ref: "#/components/schemas/More"}
               next: {$ref: "#/components/schemas/Next"}

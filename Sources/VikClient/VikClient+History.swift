@@ -112,11 +112,24 @@ extension VikClient {
             private func longestHistory(_ path: String, known: HistoryResponse) async throws -> HistoryResponse {
                 var longest = known
                 for _ in scan.client.endpoints.dropFirst() where longest.oldest > 0 {
-                    guard let longer = try? await read(path + "&oldest=\(longest.oldest - 1)") else { break }
+                    guard let longer = await readQuickly(path + "&oldest=\(longest.oldest - 1)") else { break }
                     longest = longer
                 }
                 try Task.checkCancellation()
                 return longest
+            }
+
+            /// Nil after an error or a second: a frozen node must not hold up a page that another has already sent.
+            private func readQuickly(_ path: String) async -> HistoryResponse? {
+                await withTaskGroup(of: HistoryResponse?.self) { group in
+                    group.addTask { try? await read(path) }
+                    group.addTask {
+                        try? await Task.sleep(for: .seconds(1))
+                        return nil
+                    }
+                    defer { group.cancelAll() }
+                    return await group.next() ?? nil
+                }
             }
         }
     }

@@ -27,20 +27,30 @@ extension VikClient {
         /// The number of keys, which the cluster counts without sending them.
         public func count() async throws -> Int { try await totals().count }
 
-        /// The number of keys, and the size of those and their values.
-        package func measure() async throws -> (count: Int, bytes: Int) { try await setting("size", "true").totals() }
+        package struct Totals: Sendable {
+            package var count: Int = 0
+            /// Of the keys and their values, and of the keys alone.
+            package var bytes: Int = 0
+            package var keyBytes: Int = 0
 
-        private func totals() async throws -> (count: Int, bytes: Int) {
+            package init() {}
+        }
+
+        package func measure() async throws -> Totals { try await setting("size", "true").totals() }
+
+        private func totals() async throws -> Totals {
+            func add(_ number: Int?, to total: inout Int) throws {
+                guard let number, 0...Int.max - total ~= number else { throw VikError.unexpectedResponse() }
+                total += number
+            }
             var scan = setting("count_only", "true")
             for name in ["limit", "keys_only", "order"] { scan.parameters[name] = nil }
             var pages = scan.pages.makeAsyncIterator()
-            var totals = (count: 0, bytes: 0)
+            var totals = Totals()
             while let page = try await pages.nextPage() {
-                guard let count = page.count, 0...Int.max - totals.count ~= count,
-                    0...Int.max - totals.bytes ~= page.size ?? 0
-                else { throw VikError.unexpectedResponse() }
-                totals.count += count
-                totals.bytes += page.size ?? 0
+                try add(page.count, to: &totals.count)
+                try add(page.size ?? 0, to: &totals.bytes)
+                try add(page.keySize ?? 0, to: &totals.keyBytes)
             }
             return totals
         }

@@ -191,6 +191,8 @@ package struct RangePage: Equatable, Sendable {
     package var count: Int
     /// The bytes of the counted keys and their values, if ``RangeQuery/measuresSize`` is set.
     package var size: Int = 0
+    /// The keys' part of that.
+    package var keySize: Int = 0
     /// Where the next page starts: the first omitted key or, in descending order, the next page's exclusive upper
     /// bound. Nil if the range is complete.
     package var next: [UInt8]?

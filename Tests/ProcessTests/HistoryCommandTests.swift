@@ -134,11 +134,26 @@ extension ProcessTests {
                 before=$(\#(text) | vikdb put text -file -)
                 \#(text) | sed -e 5d -e 4000s/.*/x/ -e '8990a 7' | vikdb put text -file - >/dev/null
                 vikdb diff text -since $before | tail -n +3 | grep -c '^[-+]'
-                before=$(seq -s , 900 | vikdb put line -file -)
-                seq -s , 900 | sed s/,700,/,x,/ | vikdb put line -file - >/dev/null
-                vikdb diff line -since $before | grep -c '^? at byte 2689: .*,699,700,.* became .*,699,x,'
+                for last in 200 9000; do
+                    before=$(seq -s , $last | vikdb put line -file -)
+                    seq -s , $last | sed s/,150,/,x,/ | vikdb put line -file - >/dev/null
+                    vikdb diff line -since $before | tail -n +3 >$last
+                done
+                grep -c '^? at byte 489: .*,149,150,.* became .*,149,x,' 200; grep '^[-+]' 9000
                 """#)
-            #expect(run.output == "4\n1\n", "\(run.errors)")
+            #expect(run.output == "4\n1\n-150,…\n+x,…\n", "\(run.errors)")
+        }
+
+        @Test func deletionOfLongKeysCountsTheirTombstones() throws {
+            let node = try SingleNode(flags: ["-history-max", "1MiB"])
+            defer { extendLifetime(node) }
+            let run = try CommandShell(node).run(
+                #"""
+                long=$(printf 'AAAA%.0s' $(seq 500))
+                printf "{\"key\":\"YS8v$long%s\",\"value\":\"\"}\n" $(seq 1000 1299) | vikdb import - >/dev/null
+                vikdb delete -prefix a/
+                """#)
+            #expect(run.output == "300\n" && run.errors.contains("an undo may be impossible"), "\(run.errors)")
         }
 
         @Test func historyIsListedByTheNodeThatHasTheMost() throws {

@@ -12,6 +12,7 @@ struct RangeResponse: Decodable {
     let prefixes: [Data]?
     let count: Int?
     let size: Int?
+    let keySize: Int?
     let nextPath: String?
 
     /// JSONDecoder would take most of the time of a scan, so items in the compact form that nodes write bypass it.

@@ -105,7 +105,10 @@ private struct PageBuilder {
         guard query.content != .count, page.count < max(query.limit, 1) else {
             guard page.count - query.maxCounted < query.limit else { return false }
             page.count += 1
-            if query.measuresSize { page.size += cursor.userKey.count + cursor.value.count }
+            if query.measuresSize {
+                page.size += cursor.userKey.count + cursor.value.count
+                page.keySize += cursor.userKey.count
+            }
             return true
         }
         let value = query.content == .keys ? UnsafeRawBufferPointer(start: nil, count: 0) : cursor.value

@@ -36,15 +36,31 @@ enum HistoryCapacity {
         bytes < 10 << 20 ? "\((bytes + 1_023) >> 10) KiB" : "\(bytes >> 20) MiB"
     }
 
+    /// Whether history needs more than `maxBytes` for the values of these keys and their tombstones.
+    private static func exceeds(_ maxBytes: Int, _ scan: VikClient.Scan) async throws -> Bool {
+        do {
+            let totals = try await scan.measure()
+            return totals.bytes + totals.keyBytes + totals.count * overheadPerKey > maxBytes
+        } catch let error as VikError where error.code == .badRequest {
+            // A node before 0.6.0 cannot measure them.
+            var bytes = 0
+            for try await entry in scan {
+                bytes += 2 * entry.key.data.count + entry.value.data.count + overheadPerKey
+                if bytes > maxBytes { return true }
+            }
+            return false
+        }
+    }
+
     /// Nil if the keys fit, or if that cannot be told, as with a token that may only write.
     static func warning(beforeDeleting prefix: Data, _ db: VikClient) async -> String? {
         do {
             guard let status = try await status(db) else { return "this node keeps no history, so there is no undo" }
-            let keys = try await db.withTimeout(timeout).scan(prefix: prefix, consistency: .stale).measure()
-            let bytes = keys.bytes + keys.count * (prefix.count + overheadPerKey)
-            guard bytes > status.maxSize / 100 * safePercent else { return nil }
-            return "these keys take \(size(bytes)), but history may be cut to \(safePercent) % of the "
-                + "\(size(status.maxSize)) that -history-max and the free disk space leave, so an undo may be impossible"
+            let safeBytes = status.maxSize / 100 * safePercent
+            let scan = db.withTimeout(timeout).scan(prefix: prefix, consistency: .stale)
+            guard try await exceeds(safeBytes, scan) else { return nil }
+            return "these keys take more than \(size(safeBytes)), to which history may be cut, since -history-max and "
+                + "the free disk space leave \(size(status.maxSize)); so an undo may be impossible"
         } catch {
             return nil
         }

@@ -81,6 +81,7 @@ extension Engine {
             case .gone(let extent):
                 try #require(index < extent.oldest, comment)
                 return nil
+            case .unreadable(let error): throw error
             case let other:
                 Issue.record("\(other) \(comment)")
                 return nil

@@ -27,6 +27,8 @@ final class ClientRequest {
     private var handler: any RequestHandler
     private let context: RequestContext
     private var pending: Pending?
+    /// Whether the last read allowed a stale state.
+    private var isStaleRead: Bool = false
     /// Set once a write is proposed that may be sent again.
     private var retries: WriteRetries?
     /// The body is chunked, as it is when a client streams its input.
@@ -225,7 +227,9 @@ final class ClientRequest {
         case .write(let proposal, let then):
             (pending, hasActed) = (.write(then), true)
             if context.mayBeForwarded || context.isIdempotent { retries = WriteRetries(proposal, at: context.host.now) }
-        case .query(_, _, _, let then): pending = .read(then)
+        case .query(_, let options, _, let then):
+            pending = .read(then)
+            isStaleRead = options.consistency == .stale
         case .administer(_, _, _, let then): (pending, hasActed) = (.change(then), true)
         case .report(_, _, let then): pending = .report(then)
         case .watch(_, let head, let then): pending = .watch(head: head, then)
@@ -364,7 +368,8 @@ final class ClientRequest {
     }
 
     func failure(ofRead refusal: Refusal) -> HTTPFailure {
-        .read(refused: refusal, mayBeStale: endpoint.traits.contains(.takesConsistency))
+        if isStaleRead, refusal == .noQuorum { return .timeNotReached }
+        return .read(refused: refusal, mayBeStale: endpoint.traits.contains(.takesConsistency))
     }
 
     /// The head of a streamed response for the state at `index`.

@@ -62,6 +62,14 @@ extension HTTPFailure {
         }
     }
 
+    /// The only stale read that needs a majority.
+    static var timeNotReached: HTTPFailure {
+        .tryAgain(
+            .noLeader,
+            "that time is after this node's last write, and without a majority it cannot tell whether others followed; "
+                + "use a version, or leave out \"at\"")
+    }
+
     /// The response to a transaction that deletes more than one entry may.
     static var tooManyDeletedKeys: HTTPFailure {
         HTTPFailure(
@@ -162,7 +170,9 @@ extension HTTPFailure {
     private static func ambiguousTime(_ extent: HistoryExtent, _ candidates: [LogIndex]) -> HTTPFailure {
         let versions = candidates.map { "\($0)" }.joined(separator: " or ")
         var failure = HTTPFailure(
-            .gone, "the state at that time is uncertain, because a leader's clock was wrong; use version \(versions)")
+            .gone,
+            "the state at that time is uncertain, because a leader's clock was wrong; use a version, such as \(versions)"
+        )
         failure.history = extent
         failure.candidates = candidates
         return failure

@@ -17,8 +17,7 @@ struct EtcdWatchHandler: RequestHandler {
             return .respond(response)
         }
         // The stream begins even if no watch is left, since clients expect each message in a chunk of its own.
-        let cutoffs = context.host.service.cutoffs
-        options.cancel(compactedBefore: max(cutoffs.compacted, cutoffs.forgotten))
+        options.cancel(compactedBefore: context.host.service.cutoffs.compacted)
         var request = WatchRequest()
         (request.filter, request.format) = (WatchFilter(options.watches.map(\.range)), .etcd(options))
         var head = Response(.ok, bodyCapacity: 0)

@@ -14,6 +14,8 @@ extension Response {
             if request.measuresSize {
                 response.write(#","size":"#)
                 response.write(UInt64(page.size))
+                response.write(#","key_size":"#)
+                response.write(UInt64(page.keySize))
             }
         } else {
             response.write(#"{"success":true,"items":["#)

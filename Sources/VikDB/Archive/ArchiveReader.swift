@@ -97,7 +97,12 @@ package struct ArchiveReader {
                 switch error {
                 case .missing(let file):
                     unread.remove(file)
-                    if try hasExpired(file) { return false }
+                    // An archiver deletes files from the oldest on, so the archive then begins with a later backup.
+                    let first = try storage.catalog(of: catalog.cluster).periods.first?.first ?? 0
+                    if file.last.index <= first {
+                        unread = unread.filter { $0.last.index > first }
+                        return false
+                    }
                 case .damaged(let file, _), .unreadable(let file, _): unread.remove(file)
                 case .unreachable: break
                 case .storage, .cluster, .scratch, .diverged: throw error
@@ -135,11 +140,5 @@ package struct ArchiveReader {
         }
         _ = try attempt { () throws(ArchiveError) in _ = try catalog.period(containing: catalog.lastIndex) }
         return verdict
-    }
-
-    /// Whether an archiver has deleted the file since the listing: the archive now begins with a later backup.
-    private func hasExpired(_ file: ArchiveFile) throws(ArchiveError) -> Bool {
-        let current = try storage.catalog(of: catalog.cluster)
-        return current.periods.last.map { file.last.index <= $0.first } ?? false
     }
 }

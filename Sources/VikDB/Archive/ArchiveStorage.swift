@@ -64,6 +64,7 @@ extension ArchiveStorage {
                 } catch {
                     next = nil
                     failures += 1
+                    if failures == 1, (try? list(file.cluster))?.contains(file.path) == false { throw .missing(file) }
                     guard failures < Self.maxAttempts else {
                         throw try unlessMissing(file, .unreadable(file, "\(error)"))
                     }

@@ -212,6 +212,15 @@ import VikWire
         }
     }
 
+    @Test func fileThatIsLostDuringAVerificationIsAProblem() throws {
+        try withFilledArchive { harness in
+            let reader = try harness.reader()
+            let period = try harness.catalog.periods[0]
+            try harness.directory.remove([period.runs.first { $0.previous > period.first }!.path])
+            #expect(try reader.verify().problems.map { $0.contains("is missing") } == [true])
+        }
+    }
+
     @Test func filesThatExpireDuringAVerificationAreNoProblem() throws {
         try withFilledArchive { harness in
             let reader = try harness.reader()

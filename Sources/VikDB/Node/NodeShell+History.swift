@@ -45,6 +45,7 @@ extension NodeShell {
             status.metrics.damagedHistoryTables += 1
             events.lostHistory(to: error)
         }
+        if let error = engine.takeHistoryReadError() { events.cannotReadHistory(error) }
         if let file = engine.takeHistoryDroppedFor() { events.droppedHistory(for: file) }
         guard let options = engine.options.history else { return }
         history.age(applied: applied, seconds: options.seconds, now: now)

@@ -110,4 +110,21 @@ struct HistoryLimitTests {
         }
         #expect(unreadable > 0)
     }
+
+    @Test func historyTableThatKeepsFailingIsDroppedAfterAMinute() throws {
+        var log = try HistoryLog(seed: 3)
+        try log.write(60, to: try open(.tinyWithHistory()))
+        let engine = try open(.tinyWithHistory())
+        let range = RangeQuery(start: [], end: [], limit: 99, maxBytes: 9_999)
+        // Opens the live tables, so that the next file to be opened is a history table.
+        _ = try engine.view().page(range)
+        var limits = HistoryLimits()
+        for seconds: UInt64 in [0, 59, 60] {
+            limits.now = UnixTime(seconds: seconds)
+            engine.limitHistory(limits)
+            disk.failNext("open", code: EACCES)
+            _ = try engine.execute(HistoryQuery(.range(range), at: .index(9)), in: engine.view())
+            #expect((oldest(engine) > 0) == (seconds == 60))
+        }
+    }
 }

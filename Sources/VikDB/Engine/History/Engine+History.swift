@@ -5,9 +5,16 @@ import VikWire
 /// What an engine knows about its history besides the tables.
 struct HistoryState {
     private static let maxUnlogged: Int = 16
+    /// A table that keeps failing for this long counts as damaged, since it blocks every list of changes.
+    private static let maxFailingSeconds: UInt64 = 60
+    /// An error after this long without one begins a new series.
+    private static let maxSecondsBetweenFailures: UInt64 = 600
 
     /// Errors of history tables that have not been logged yet.
     var damage: [StorageError] = []
+    /// The current series of errors that are not damage, and its first error until that is logged.
+    private var failing: (since: UnixTime, last: UnixTime)?
+    var readError: StorageError?
     /// The file that did not fit and caused all history to be dropped, until that is logged.
     var droppedFor: String?
     /// Whether the level has been applied. Until then the files must stay readable by earlier builds.
@@ -25,6 +32,25 @@ struct HistoryState {
     var intactSince: LogIndex = 0
     /// Whether the tables or any of the above have changed since history was last found within its limits.
     var mayBeOverLimits = true
+
+    init(damage: [StorageError] = []) {
+        self.damage = damage
+    }
+
+    /// Notes an error of a history table that may pass.
+    ///
+    /// - Returns: whether such errors have lasted too long.
+    mutating func noteFailure(_ error: StorageError) -> Bool {
+        let now = limits.now
+        guard let series = failing, now <= series.last.adding(seconds: Self.maxSecondsBetweenFailures) else {
+            failing = (now, now)
+            readError = error
+            return false
+        }
+        let hasLasted = now >= series.since.adding(seconds: Self.maxFailingSeconds)
+        failing = hasLasted ? nil : (series.since, now)
+        return hasLasted
+    }
 
     mutating func note(_ error: StorageError) {
         if damage.count < Self.maxUnlogged, !damage.contains(error) { damage.append(error) }
@@ -69,6 +95,9 @@ extension Engine {
 
     /// The errors of the history tables that were found damaged since the last call.
     package func takeHistoryDamage() -> [StorageError] { published.withLock { exchange(&$0.history.damage, with: []) } }
+
+    /// The first of a series of errors in reading history tables, once.
+    func takeHistoryReadError() -> StorageError? { published.withLock { $0.history.readError.take() } }
 
     /// The clock steps in the labels that were applied since the last call.
     func takeClockSteps() -> [ClockStep] { published.withLock { exchange(&$0.history.clockSteps, with: []) } }

@@ -78,7 +78,11 @@ struct TableStorage: Sendable {
         var rest = obsolete.takeAll()[...]
         do throws(StorageError) {
             while let number = rest.first {
-                try fileSystem.remove(path(number))
+                do throws(StorageError) {
+                    try fileSystem.remove(path(number))
+                } catch .io(_, _, ENOENT) {
+                    // A history table is dropped if somebody has deleted its file.
+                }
                 rest.removeFirst()
             }
         } catch {

@@ -232,6 +232,12 @@ final class NodeEvents {
             metadata: ["error": "\(error)"])
     }
 
+    func cannotReadHistory(_ error: StorageError) {
+        logger.warning(
+            "a history table cannot be read right now; it is dropped if that lasts for a minute",
+            metadata: ["error": "\(error)"])
+    }
+
     func clockStepped(_ step: ClockStep) {
         logger.warning(
             "the leader's clock was set, or is behind that of the previous leader; history may reject the times in between",

@@ -17,7 +17,8 @@ extension Engine {
             return try read(query, view, points)
         } catch {
             guard let table = historyTable(causing: error, in: view) else { throw error }
-            guard error.isDamage else { return .unreadable(error) }
+            let isLasting = error.isDamage || published.withLock { $0.history.noteFailure(error) }
+            guard isLasting else { return .unreadable(error) }
             noteDamage(error, to: table)
             // The oldest state has moved past that table.
             return try execute(query, in: view, floor: floor, isStale: isStale)

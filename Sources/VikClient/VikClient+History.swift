@@ -111,18 +111,30 @@ extension VikClient {
             /// history than it has, and the client then tries the others.
             private func longestHistory(_ path: String, known: HistoryResponse) async throws -> HistoryResponse {
                 var longest = known
-                for _ in scan.client.endpoints.dropFirst() where longest.oldest > 0 {
-                    guard let longer = await readQuickly(path + "&oldest=\(longest.oldest - 1)") else { break }
+                var timeouts = 0
+                for _ in scan.client.endpoints.dropFirst() where longest.oldest > 0 && timeouts < 2 {
+                    // After a timeout, the next attempt begins with the node after the silent one.
+                    guard let result = await readQuickly(path + "&oldest=\(longest.oldest - 1)") else {
+                        timeouts += 1
+                        continue
+                    }
+                    guard case .success(let longer) = result else { break }
                     longest = longer
                 }
                 try Task.checkCancellation()
                 return longest
             }
 
-            /// Nil after an error or a second: a frozen node must not hold up a page that another has already sent.
-            private func readQuickly(_ path: String) async -> HistoryResponse? {
-                await withTaskGroup(of: HistoryResponse?.self) { group in
-                    group.addTask { try? await read(path) }
+            /// Nil after a second: a frozen node must not hold up a page that another has already sent.
+            private func readQuickly(_ path: String) async -> Result<HistoryResponse, any Error>? {
+                await withTaskGroup(of: Result<HistoryResponse, any Error>?.self) { group in
+                    group.addTask {
+                        do {
+                            return .success(try await read(path))
+                        } catch {
+                            return .failure(error)
+                        }
+                    }
                     group.addTask {
                         try? await Task.sleep(for: .seconds(1))
                         return nil

@@ -81,7 +81,7 @@ extension ProcessTests {
                 #"""
                 printf '{"key":"YS8v%s","value":""}\n' $(seq 1000 8499) | vikdb import - >/dev/null
                 vikdb delete -prefix a/; vikdb undo -prefix a/ >plan 2>/dev/null
-                eval "$(printed 'take back all of it' plan) -yes" >/dev/null; vikdb scan -count
+                eval "$(printed 'since it began' plan) -yes" >/dev/null; vikdb scan -count
                 """#)
             #expect(run.output == "7500\n7500\n", "\(run.errors)")
         }

@@ -77,27 +77,34 @@ struct LatestChanges {
         }
     }
 
-    /// The versions of a range delete that directly precede the change that was last returned, if that one is a delete.
+    /// The earlier versions of the range delete that the change last returned may belong to.
     ///
-    /// - Parameter time: of that change.
-    /// - Returns: the first of them, and their number of keys; nil if there are none.
-    mutating func earlierPartsOfDelete(at time: Date?) async -> (first: UInt64, keys: Int)? {
-        var later = time ?? .distantFuture
+    /// - Returns: the first of them, and their number of keys; nil unless one of them, or the change, is a full part.
+    func earlierPartsOfDelete(endingWith change: Change) async -> (first: UInt64, keys: Int)? {
+        var search = self
+        var later = change.undoable[0].after.time ?? .distantFuture
+        var hasFullPart = change.differences.count == Self.keysPerRangeDelete
         var parts: (first: UInt64, keys: Int)?
-        while true {
-            if let (version, candidate) = candidates.last {
-                guard candidate.deletes == Self.keysPerRangeDelete, let time = candidate.time,
-                    later.timeIntervalSince(time) <= Self.maxSecondsBetweenParts
-                else { return parts }
-                later = time
+        while let (version, candidate) = await search.nextCandidate(), let time = candidate.time,
+            later.timeIntervalSince(time) <= Self.maxSecondsBetweenParts
+        {
+            // Other clients may have written between the parts.
+            guard candidate.deletes > 0 else { continue }
+            let isFull = candidate.deletes == Self.keysPerRangeDelete
+            // The first part is shorter if it began outside these keys.
+            if isFull || later.timeIntervalSince(time) <= 1 {
                 parts = (version, (parts?.keys ?? 0) + candidate.deletes)
-                candidates.removeLast()
-            } else {
-                // A range delete takes consecutive requests, so it is pointless to search far for its first part.
-                let isNear = parts != nil || index - searchedAfter <= Self.firstStretch
-                guard isNear, (try? await readFurther()) == true else { return parts }
             }
+            guard isFull else { break }
+            hasFullPart = true
+            later = time
         }
+        return hasFullPart ? parts : nil
+    }
+
+    private mutating func nextCandidate() async -> (version: UInt64, candidate: Candidate)? {
+        while candidates.isEmpty, (try? await readFurther()) == true {}
+        return candidates.popLast()
     }
 
     /// - Returns: false at the beginning of history, and at the limit of the search.

@@ -90,10 +90,11 @@ struct UndoPlanner {
         var remark: String?
         if let record = records.first(where: { $0.journal.states.contains(.written(change.version)) }) {
             remark = "That change was itself an undo. To take back all of it: " + output.command("-revert", record)
-        } else if isDelete, let parts = await search.earlierPartsOfDelete(at: latest.time) {
+        } else if isDelete, let parts = await search.earlierPartsOfDelete(endingWith: change) {
             let total = UndoOutput.keys(parts.keys + change.differences.count)
             let command = try output.command(since: parts.first - 1)
-            remark = "That change ends a delete of at least \(total). To take back all of it: " + command
+            remark =
+                "That change seems to end a delete of \(total). To take back all changes since it began: " + command
         } else {
             let time = latest.time ?? .distantFuture
             let earlier = await search.prefix(Self.listedChanges, readsFurther: false)

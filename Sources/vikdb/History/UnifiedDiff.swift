@@ -19,7 +19,7 @@ enum UnifiedDiff {
         guard (old + new).contains(where: { $0.count > maxLineBytes }) else {
             return lines(from: old, to: new, notesNewline: hasNewlineChanged(before, after))
         }
-        let note = Line(mark: "?", text: " long lines are shown in pieces, which end with …")
+        let note = Line(mark: "?", text: " long lines are shown in pieces, which end with … and count as lines")
         return [note]
             + lines(from: old.flatMap(pieces), to: new.flatMap(pieces), notesNewline: hasNewlineChanged(before, after))
     }
@@ -29,14 +29,15 @@ enum UnifiedDiff {
         !before.isEmpty && !after.isEmpty && [before, after].count { $0.utf8.last == UInt8(ascii: "\n") } == 1
     }
 
-    /// Cuts after each comma, so that a change does not move the cuts that follow it.
+    /// Cuts after separators, so that a change does not move the cuts that follow it.
     private static func pieces(of line: [UInt8]) -> [[UInt8]] {
-        guard line.count > maxLineBytes else { return [line] }
+        guard line.count > maxPieceBytes else { return [line] }
         var pieces: [[UInt8]] = []
         var piece: [UInt8] = []
         for byte in line {
             let beginsCharacter = byte & 0xC0 != 0x80
-            if piece.last == UInt8(ascii: ",") || piece.count >= maxPieceBytes && beginsCharacter {
+            let followsSeparator = piece.last.map(",;> ".utf8.contains) ?? false
+            if followsSeparator || piece.count >= maxPieceBytes && beginsCharacter {
                 pieces.append(piece + "…\n".utf8)
                 piece = []
             }

@@ -212,7 +212,7 @@ import VikWire
         }
     }
 
-    @Test func fileThatIsLostDuringAVerificationIsAProblem() throws {
+    @Test func verificationReportsAFileThatIsLostWhileItRuns() throws {
         try withFilledArchive { harness in
             let reader = try harness.reader()
             let period = try harness.catalog.periods[0]
@@ -221,7 +221,7 @@ import VikWire
         }
     }
 
-    @Test func filesThatExpireDuringAVerificationAreNoProblem() throws {
+    @Test func verificationIgnoresFilesThatExpireWhileItRuns() throws {
         try withFilledArchive { harness in
             let reader = try harness.reader()
             (harness.options.retention, harness.options.backupInterval) = (.seconds(1), .seconds(1_000))

@@ -86,7 +86,7 @@ struct TimeLabelTests {
         #expect(try states(at: 5_005) == [first, behind])
     }
 
-    @Test mutating func manyLeadersCostNoTime() throws {
+    @Test mutating func everyTimeStaysReadableAfterMoreLeadersThanTheLimitOfRuns() throws {
         let writes = try (1...200).map { try write(at: 10 * $0, .newLeader) }
         #expect(try (1...200).map { try states(at: 10 * $0 + 5) } == writes.map { [$0] })
     }

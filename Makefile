@@ -4,8 +4,8 @@ export SWIFT ?= swift
 # Package.swift then asks for exactly the tested versions of its dependencies.
 export VIKDB_PINNED = 1
 
-.PHONY: build run test suite lint api-check etcd-check monitoring-check ui-check dist deb deb-check install-check \
-	compat-check upgrade-check soak coverage sanitize bench docs format clean
+.PHONY: build run test suite lint api-check etcd-check archive-check monitoring-check ui-check dist deb deb-check \
+	install-check compat-check upgrade-check soak coverage sanitize bench docs format clean
 
 build:
 	@scripts/prerequisites.sh build
@@ -49,6 +49,11 @@ api-check: build
 etcd-check: build
 	@scripts/prerequisites.sh $(if $(QUICK),etcd-quick-check,etcd-check)
 	@scripts/etcd-check.sh $(if $(QUICK),--quick)
+
+# Whether archives survive restricted keys, failing servers and signals. QUICK=1 tries only a bucket, with one rclone.
+archive-check: build
+	@scripts/prerequisites.sh archive-check
+	@scripts/archive-check.sh $(if $(QUICK),--quick)
 
 # Whether the alert rules and the dashboard of deploy/monitoring work, with a live cluster.
 monitoring-check: build
@@ -118,4 +123,4 @@ format:
 # Keeps the data of `make run`; remove ./data by hand.
 clean:
 	rm -rf .build .build-coverage .build-thread .build-address .build-docs .build-api .build-upgrade \
-		.build-python .build-etcd .build-dist dist vikdb vikbench
+		.build-python .build-etcd .build-archive .build-dist dist vikdb vikbench

@@ -41,6 +41,10 @@ case $task in
         command -v etcd >/dev/null || packages+=(etcd-server)
         /usr/bin/python3 -c 'import ensurepip, venv' 2>/dev/null || packages+=(python3-venv)
         ;;
+    archive-check)
+        command -v python3 >/dev/null || packages+=(python3)
+        [ -x /usr/bin/rclone ] || packages+=(rclone)
+        ;;
     ui-check)
         command -v chromium >/dev/null && command -v chromedriver >/dev/null || packages+=(chromium chromium-driver)
         ;;

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Drills ./vikdb's archives against MinIO and rclone's own servers, behind a proxy that fails, drops and delays requests.
+# Drills ./vikdb's archives against MinIO and rclone's own servers, behind a proxy that fails and drops requests.
 #
 #     scripts/archive-check.sh              everything, with Debian's rclone and with a newer one
 #     scripts/archive-check.sh --quick      the faults of a bucket, with Debian's rclone, in about a minute

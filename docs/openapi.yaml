@@ -1910,6 +1910,14 @@ paths:
                         description: The age of the oldest write after `index`; 0 if there is none.
                         type: integer
                         minimum: 0
+                      full_backup_age_seconds:
+                        description: The age of the newest full backup, if an archiver has reported it.
+                        type: integer
+                        minimum: 0
+                      full_backup_overdue_seconds:
+                        description: The time since the next full backup was due; 0 if it is not.
+                        type: integer
+                        minimum: 0
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -1953,6 +1961,22 @@ paths:
           required: true
           description: The newest state that can be restored.
           schema: {$ref: "#/components/schemas/PastIndex"}
+        - name: backup
+          in: query
+          description: The index of the newest full backup, at most `through`. Needs `backup_time`, and level 12.
+          schema: {$ref: "#/components/schemas/PastIndex"}
+        - name: backup_time
+          in: query
+          description: When that backup was taken, in seconds since 1970.
+          schema: {type: integer, minimum: 0, maximum: 253402300799}
+        - name: backup_due
+          in: query
+          description: When the next one is due. Left out while no write follows the newest.
+          schema: {type: integer, minimum: 0, maximum: 253402300799}
+        - name: lost
+          in: query
+          description: With `through=0` alone, withdraws all reports because the archive has lost files. Needs level 12.
+          schema: {type: boolean}
       responses:
         "200": {$ref: "#/components/responses/Changed"}
         "400": {$ref: "#/components/responses/BadRequest"}

@@ -1,10 +1,14 @@
 extension VikClient {
     /// How far the archive of `vikdb backup -follow` is behind, according to one node.
     public struct ArchiveStatus: Hashable, Sendable {
-        /// The newest state that can be restored.
+        /// The newest state that can be restored; 0 if the archive has lost files and is not repaired yet.
         public let version: UInt64
         /// The age of the oldest write that is not archived; zero if there is none.
         public let lag: Duration
+        /// The age of the newest full backup; nil if it is unknown.
+        public let fullBackupAge: Duration?
+        /// How long ago the next full backup was due; zero if it is not. An idle cluster needs none.
+        public let fullBackupOverdue: Duration
     }
 
     /// Nil if no archiver has reported.
@@ -13,12 +17,17 @@ extension VikClient {
             struct Archive: Decodable {
                 let index: UInt64
                 let lagSeconds: UInt64
+                let fullBackupAgeSeconds: UInt64?
+                let fullBackupOverdueSeconds: UInt64?
             }
 
             let archive: Archive?
         }
         return try await send(APIRequest(.get, "/cluster/archive"), for: Body.self).archive.map {
-            ArchiveStatus(version: $0.index, lag: .seconds($0.lagSeconds))
+            ArchiveStatus(
+                version: $0.index, lag: .seconds($0.lagSeconds),
+                fullBackupAge: $0.fullBackupAgeSeconds.map(Duration.seconds),
+                fullBackupOverdue: .seconds($0.fullBackupOverdueSeconds ?? 0))
         }
     }
 

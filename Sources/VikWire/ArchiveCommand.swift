@@ -1,22 +1,71 @@
 import NIOCore
 
+/// What an archiver reports about its newest full backup.
+package struct FullBackupReport: Equatable, Sendable {
+    package static let byteCount: Int = 24
+
+    package var index: LogIndex
+    package var time: UnixTime
+    /// When the next one is due; nil while no write follows this one, since an idle cluster needs no other.
+    package var nextDue: UnixTime?
+
+    package init(index: LogIndex, time: UnixTime, nextDue: UnixTime?) {
+        self.index = index
+        self.time = time
+        self.nextDue = nextDue
+    }
+
+    package func write(into buffer: inout ByteBuffer) {
+        buffer.writeMultipleIntegers(index.rawValue, time.seconds, nextDue?.seconds ?? 0)
+    }
+
+    package init(from buffer: inout ByteBuffer) throws(WireError) {
+        guard let (index, time, due) = buffer.readMultipleIntegers(as: (UInt64, UInt64, UInt64).self) else {
+            throw .truncated("full backup")
+        }
+        try checkIndex(LogIndex(rawValue: index))
+        guard max(time, due) <= UnixTime.latest.seconds else {
+            throw .tooLarge(field: "time", value: max(time, due), limit: UnixTime.latest.seconds)
+        }
+        self.init(
+            index: LogIndex(rawValue: index), time: UnixTime(seconds: time),
+            nextDue: due == 0 ? nil : UnixTime(seconds: due))
+    }
+}
+
 /// The payload of an entry of kind ``EntryKind/archive``; the layout is in `proto-spec.md`.
 package enum ArchiveCommand: Equatable, Sendable {
     /// The state after this entry can be restored from an archive.
-    case archived(through: LogIndex)
+    case archived(through: LogIndex, backup: FullBackupReport? = nil)
     /// The nodes no longer expect an archive to keep up.
     case stopMonitoring
+    /// The archive has lost files, so earlier reports no longer hold.
+    case withdrawn
 
     private enum Kind: UInt8 {
         case archived = 1
         case stopMonitoring = 2
+        case archivedWithBackup = 3
+        case withdrawn = 4
+    }
+
+    /// The lowest level that allows this payload.
+    package static func level(of payload: ByteBuffer) -> Level {
+        switch payload.getInteger(at: payload.readerIndex).flatMap(Kind.init) {
+        case .archivedWithBackup, .withdrawn: .backupReports
+        case .archived, .stopMonitoring, nil: .archive
+        }
     }
 
     package func encoded() -> ByteBuffer {
         var buffer = ByteBuffer()
         switch self {
-        case .archived(let index): buffer.writeMultipleIntegers(Kind.archived.rawValue, index.rawValue)
+        case .archived(let index, nil): buffer.writeMultipleIntegers(Kind.archived.rawValue, index.rawValue)
+        case .archived(let index, let backup?):
+            buffer.writeMultipleIntegers(Kind.archivedWithBackup.rawValue, index.rawValue)
+            backup.write(into: &buffer)
         case .stopMonitoring: buffer.writeInteger(Kind.stopMonitoring.rawValue)
+        case .withdrawn: buffer.writeInteger(Kind.withdrawn.rawValue)
         }
         return buffer
     }
@@ -24,12 +73,15 @@ package enum ArchiveCommand: Equatable, Sendable {
     package init(from payload: ByteBuffer) throws(WireError) {
         var body = payload
         guard let rawKind: UInt8 = body.readInteger() else { throw .truncated("archive command") }
-        switch Kind(rawValue: rawKind) {
-        case .archived:
+        let kind = Kind(rawValue: rawKind)
+        switch kind {
+        case .archived, .archivedWithBackup:
             guard let index: LogIndex = body.readInteger() else { throw .truncated("archived index") }
             try checkIndex(index)
-            self = .archived(through: index)
+            let backup = kind == .archivedWithBackup ? try FullBackupReport(from: &body) : nil
+            self = .archived(through: index, backup: backup)
         case .stopMonitoring: self = .stopMonitoring
+        case .withdrawn: self = .withdrawn
         case nil: throw .unknown(field: "archive command", value: UInt64(rawKind))
         }
         guard body.readableBytes == 0 else { throw .invalid("bytes after an archive command") }

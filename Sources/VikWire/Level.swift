@@ -27,6 +27,8 @@ package enum Level: UInt16, Comparable, CaseIterable, CustomStringConvertible, S
     case archive = 10
     /// Time labels that form runs, so that a wrong clock spoils only its own.
     case labelRuns = 11
+    /// Archivers report their newest full backup, and can withdraw a report.
+    case backupReports = 12
 
     package static let newest = Level.allCases.last!
 
@@ -62,7 +64,7 @@ extension Proposal {
         case .lease: Principal.precedes(payload) ? .tokens : hasFingerprint ? .cleanup : .lifetimes
         case .token: (try? TokenCommand(from: payload))?.rights?.level ?? .tokens
         case .history: HistoryCommand.level(of: payload)
-        case .archive: .archive
+        case .archive: ArchiveCommand.level(of: payload)
         case .clock: .lifetimes
         case .cleanup: .cleanup
         }

@@ -34,19 +34,19 @@ import VikWire
     }
 
     @Test func versionRangesMustOverlap() {
-        #expect(Self.hello { $0.maxVersion = 12 } == nil)
+        #expect(Self.hello { $0.maxVersion = 13 } == nil)
         #expect(
-            Self.hello { ($0.minVersion, $0.maxVersion) = (12, 13) } == .unknown(field: "protocol version", value: 12))
+            Self.hello { ($0.minVersion, $0.maxVersion) = (13, 14) } == .unknown(field: "protocol version", value: 13))
         #expect(Self.hello { ($0.minVersion, $0.maxVersion) = (0, 1) } != nil)
         #expect(Self.hello { ($0.minVersion, $0.maxVersion) = (2, 1) } != nil)
     }
 
     @Test func laterVersionsAreRecognizedByTheirFirstBytes() {
         let bytes = SpecExamples["hello"].reframed { body in
-            body.setInteger(UInt32(0x000C_000D), at: body.readerIndex + 8)
+            body.setInteger(UInt32(0x000D_000E), at: body.readerIndex + 8)
             body.moveWriterIndex(to: body.readerIndex + 12)
         }
-        #expect(Self.refusal(of: bytes) == .unknown(field: "protocol version", value: 12))
+        #expect(Self.refusal(of: bytes) == .unknown(field: "protocol version", value: 13))
     }
 
     @Test func unknownFeaturesAreIgnored() {

@@ -62,7 +62,7 @@ package final class Engine: Sendable {
         /// Likewise the applied index, if an operator requested that sweep.
         var operatorSweptIndex: LogIndex?
         var history = HistoryState()
-        var archivedIndex: LogIndex?
+        var archive: ArchiveRecord?
     }
 
     let options: EngineOptions
@@ -99,7 +99,7 @@ package final class Engine: Sendable {
             try TableMaintenance(directory: directory, fileSystem: fileSystem, options: options), options)
         engine.tokens.replace(with: try engine.view().tokenTable())
         try engine.loadHistoryState(from: engine.view())
-        try engine.loadArchivedIndex(from: engine.view())
+        try engine.loadArchiveRecord(from: engine.view())
         engine.writer.withLock { engine.readRecords(&$0) }
         return engine
     }

@@ -130,7 +130,9 @@ extension FileDump {
         case .archive:
             do throws(WireError) {
                 switch try ArchiveCommand(from: entry.payload) {
-                case .archived(let index): out(start + "archived through entry \(index)")
+                case .archived(let index, let backup):
+                    out(start + "archived through entry \(index)" + (backup?.dumpSuffix ?? ""))
+                case .withdrawn: out(start + "the archive has lost files")
                 case .stopMonitoring: out(start + "stop monitoring the archive")
                 }
             } catch {
@@ -213,5 +215,12 @@ extension FileDump {
 
     func identity() throws(StorageError) {
         out("store \(try StoreIdentity.read(file))")
+    }
+}
+
+extension FullBackupReport {
+    var dumpSuffix: String {
+        let due = nextDue.map { ", the next due \(WallClock.text(of: $0))" } ?? ""
+        return ", with a full backup of entry \(index) taken \(WallClock.text(of: time))\(due)"
     }
 }

@@ -142,7 +142,7 @@ extension FileDump {
             RunStart.list(in: value).map { starts in
                 "put " + starts.map { "from label \($0.number) (\($0.kind))" }.joined(separator: ", ")
             }
-        case .archivedIndex: LogIndex(record: value).map { "put entry \($0)" }
+        case .archivedIndex: ArchiveRecord(value).map { "put entry \($0.index)" + ($0.backup?.dumpSuffix ?? "") }
         case .configuration, .leasedKey, .deadline, .ownedIdempotencyKey, .deletedToken, nil: nil
         }
     }

@@ -5,10 +5,10 @@ extension NodeShell {
     // MARK: Housekeeping
 
     func runHousekeeping() {
+        monitorArchive()
         discardLog()
         raiseLevel()
         keepHistory()
-        monitorArchive()
         relocate()
         noteNewAddresses()
         reads.dropUnusedViews(isDiskFull: disk.isFull, isRunning: phase == .running, now: now)
@@ -53,7 +53,8 @@ extension NodeShell {
             tailStart: log.firstIndex(keepingBytes: Int(tailBytes)),
             neededByPeers: isShort ? nil : needed(by: progress),
             snapshotRetryLimit: hasRoom ? outgoing.compactionLimit(for: progress, baseIndex: core.baseIndex) : nil,
-            resumable: hasRoom ? resumable : nil, logBytes: log.bytesOnDisk, maxLogBytes: options.logRetentionMaxBytes)
+            resumable: hasRoom ? resumable : nil, archived: hasRoom ? lastUnneededByArchivers : nil,
+            logBytes: log.bytesOnDisk, maxLogBytes: options.logRetentionMaxBytes)
         upkeep.discard(retention, on: lanes)
     }
 
@@ -69,8 +70,8 @@ extension NodeShell {
 
     private static let historyPart: UInt64 = 4
 
-    /// More of the log is kept for watchers, and for members whose snapshot it outran, but only while the free space is
-    /// this many times the minimum that writes need.
+    /// More of the log is kept for watchers, archivers, and members whose snapshot it outran, but only while the free
+    /// space is this many times the minimum that writes need.
     private static let freeBytesForMore: UInt64 = 4
 
     /// The last entry that no member needs any more, among those that respond or are being sent a snapshot.

@@ -41,7 +41,7 @@ package enum ClusterRecord: Equatable {
     case labelRange
     /// The ``RunStart`` of each run of labels, once there has been more than one.
     case labelRuns
-    /// The newest state that an archiver has reported as restorable.
+    /// The ``ArchiveRecord``.
     case archivedIndex
 
     /// The first byte of a key.
@@ -167,7 +167,7 @@ package enum ClusterRecord: Equatable {
         case .timeLabel: TimeLabel(value) != nil
         case .labelRange: TimeLabel.range(value) != nil
         case .labelRuns: RunStart.list(in: value) != nil
-        case .archivedIndex: LogIndex(record: value) != nil
+        case .archivedIndex: ArchiveRecord(value) != nil
         }
     }
 
@@ -192,7 +192,7 @@ package enum ClusterRecord: Equatable {
         case .ownedFirstRun, .ownedIdempotencyKey, .idempotencyShare, .tokenPolicy: .tokens
         case .token: Token(name: "", value)?.rights.level ?? .tokens
         case .deletedToken, .historyCutoffs, .timeLabel, .labelRange: .history
-        case .archivedIndex: .archive
+        case .archivedIndex: value.count > ArchiveRecord.indexBytes ? .backupReports : .archive
         case .labelRuns: .labelRuns
         case .leaseOffset: .leaseIDs
         case .lease where value.count == LeaseRecord.maxBytes: .leaseIDs

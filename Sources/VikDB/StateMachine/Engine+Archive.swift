@@ -2,39 +2,69 @@ import NIOCore
 import Synchronization
 import VikWire
 
-/// How far the cluster's archive reaches. It is replicated, so that every node notices an archiver that has stopped,
-/// also after a restart.
-extension Engine {
-    /// Nil unless an archiver has reported. Safe on any thread.
-    package var archivedIndex: LogIndex? { published.withLock { $0.archivedIndex } }
+/// What archivers have reported. It is replicated, so that every node notices an archiver that has stopped, also after
+/// a restart.
+package struct ArchiveRecord: Equatable, Sendable {
+    /// The size of a record without a backup.
+    static let indexBytes: Int = 8
 
-    func apply(_ command: ArchiveCommand, at index: LogIndex, _ writer: inout Writer) throws(StorageError) {
-        let archived: LogIndex? =
-            switch command {
-            // Reports may be repeated, and several archivers may overtake each other.
-            case .archived(let through): max(archivedIndex ?? 0, min(through, index))
-            case .stopMonitoring: nil
-            }
-        var evaluation = try evaluation(at: index, try clock(&writer), &writer)
-        evaluation.set(.archivedIndex, archived.map { [UInt8](bigEndian: $0.rawValue) })
-        write(evaluation, nil, &writer)
-        published.withLock { $0.archivedIndex = archived }
+    /// The newest state that can be restored; 0 if the reports were withdrawn.
+    package private(set) var index: LogIndex = 0
+    package private(set) var backup: FullBackupReport?
+
+    init() {}
+
+    /// Reports may be repeated, and several archivers may overtake each other, so the highest indexes win.
+    ///
+    /// - Parameter entry: the index of the report itself.
+    fileprivate mutating func add(through: LogIndex, _ reported: FullBackupReport?, in entry: LogIndex) {
+        index = max(index, min(through, entry))
+        guard var reported else { return }
+        reported.index = min(reported.index, entry)
+        if reported.index >= backup?.index ?? 0 { backup = reported }
     }
 
-    /// Called after the tables were opened or replaced.
-    func loadArchivedIndex(from view: EngineView) throws(StorageError) {
-        let stored = try view.get(.system, ClusterRecord.archivedIndex.key)
-        let index = stored.flatMap { LogIndex(record: $0.bytes) }
-        guard stored == nil || index != nil else { throw .damagedRecord("the archived index") }
-        published.withLock { $0.archivedIndex = index }
+    var bytes: [UInt8] {
+        var buffer = ByteBuffer(integer: index.rawValue)
+        backup?.write(into: &buffer)
+        return Array(buffer.readableBytesView)
+    }
+
+    /// Returns nil if the encoding is invalid.
+    package init?(_ bytes: some Collection<UInt8>) {
+        var buffer = ByteBuffer(bytes: bytes)
+        guard let index: LogIndex = buffer.readInteger(), index <= WireLimits.maxIndex else { return nil }
+        self.index = index
+        guard buffer.readableBytes > 0 else { return }
+        backup = try? FullBackupReport(from: &buffer)
+        guard backup != nil, buffer.readableBytes == 0 else { return nil }
     }
 }
 
-extension LogIndex {
-    package init?(record bytes: some Collection<UInt8>) {
-        guard bytes.count == 8, let index: UInt64 = ByteBuffer(bytes: bytes).getInteger(at: 0),
-            index <= WireLimits.maxIndex.rawValue
-        else { return nil }
-        self.init(rawValue: index)
+extension Engine {
+    /// Nil unless an archiver has reported. Safe on any thread.
+    package var archive: ArchiveRecord? { published.withLock { $0.archive } }
+
+    func apply(_ command: ArchiveCommand, at index: LogIndex, _ writer: inout Writer) throws(StorageError) {
+        var record = archive
+        switch command {
+        case .archived(let through, let backup):
+            record = record ?? ArchiveRecord()
+            record?.add(through: through, backup, in: index)
+        case .withdrawn: if record != nil { record = ArchiveRecord() }
+        case .stopMonitoring: record = nil
+        }
+        var evaluation = try evaluation(at: index, try clock(&writer), &writer)
+        evaluation.set(.archivedIndex, record?.bytes)
+        write(evaluation, nil, &writer)
+        published.withLock { [record] in $0.archive = record }
+    }
+
+    /// Called after the tables were opened or replaced.
+    func loadArchiveRecord(from view: EngineView) throws(StorageError) {
+        let stored = try view.get(.system, ClusterRecord.archivedIndex.key)
+        let record = stored.flatMap { ArchiveRecord($0.bytes) }
+        guard stored == nil || record != nil else { throw .damagedRecord("the archived index") }
+        published.withLock { $0.archive = record }
     }
 }

@@ -53,9 +53,16 @@ struct StatusCommand: RemoteCommand {
     /// Prints nothing for a node that has no archive, predates archives, or does not know.
     private func printArchive(_ db: VikClient) async throws {
         guard let archive = try? await db.withTimeout(.zero).archiveStatus() else { return }
+        guard archive.version > 0 else {
+            return try StandardOutput.write(line: "archive has lost files; read the log of vikdb backup -follow")
+        }
         let seconds = archive.lag.components.seconds
         let lag = seconds == 0 ? "up to date" : "the oldest write that it lacks is \(seconds) s old"
         try StandardOutput.write(line: "archive reaches version \(archive.version), \(lag)")
+        guard let age = archive.fullBackupAge?.components.seconds else { return }
+        let overdue = archive.fullBackupOverdue.components.seconds
+        let warning = overdue == 0 ? "" : "; the next was due \(overdue) s ago"
+        try StandardOutput.write(line: "its newest full backup is \(age) s old\(warning)")
     }
 }
 

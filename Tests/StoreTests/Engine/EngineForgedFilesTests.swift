@@ -49,7 +49,7 @@ struct EngineForgedFilesTests {
     }
 
     /// Tables of the previous format version, and of a future one.
-    @Test(arguments: [UInt32(1), 13])
+    @Test(arguments: [UInt32(1), 14])
     func anotherVersionOfTablesIsRefused(_ version: UInt32) throws {
         let fileSystem = MemoryFileSystem()
         var log = TestLog()
@@ -64,7 +64,7 @@ struct EngineForgedFilesTests {
         table.sealFooter()
         try table.write(to: fileSystem)
         let expected = StorageError.incompatible(
-            path: table.path, reason: "table version \(version), this build knows 12")
+            path: table.path, reason: "table version \(version), this build knows 13")
         #expect(throws: expected) { _ = try open(fileSystem) }
     }
 

@@ -305,7 +305,11 @@ final class StoreMaker {
         case 8: once(LeaseCommand.grant(milliseconds: 1_000 * index.rawValue), index)
         case 9 where index == 39: Proposal(HistoryCommand.label(UnixTime(seconds: 1_800_000_000), limit: 9))
         case 9 where index % 20 == 19: Proposal(CleanupEntry.everything)
-        case 9 where index == 29: Proposal(ArchiveCommand.archived(through: 20))
+        case 9 where index == 29:
+            Proposal(
+                ArchiveCommand.archived(
+                    through: 20,
+                    backup: FullBackupReport(index: 10, time: UnixTime(seconds: 1_800_000_000), nextDue: .latest)))
         case 9 where index == 69: Proposal(HistoryCommand.forget(through: 12))
         case 9 where index > 9:
             Proposal(HistoryCommand.runLabel(UnixTime(seconds: 1_800_000_000 + index.rawValue), limit: 9, .newLeader))

@@ -148,4 +148,61 @@ import VikWire
         #expect(leader.node.core.isInstalling(member))
         #expect(leader.first > last - 20 && leader.first <= last + 1, "\(leader.first), the snapshot ends with \(last)")
     }
+
+    // MARK: Archivers
+
+    /// A standalone node with segments of 4 KiB and no tail.
+    private struct Standalone {
+        let node: ShellHarness
+
+        init(maxLogBytes: UInt64 = 1 << 30) throws {
+            var options = ShellHarness.impatient
+            options.logTailEntries = 0
+            options.housekeepingInterval = 10
+            options.logRetentionMaxBytes = maxLogBytes
+            var engineOptions = EngineOptions()
+            engineOptions.memtableMaxBytes = EngineOptions.minMemtableBytes
+            node = try ShellHarness(
+                options: options, logOptions: LogOptions(segmentBytes: 4_096), engineOptions: engineOptions)
+            write(20)
+        }
+
+        func write(_ count: Int) {
+            for number in 0..<count {
+                _ = node.put([UInt8](repeating: 7, count: 1_000), key: "k\(number % 10)")
+                wait(ticks: 1)
+            }
+        }
+
+        func wait(ticks: Int) {
+            for _ in 0..<ticks { node.tick(running: [.log, .apply, .background, .fetch, .read, .disk]) }
+        }
+
+        /// Shows the node an archiver that has reached the end of the log, and returns that index.
+        func showArchiver(byReport: Bool) -> LogIndex {
+            let index = node.core.lastIndex
+            _ =
+                byReport
+                ? node.propose(Proposal(ArchiveCommand.archived(through: index))) : node.read(.log(after: index))
+            wait(ticks: 2)
+            return index
+        }
+    }
+
+    @Test(arguments: [false, true]) func logWaitsForAnArchiverUntilItFallsSilent(hasReported: Bool) throws {
+        let single = try Standalone()
+        let archived = single.showArchiver(byReport: hasReported)
+        single.write(200)
+        #expect(single.node.status.firstLogIndex <= archived + 1)
+        single.wait(ticks: NodeDuration.minutes(2).ticks)
+        single.write(50)
+        #expect(single.node.status.firstLogIndex > 150)
+    }
+
+    @Test func logWaitsForAnArchiverOnlyUpToItsSizeLimit() throws {
+        let single = try Standalone(maxLogBytes: 128 << 10)
+        _ = single.showArchiver(byReport: true)
+        single.write(300)
+        #expect(single.node.status.firstLogIndex > 150)
+    }
 }

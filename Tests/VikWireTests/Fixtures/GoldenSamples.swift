@@ -153,7 +153,18 @@ enum GoldenSamples {
             ("configuration-alone", .configuration(alone)),
             ("configuration-fifteen", .configuration(fifteen)),
         ] + messages + ofVersion2 + questions + ofVersion3 + ofVersion4 + ofVersion5 + ofVersion6 + ofVersion7
-        + health + ofVersion8 + ofVersion9 + ofVersion10 + ofVersion11
+        + health + ofVersion8 + ofVersion9 + ofVersion10 + ofVersion11 + ofVersion12
+
+    private static let ofVersion12: [(name: String, value: GoldenValue)] = {
+        func entry(_ proposal: Proposal) -> GoldenValue { .entry(Entry.batch(from: 1_003, term: 7, [proposal])[0]) }
+        let backup = FullBackupReport(
+            index: 900, time: UnixTime(seconds: 1_800_000_000), nextDue: UnixTime(seconds: 1_800_086_400))
+        return [
+            ("entry-archived-with-backup", entry(Proposal(.archived(through: 1_002, backup: backup)))),
+            ("entry-withdrawn", entry(Proposal(.withdrawn))),
+            ("configuration-level-12", .configuration(configuration.raising(to: .backupReports))),
+        ]
+    }()
 
     private static let ofVersion11: [(name: String, value: GoldenValue)] = {
         let label = Proposal(.runLabel(UnixTime(seconds: 1_800_000_000), limit: 1 << 18, .clockStep))

@@ -48,7 +48,7 @@ extension Engine {
     package func beginAnew(after position: FlushedPosition, configuration: ByteBuffer) throws(StorageError) {
         precondition(flushed.index == appliedIndex, "unflushed entries would be lost")
         // No archive has anything of the new cluster yet.
-        let removed: [ClusterRecord] = archivedIndex == nil ? [] : [.archivedIndex]
+        let removed: [ClusterRecord] = archive == nil ? [] : [.archivedIndex]
         try replaceState(at: position) { maintenance throws(StorageError) in
             try maintenance.beginAnew(after: position, configuration: configuration, removing: removed)
         }
@@ -71,7 +71,7 @@ extension Engine {
             let view = EngineView(index: position.index, state: state, gaps: KeyGaps())
             tokens.replace(with: try view.tokenTable())
             try loadHistoryState(from: view)
-            try loadArchivedIndex(from: view)
+            try loadArchiveRecord(from: view)
             writer = Writer(
                 memtable: memtable, applied: position, sealedIndex: position.index, appliedBytes: writer.appliedBytes,
                 gaps: KeyGaps(minSteps: options.minGapSteps), endedKeys: writer.endedKeys,

@@ -57,8 +57,10 @@ struct TableFooter: Equatable {
     static let versionWithArchive: UInt32 = 11
     /// The version of tables with the runs of time labels.
     static let versionWithLabelRuns: UInt32 = 12
+    /// The version of tables with an archiver's report on its newest full backup.
+    static let versionWithBackupReports: UInt32 = 13
     /// The newest version.
-    static let version = versionWithLabelRuns
+    static let version = versionWithBackupReports
     private static let checksummedBytes = 48
     static let magic: UInt64 = 0x5649_4b54_4142_4c45
 

@@ -96,7 +96,8 @@ final class TableWriter {
             case .leaseIDs: version = max(version, TableFooter.versionWithLeaseIDs)
             case .history: version = max(version, TableFooter.versionWithHistory)
             case .archive: version = max(version, TableFooter.versionWithArchive)
-            case .labelRuns: version = TableFooter.versionWithLabelRuns
+            case .labelRuns: version = max(version, TableFooter.versionWithLabelRuns)
+            case .backupReports: version = TableFooter.versionWithBackupReports
             }
         }
     }

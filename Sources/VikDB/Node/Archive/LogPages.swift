@@ -1,7 +1,7 @@
 import NIOCore
 import VikWire
 
-/// Reads committed entries for an archiver. They stay in the log no longer for that.
+/// Reads committed entries for an archiver.
 extension NodeLanes {
     /// A page has at least one entry, which may be larger.
     private static let pageBytes: Int = 1 << 20

@@ -83,6 +83,7 @@ package struct LogRetention {
     private let needed: LogIndex?
     private let snapshotRetryLimit: LogIndex?
     private let resumable: LogIndex?
+    private let archived: LogIndex?
 
     /// - Parameters:
     ///   - flushed: the last entry that the tables hold.
@@ -91,10 +92,12 @@ package struct LogRetention {
     ///   - snapshotRetryLimit: the same for followers whose last snapshot the log outran. It applies whatever the size
     ///     of the log.
     ///   - resumable: the last entry that no resuming watcher can need.
+    ///   - archived: the last entry that no responsive archiver needs.
     ///   - logBytes: the size of the log. From `maxLogBytes` on, `neededByPeers` is ignored.
     package init(
         flushed: LogIndex, last: LogIndex, tailEntries: UInt64, tailStart: LogIndex, neededByPeers: LogIndex?,
-        snapshotRetryLimit: LogIndex? = nil, resumable: LogIndex? = nil, logBytes: UInt64, maxLogBytes: UInt64
+        snapshotRetryLimit: LogIndex? = nil, resumable: LogIndex? = nil, archived: LogIndex? = nil, logBytes: UInt64,
+        maxLogBytes: UInt64
     ) {
         self.flushed = flushed
         self.last = last
@@ -103,11 +106,12 @@ package struct LogRetention {
         self.needed = logBytes < maxLogBytes ? neededByPeers : nil
         self.snapshotRetryLimit = snapshotRetryLimit
         self.resumable = resumable
+        self.archived = archived
     }
 
     /// The last entry that may be discarded.
     package var discardable: LogIndex {
         let tail = max(last.rewound(by: Int(clamping: tailEntries)), tailStart.rewound(by: 1))
-        return min(flushed, tail, needed ?? .max, snapshotRetryLimit ?? .max, resumable ?? .max)
+        return min(flushed, tail, needed ?? .max, snapshotRetryLimit ?? .max, resumable ?? .max, archived ?? .max)
     }
 }

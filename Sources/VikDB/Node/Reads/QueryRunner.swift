@@ -7,6 +7,7 @@ import VikWire
 /// way of the ``DiskReadQueue``, so it delays neither its batch nor any other read from memory.
 final class QueryRunner: Sendable {
     let pins: PinnedViews
+    let lowestLogRequest: Mutex<LogIndex?> = Mutex(nil)
     private let lanes: NodeLanes
     private let board: StatusBoard
     private let diskReads: Mutex<DiskReadQueue>
@@ -175,7 +176,10 @@ final class QueryRunner: Sendable {
         if view.state.access == .withoutWaiting { throw .wouldWait }
         guard logCredit.withLock({ $0 > 0 }) else { return .notServed(.overloaded) }
         let outcome = try lanes.logPage(after: index, in: view)
-        if case .served(.log(let run?), _) = outcome { logCredit.withLock { $0 -= run.byteCount } }
+        if case .served(.log(let run?), _) = outcome {
+            logCredit.withLock { $0 -= run.byteCount }
+            lowestLogRequest.withLock { $0 = min($0 ?? .max, run.previous.index) }
+        }
         return outcome
     }
 

@@ -84,6 +84,14 @@ package struct ArchiveStatus: Equatable, Sendable {
     package var index: LogIndex
     /// The age of the oldest later write; 0 if there is none.
     package var lagSeconds: UInt64
+    /// Nil unless an archiver has reported it.
+    package var fullBackup: FullBackup?
+
+    package struct FullBackup: Equatable, Sendable {
+        package var ageSeconds: UInt64
+        /// How long ago the next one was due; 0 if it is not.
+        package var overdueSeconds: UInt64
+    }
 }
 
 package enum Role: String, Sendable {

@@ -105,8 +105,8 @@ struct StorageFlags: ParsableArguments {
         name: .both("log-retention-max"),
         help: .value(
             "size",
-            "Maximum log bytes kept for responsive followers. Doubles with each consecutive snapshot that the "
-                + "log outruns.", default: FlagValues.text(ofSize: NodeOptions().logRetentionMaxBytes)),
+            "Maximum log bytes kept for responsive followers and archivers. Doubles with each consecutive snapshot "
+                + "that the log outruns.", default: FlagValues.text(ofSize: NodeOptions().logRetentionMaxBytes)),
         transform: FlagValues.size(0...1 << 50))
     var logRetentionMax = Int(NodeOptions().logRetentionMaxBytes)
 

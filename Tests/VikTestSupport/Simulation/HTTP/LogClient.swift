@@ -38,8 +38,14 @@ final class LogClient {
     }
 
     private func report(_ page: EntryRun) {
-        let call = HTTPCall(
-            "PUT", "/cluster/archive?cluster=\(page.clusterID)&through=\(page.last.index)", level: .archive)
+        let target = "/cluster/archive?cluster=\(page.clusterID)&through="
+        let index = page.last.index
+        let call =
+            switch index.rawValue % 4 {
+            case 0: HTTPCall("PUT", target + "0&lost=true", level: .backupReports)
+            case 1: HTTPCall("PUT", target + "\(index)&backup=\(index)&backup_time=1800000000", level: .backupReports)
+            default: HTTPCall("PUT", target + "\(index)", level: .archive)
+            }
         workload.call(call, at: workload.anyNode()) { [self] response in
             if response?.status == 409 { workload.fail(call, response, "for its own log") }
             if response?.status == 200 { workload.simulation.coverage[.archiveReports] += 1 }

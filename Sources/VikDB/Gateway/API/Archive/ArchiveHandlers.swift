@@ -39,6 +39,12 @@ struct ArchiveStatusHandler: RequestHandler {
             response.write(archive.index)
             response.write(#","lag_seconds":"#)
             response.write(archive.lagSeconds)
+            if let backup = archive.fullBackup {
+                response.write(#","full_backup_age_seconds":"#)
+                response.write(backup.ageSeconds)
+                response.write(#","full_backup_overdue_seconds":"#)
+                response.write(backup.overdueSeconds)
+            }
             response.write("}}")
         } else {
             response.write("null}")
@@ -51,33 +57,59 @@ struct ArchiveStatusHandler: RequestHandler {
 struct ArchiveReportHandler: RequestHandler {
     private let cluster: ClusterID
     private let through: LogIndex
+    private let command: ArchiveCommand
 
     init(query: Span<UInt8>) throws(HTTPFailure) {
-        var (names, cluster, through) = (QueryParameters(["cluster", "through"]), ClusterID?.none, LogIndex?.none)
+        var names = QueryParameters(["cluster", "through", "backup", "backup_time", "backup_due", "lost"])
+        var cluster: ClusterID?
+        var indexes: [String: LogIndex] = [:]
+        var times: [String: UnixTime] = [:]
+        var isLost = false
         while let parameter = try names.next(in: query) {
-            if parameter.name == "through" {
-                through = try parameter.index()
-            } else {
-                cluster = ClusterID(String(decoding: parameter.value, as: UTF8.self))
+            switch parameter.name {
+            case "cluster": cluster = ClusterID(String(decoding: parameter.value, as: UTF8.self))
+            case "through", "backup": indexes[parameter.name] = try parameter.index()
+            case "lost": isLost = try parameter.flag()
+            default: times[parameter.name] = try Self.time(in: parameter)
             }
         }
-        guard let cluster, let through else {
+        guard let cluster, let through = indexes["through"] else {
             throw .malformed(
                 "expected the query ?cluster=ID&through=INDEX, with the cluster's id in hexadecimal")
         }
-        (self.cluster, self.through) = (cluster, through)
+        var backup: FullBackupReport?
+        if indexes["backup"] != nil || !times.isEmpty {
+            guard let index = indexes["backup"], index <= through, let time = times["backup_time"] else {
+                throw .malformed("expected both backup_time and backup, which is an index no higher than through")
+            }
+            backup = FullBackupReport(index: index, time: time, nextDue: times["backup_due"])
+        }
+        guard !isLost || through == 0 && backup == nil else {
+            throw .malformed("lost=true needs through=0, and no backup")
+        }
+        self.cluster = cluster
+        self.through = through
+        command = isLost ? .withdrawn : .archived(through: through, backup: backup)
+    }
+
+    private static func time(in parameter: QueryParameters.Parameter) throws(HTTPFailure) -> UnixTime {
+        let digits = String(decoding: parameter.value, as: UTF8.self)
+        guard let seconds = UInt64(digits), String(seconds) == digits, seconds <= UnixTime.latest.seconds else {
+            throw .malformed("parameter \"\(parameter.name)\" is not a time, expected the seconds since 1970")
+        }
+        return UnixTime(seconds: seconds)
     }
 
     var subject: AuditRecord.Subject? { .change("archived through \(through)") }
 
     func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
-        try context.require(.archive)
-        return .read(.nothing, .linearizable) { [cluster, through] read, context throws(HTTPFailure) in
+        try context.require(Proposal(command).level)
+        return .read(.nothing, .linearizable) { [cluster, through, command] read, context throws(HTTPFailure) in
             // A wrong report would silence the alert for writes that no archive has.
             guard NodeStatus.token(of: cluster) == context.host.status.clusterToken, through <= read.index else {
                 throw HTTPFailure(.conflict, "that archive is of another cluster, or has entries that this one lacks")
             }
-            return .write(.archived(through: through), context)
+            return .write(command, context)
         }
     }
 }

@@ -61,6 +61,12 @@ struct MetricsText {
                 "vikdb_archive_lag_seconds", "Age of the oldest write that is not archived; 0 if there is none.",
                 archive.lagSeconds)
         }
+        if let backup = status.archive?.fullBackup {
+            gauge("vikdb_archive_full_backup_age_seconds", "Age of the newest full backup.", backup.ageSeconds)
+            gauge(
+                "vikdb_archive_full_backup_overdue_seconds", "Time since the next full backup was due; 0 if it is not.",
+                backup.overdueSeconds)
+        }
         pressure(metrics.pressure)
         work(metrics)
         // `.max` means that free space has not been measured yet.

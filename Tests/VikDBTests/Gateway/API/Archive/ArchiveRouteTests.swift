@@ -57,12 +57,36 @@ import VikWire
         }
     }
 
+    @Test func statusShowsTheNewestReportedBackupUntilReportsAreWithdrawn() throws {
+        try withNode {
+            $0.wallClock = { WallClock.now }
+        } _: { node in
+            let (version, cluster) = (try node.put("k", "1"), try page(node).clusterID)
+            let (target, now) = ("/cluster/archive?cluster=\(cluster)&through=", WallClock.now.seconds)
+            try node.write("PUT", target + "\(version)&backup=2&backup_time=\(now - 500)&backup_due=\(now - 100)")
+            try node.write("PUT", target + "\(version)&backup=1&backup_time=\(now - 9_000)")
+            _ = try poll(within: 20, for: "the report") { archive(node) }
+            #expect(500..<600 ~= archive(node)?["full_backup_age_seconds"] ?? 0)
+            #expect(100..<200 ~= archive(node)?["full_backup_overdue_seconds"] ?? 0)
+            let metrics = node.client().request("GET", "/metrics")?.text ?? ""
+            #expect(metrics.contains("vikdb_archive_full_backup_age_seconds 5"))
+            #expect(metrics.contains("vikdb_archive_full_backup_overdue_seconds 1"))
+
+            try node.write("PUT", target + "0&lost=true")
+            try poll(within: 20, for: "a lag") { archive(node)?["lag_seconds"] ?? 0 > 0 ? () : nil }
+            #expect(archive(node)?["index"] == 0 && archive(node)?["full_backup_age_seconds"] == nil)
+        }
+    }
+
     @Test func aReportAboutAnotherHistoryIsRejected() throws {
         try withNode { node in
             let cluster = try page(node).clusterID
             for (query, status) in [
                 ("cluster=\(cluster)&through=999", 409), ("cluster=\(ClusterID(high: 1, low: 2))&through=1", 409),
-                ("through=1", 400), ("cluster=\(cluster)", 400),
+                ("through=1", 400), ("cluster=\(cluster)", 400), ("cluster=\(cluster)&through=1&lost=true", 400),
+                ("cluster=\(cluster)&through=1&backup=1", 400), ("cluster=\(cluster)&through=1&backup_due=1", 400),
+                ("cluster=\(cluster)&through=1&backup=2&backup_time=1", 400),
+                ("cluster=\(cluster)&through=1&backup=1&backup_time=99999999999999", 400),
             ] {
                 #expect(node.client().request("PUT", "/cluster/archive?" + query)?.status == status, "\(query)")
             }

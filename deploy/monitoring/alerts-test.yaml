@@ -525,6 +525,27 @@ tests:
           - labels: '{alertname="VikDBRequestsRejected",severity="warning",cluster="main",reason="unauthorized"}'
             value: 1
 
+  - name: full backups fail, unlike those of an idle cluster
+    interval: 1m
+    input_series:
+      - series: vikdb_archive_full_backup_age_seconds{cluster="main",instance="a"}
+        values: 86400+60x400
+      - series: vikdb_archive_full_backup_overdue_seconds{cluster="main",instance="a"}
+        values: 0+60x400
+      - series: vikdb_archive_full_backup_age_seconds{cluster="idle",instance="b"}
+        values: 864000+60x400
+      - series: vikdb_archive_full_backup_overdue_seconds{cluster="idle",instance="b"}
+        values: 0x400
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 5h
+        exp_samples: []
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 6h10m
+        exp_samples:
+          - labels: ALERTS{alertname="VikDBFullBackupOverdue",alertstate="firing",severity="warning",cluster="main"}
+            value: 1
+
   - name: an archiver has stopped, unlike one whose reports a single node misses
     interval: 1m
     input_series:

@@ -313,6 +313,20 @@ groups:
             They would be lost with the nodes' disks. Check that vikdb backup -follow is running, and read its log.
           runbook: 'docs/backup-and-recovery.md, "Check it"'
 
+      # The age alone would fire for an idle cluster, which needs no new backup. A large one may take hours.
+      - alert: VikDBFullBackupOverdue
+        expr: >-
+          min by (cluster) (vikdb_archive_full_backup_age_seconds)
+          and min by (cluster) (vikdb_archive_full_backup_overdue_seconds) > 0
+        for: 6h
+        labels:
+          severity: warning
+        annotations:
+          summary: "The newest full backup of cluster {{ $labels.cluster }} is {{ $value | humanizeDuration }} old"
+          description: >-
+            Restores take longer each day, and the archive keeps growing. The log of vikdb backup -follow has the cause.
+          runbook: 'docs/backup-and-recovery.md, "Check it"'
+
       - alert: VikDBPlainPeers
         expr: vikdb_plain_peers > 0
         for: 2h

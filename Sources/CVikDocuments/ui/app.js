@@ -102,8 +102,12 @@ function recordAddress() {
     if (!isFollowingURL) visit({ prefix: keys.prefix, key: editor.key });
 }
 
-function archiveText({ index, lag_seconds }) {
-    return `Archived up to version ${whole(index)}${lag_seconds > 0 ? `, ${duration(lag_seconds)} behind` : ''}`;
+function archiveText({ index, lag_seconds, full_backup_age_seconds }) {
+    if (index === 0) return 'The archive has lost files';
+    const lag = lag_seconds > 0 ? `, ${duration(lag_seconds)} behind` : '';
+    const age = full_backup_age_seconds;
+    const backup = age === undefined ? '' : `; its newest full backup is ${duration(age)} old`;
+    return `Archived up to version ${whole(index)}${lag}${backup}`;
 }
 
 function show(view) {

@@ -1,8 +1,9 @@
 import { condition, isFull, isLeading, isPresent } from './condition.js';
 import { count, duration, list, whole } from './words.js';
 
-/** In seconds, as in the alert rule. */
+/** In seconds, as in the alert rules. */
 const maxArchiveLag = 900;
+const maxBackupDelay = 6 * 3600;
 
 /**
  * The state of the whole cluster.
@@ -15,6 +16,10 @@ export function diagnose(view) {
     const problems = view.members.map((member) => complaint(member, view)).filter(Boolean);
     if (view.archive?.lag_seconds > maxArchiveLag) {
         problems.push(`The archive is ${duration(view.archive.lag_seconds)} behind: check vikdb backup -follow`);
+    }
+    if (view.archive?.full_backup_overdue_seconds > maxBackupDelay) {
+        const age = duration(view.archive.full_backup_age_seconds);
+        problems.push(`The archive's newest full backup is ${age} old: read the log of vikdb backup -follow`);
     }
     if (!view.status.replication) {
         const works = `${whatWorks(serving, serving)}. No other machine has a copy of the data.`;

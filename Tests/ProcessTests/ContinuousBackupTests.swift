@@ -153,10 +153,9 @@ extension ProcessTests {
             let script = """
                 #!/bin/sh
                 case $1-$(cat mode) in
-                    rcat-hang) exec sleep 100 ;;
-                    rcat-fail) echo '2026/01/01 00:00:00 Failed to rcat: quota exceeded' >&2; exit 1 ;;
+                    copyto-fail) echo '2026/01/01 00:00:00 Failed to copy: quota exceeded' >&2; exit 1 ;;
                     moveto-pretend) exit 0 ;;
-                    rcat-truncate) cat >/dev/null; : | PATH=${PATH#*:} rclone "$@"; exit ;;
+                    copyto-truncate) for last; do :; done; : | PATH=${PATH#*:} rclone rcat "$last"; exit ;;
                 esac
                 PATH=${PATH#*:} exec rclone "$@"
                 """
@@ -164,21 +163,48 @@ extension ProcessTests {
             TextFile.write(script, to: shell.path("bin/rclone"))
             chmod(shell.path("bin/rclone"), 0o700)
             for (mode, message) in [
-                ("hang", "no progress for 6 s"), ("fail", "quota exceeded"), ("pretend", "lsjson"),
-                ("truncate", "wrong size"),
+                ("fail", "quota exceeded"), ("pretend", "files have disappeared"), ("truncate", "is damaged"),
             ] {
                 TextFile.write(mode, to: shell.path("mode"))
                 let archiver = try shell.start(
-                    mode, "PATH=$PWD/bin:$PATH; " + Self.follow + "-timeout 6 rclone::local:archive")
+                    mode, "PATH=$PWD/bin:$PATH; " + Self.follow + "rclone::local:archive-\(mode)")
                 defer { archiver.kill() }
-                try poll(within: 60, for: "a warning") {
-                    archiver.errors.contains("full backup, will retry") ? () : nil
-                }
-                #expect(archiver.errors.contains(message), "\(archiver.errors)")
+                try poll(within: 60, for: "the warning \(message)") { archiver.errors.contains(message) ? () : nil }
                 archiver.signal(SIGTERM)
-                #expect(try archiver.wait(within: 30) == .code(1))
+                #expect(try archiver.wait(within: 30) == .code(1), "\(archiver.errors)")
                 #expect(Self.metric("vikdb_archive_index", of: node) == nil)
             }
+        }
+
+        @Test func statusShowsAVanishedDirectoryUntilItReturns() throws {
+            let single = try SingleNode()
+            defer { extendLifetime(single) }
+            let (node, shell) = (single.process, CommandShell(single))
+            let archiver = try shell.start("archiver", Self.follow + "archive")
+            defer { archiver.kill() }
+            try Self.waitUntilArchived(try Self.put("k", "1", at: node), at: node)
+            #expect(try shell.run("vikdb status").output.contains("its newest full backup is"))
+            try shell.run("mv archive elsewhere")
+            let version = try Self.put("k", "2", at: node)
+            try poll(within: 90, for: "the loss") { Self.metric("vikdb_archive_index", of: node) == 0 ? () : nil }
+            #expect(try shell.run("vikdb status").output.contains("archive has lost files"))
+            #expect(try shell.run("mv -T elsewhere archive").exit == .code(0))
+            try Self.waitUntilArchived(version, at: node)
+            #expect(try shell.run("vikdb backup -verify archive").exit == .code(0))
+        }
+
+        @Test func keyExportedAtATimeHasTheTimeToLiveThatItHadThen() throws {
+            let single = try SingleNode()
+            defer { extendLifetime(single) }
+            let (node, shell) = (single.process, CommandShell(single))
+            let archiver = try shell.start("archiver", Self.follow + "archive")
+            defer { archiver.kill() }
+            try Self.waitUntilArchived(1, at: node)
+            try shell.run("sleep 1; vikdb put k v -ttl 60; sleep 1; date +@%s >time; sleep 6")
+            try Self.waitUntilArchived(try Self.put("later", "1", at: node), at: node)
+            let line = try shell.run("vikdb export archive -at $(cat time)").output
+            let seconds = try #require(line.firstMatch(of: /"expires_in":([0-9]+)/).flatMap { Int($0.1) }, "\(line)")
+            #expect(seconds >= 57)
         }
 
         @Test func exportSurvivesDownloadsThatFailOrBreakOff() throws {

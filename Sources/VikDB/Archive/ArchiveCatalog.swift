@@ -26,32 +26,12 @@ package struct ArchiveCatalog: Sendable {
     package private(set) var periods: [Period] = []
     /// The highest index of any file, whether or not its state can be restored.
     package let lastIndex: LogIndex
-    /// The files that are being written, or were abandoned halfway.
-    private let partialFiles: [ArchiveFile]
 
-    package init(of cluster: ClusterID, files: [ArchiveFile] = [], partialFiles: [ArchiveFile] = []) {
-        (self.cluster, self.partialFiles) = (cluster, partialFiles)
+    package init(of cluster: ClusterID, files: [ArchiveFile] = []) {
+        self.cluster = cluster
         self.files = files.sorted { ($0.previous, $0.last.index) < ($1.previous, $1.last.index) }
         lastIndex = files.lazy.map(\.last.index).max() ?? 0
         findPeriods()
-    }
-
-    /// The catalogs of an archive's listing, by cluster id. Paths that are not an archiver's are ignored.
-    package static func all(in paths: [String]) -> [ArchiveCatalog] {
-        var found: [ClusterID: (complete: [ArchiveFile], partial: [ArchiveFile])] = [:]
-        for path in paths {
-            let isPartial = path.hasSuffix(ArchiveFile.partialSuffix)
-            guard let file = ArchiveFile(path: path.dropLast(isPartial ? ArchiveFile.partialSuffix.count : 0)) else {
-                continue
-            }
-            if isPartial {
-                found[file.cluster, default: ([], [])].partial.append(file)
-            } else {
-                found[file.cluster, default: ([], [])].complete.append(file)
-            }
-        }
-        return found.map { ArchiveCatalog(of: $0, files: $1.complete, partialFiles: $1.partial) }
-            .sorted { $0.cluster.description < $1.cluster.description }
     }
 
     private mutating func findPeriods() {
@@ -101,24 +81,5 @@ package struct ArchiveCatalog: Sendable {
         return .unreachable(
             "\(point) cannot be restored, because no intact full backup is that old; the oldest state is "
                 + "-at \(first.first), or \(WallClock.text(of: first.firstTime))")
-    }
-
-    /// The backup from which every state since the time `cutoff` can be restored; nil if there is none that old.
-    ///
-    /// - Parameter keptBackups: it is not among this many of the newest, unless it is the oldest of them.
-    func oldestNeededBackup(since cutoff: UnixTime, keeping keptBackups: Int) -> ArchiveFile? {
-        periods.flatMap(\.backups).dropLast(keptBackups - 1).last { $0.backupTime! < cutoff }
-    }
-
-    /// The paths, oldest first, of the files that no state from `backup` on needs.
-    func paths(replacedBy backup: ArchiveFile) -> [String] {
-        let index = backup.last.index
-        return files.filter { $0.backupTime == nil ? $0.last.index <= index : $0.last.index < index }.map(\.path)
-    }
-
-    /// Whoever was writing one of these has had the time of a whole backup interval to finish.
-    var abandonedPaths: [String] {
-        let index = periods.flatMap(\.backups).dropLast().last?.last.index ?? 0
-        return partialFiles.filter { $0.last.index < index }.map { $0.path + ArchiveFile.partialSuffix }
     }
 }

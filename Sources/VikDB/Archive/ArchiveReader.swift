@@ -97,7 +97,7 @@ package struct ArchiveReader {
                 switch error {
                 case .missing(let file):
                     unread.remove(file)
-                    // An archiver deletes files from the oldest on, so the archive then begins with a later backup.
+                    // An archiver deletes expired backups first, so the archive then begins with a later one.
                     let first = try storage.catalog(of: catalog.cluster).periods.first?.first ?? 0
                     if file.last.index <= first {
                         unread = unread.filter { $0.last.index > first }
@@ -134,7 +134,7 @@ package struct ArchiveReader {
         }
         let others = catalog.files.filter(unread.contains)
         storage.prefetch(others.map(\.path))
-        for (done, file) in others.enumerated() {
+        for (done, file) in others.enumerated() where unread.contains(file) {
             report(.checking(done: done, total: others.count))
             _ = try attempt { () throws(ArchiveError) in _ = try storage.run(in: file) }
         }

@@ -1,283 +1,342 @@
 import VikWire
 
-package struct ArchiveOptions: Sendable {
-    /// How long writes are collected for one file.
-    package var interval: Duration = .seconds(10)
-    package var backupInterval: Duration = .seconds(86_400)
-    /// How far back every state stays restorable.
-    package var retention: Duration = .seconds(14 * 86_400)
-    /// A file is written early once its entries have this size. No more are fetched until it is stored.
-    package var maxRunBytes: Int = 16 << 20
-    /// How often the archiver checks that its files are still there.
-    package var reviewInterval: Duration = .seconds(3_600)
-
-    package init() {}
-
-    /// This many full backups span ``retention`` if they are taken on time. They are kept whatever the clocks say.
-    var minBackups: Int { Int((retention / backupInterval).rounded(.up)) + 1 }
-}
-
 /// Decides what an archiver fetches, stores, reports and deletes next. It does no I/O; times are on any steady clock.
 ///
-/// Two kinds of work run side by side, each one step at a time: following the log, and upkeep. So a full backup, which
-/// may take hours, neither delays the entries nor lets the log get away.
-package struct ArchiveSchedule: Sendable {
-    package enum LogStep: Equatable, Sendable {
+/// Three kinds of work run side by side, each one step at a time: fetching the log, storing it, and upkeep. So neither
+/// an upload nor a full backup, which may take hours, lets the log get away.
+///
+///     locating → listing → following
+///         ↑__________________|    the log no longer continues the archive, or the archive has lost files
+///
+/// A step may still be running when the schedule starts over. Its result must then be dropped; see ``generation``.
+struct ArchiveSchedule {
+    enum Step {
         /// Find out which cluster is there, and where its log ends.
         case locate
         /// List that cluster's files, to find where to continue.
         case list(ClusterID)
         /// - isLast: whether it began after the archiver was asked to stop.
         case fetch(after: LogIndex, isLast: Bool)
-        case store(EntryRun)
-        case report(ClusterID, LogIndex)
-    }
-
-    package enum UpkeepStep: Equatable, Sendable {
+        case store(EntryRun, inDailyFolder: Bool)
+        /// Look up the files, and send the report if they are there.
+        case check([NeededFile], then: ArchiveReport?)
+        /// Tell the cluster that earlier reports no longer hold.
+        case withdraw(ClusterID)
         case backUp(ClusterID)
+        /// Read a whole backup that was found in the listing.
+        case verify(ArchiveFile)
         /// List the files, check that they reach `expected`, and delete what has expired.
         case review(ClusterID, expected: LogIndex, cutoff: UnixTime?)
+        /// The first review, for which the files have just been listed.
+        case expire(ArchiveSummary, cutoff: UnixTime?)
+    }
+
+    private enum Phase {
+        case locating
+        case listing(ClusterID, head: LogPlace)
+        case following(ArchiveStream, Agenda)
+    }
+
+    private enum Shutdown: Equatable {
+        case notRequested
+        /// The log is fetched to its end once more.
+        case draining
+        /// Nothing more is fetched.
+        case drained(hasLastWrites: Bool)
+    }
+
+    /// When the steps for one stream are due.
+    private struct Agenda {
+        var store: Duration = .zero
+        var report: Duration = .zero
+        var check: Duration = .zero
+        var backup: Duration = .zero
+        var review: Duration = .zero
+        /// Nil if this archiver has verified or written the newest backup.
+        var verification: Duration?
+        /// The listing with which the stream began, until the first review.
+        var listing: ArchiveSummary?
+        var lastReport: ArchiveReport?
+        /// How often in a row every node has denied having the next entries.
+        var denials: Int = 0
+    }
+
+    private struct Backoffs {
+        var fetching: Backoff = Backoff(longest: .seconds(2))
+        var storing: Backoff = Backoff(longest: .seconds(30))
+        var reporting: Backoff = Backoff(longest: .seconds(30))
+        var backingUp: Backoff = Backoff(longest: .seconds(120))
+        /// Storage that loses whatever it is given must not get one full backup after another.
+        var repairing: Backoff = Backoff(longest: .seconds(60))
     }
 
     /// A node that has the entries may just be busy, so the others must deny them this often before there is a gap.
     private static let maxDenials: Int = 4
-
-    /// Spaces out the attempts at one kind of step.
-    private struct Backoff {
-        let longest: Duration
-        private(set) var until: Duration = .zero
-        private var pause: Duration = .zero
-
-        init(longest: Duration) { self.longest = longest }
-
-        mutating func fail(at now: Duration) {
-            pause = min(max(pause * 2, .milliseconds(250)), longest)
-            until = now + pause
-        }
-
-        mutating func succeed() { (pause, until) = (.zero, .zero) }
-    }
-
-    /// The stretch of one cluster's log that is being followed.
-    private struct Stream {
-        /// The entries that are fetched and not stored. Every entry from `start` up to these is stored.
-        var pending: EntryRun
-        var start: LogIndex
-        /// Whether the stored entries continue a backup.
-        var hasBase: Bool
-        /// Whether the cluster is known to have the entry before ``pending``. Nothing is stored or reported before.
-        var isConfirmed: Bool
-        /// The log does not continue here, so the stream ends once its writes are stored.
-        var hasEnded: Bool = false
-        var lastWrite: LogIndex = 0
-        var newestBackup: LogIndex = 0
-        var backupDue: Duration = .zero
-        var reviewDue: Duration = .zero
-        /// The latest reading of the cluster's wall clock, from a label or a backup.
-        var clusterTime: UnixTime?
-        var denials: Int = 0
-        /// Of the last entry that was fetched.
-        var checksum: UInt32?
-        /// The newest state that can be restored.
-        var restorable: LogIndex = 0
-        var reported: LogIndex = 0
-
-        var cluster: ClusterID { pending.clusterID }
-        var stored: LogIndex { pending.previous.index }
-        var hasUnstoredWrites: Bool { !pending.isEmpty && lastWrite > stored }
-    }
+    /// A loss of files that comes this long after the previous one is repaired without delay.
+    private static let unrelatedLossInterval: Duration = .seconds(600)
 
     private let options: ArchiveOptions
-    private var stream: Stream?
-    /// The end of the cluster's log, between locating it and listing its files.
-    private var head: EntryRun?
+    private var phase: Phase = .locating
+    private var shutdown: Shutdown = .notRequested
+    private var backoffs: Backoffs = Backoffs()
+    /// Grows whenever the schedule starts over.
+    private(set) var generation: Int = 0
     /// No node has the entry after this one any more.
-    private var gone: (cluster: ClusterID, index: LogIndex)?
-    private var (fetchDue, storeDue): (Duration, Duration) = (.zero, .zero)
-    private var fetching: Backoff = Backoff(longest: .seconds(2))
-    private var storing: Backoff = Backoff(longest: .seconds(30))
-    private var reporting: Backoff = Backoff(longest: .seconds(30))
-    private var upkeep: Backoff = Backoff(longest: .seconds(120))
-    private var isStopping: Bool = false
-    /// Whether the last fetch before the stop has ended.
-    private var isDrained: Bool = false
-    private var hasLastWrites: Bool = false
+    private var discarded: (cluster: ClusterID, index: LogIndex)?
+    /// The cluster that may believe in a state that the archive has lost.
+    private var misinformed: ClusterID?
+    private var fetchDue: Duration = .zero
+    private var deletionDue: Duration = .zero
 
-    package init(_ options: ArchiveOptions) {
+    init(_ options: ArchiveOptions) {
         self.options = options
     }
 
+    private var stream: ArchiveStream? { if case .following(let stream, _) = phase { stream } else { nil } }
+    private var isDrained: Bool { if case .drained = shutdown { true } else { false } }
+    private var pollInterval: Duration { min(options.interval / 4, .seconds(1)) }
+
     /// The newest state that the archive is known to restore.
-    package var restorable: LogIndex? { stream.flatMap { $0.restorable > 0 ? $0.restorable : nil } }
+    var restorable: LogIndex? { stream.flatMap { $0.restorable > 0 ? $0.restorable : nil } }
 
     /// After a stop: whether the archive can restore every write that came before it.
-    package var isComplete: Bool { hasLastWrites && stream?.hasBase == true }
+    var isComplete: Bool { shutdown == .drained(hasLastWrites: true) && stream?.hasBase == true }
 
-    // MARK: The log
+    /// Changes the stream, if there is one, and checks its invariants.
+    private mutating func updateStream<Failure>(_ change: (inout ArchiveStream, inout Agenda) throws(Failure) -> Void)
+        throws(Failure)
+    {
+        guard case .following(var stream, var agenda) = phase else { return }
+        // A second reference would make each page copy the whole buffer.
+        phase = .locating
+        defer { phase = .following(stream, agenda) }
+        try change(&stream, &agenda)
+        stream.checkInvariants()
+        precondition(agenda.lastReport?.index ?? 0 <= stream.restorable, "only a restorable state is reported")
+    }
+
+    private mutating func startOver() {
+        phase = .locating
+        generation += 1
+    }
+
+    // MARK: Fetching
 
     /// Nil if there is nothing to do now.
-    package func nextLogStep(at now: Duration) -> LogStep? {
-        if let head { return now >= storing.until && !isDrained ? .list(head.clusterID) : nil }
-        let mayFetch = now >= max(fetchDue, fetching.until) && !isDrained
-        guard let stream else { return mayFetch ? .locate : nil }
-        let isFull = stream.pending.byteCount >= options.maxRunBytes
-        // The entries before a backup connect it to the earlier ones, even if none of them is a write.
-        let leadsToBackup = stream.stored < stream.newestBackup && stream.newestBackup <= stream.pending.last.index
-        let isDue = stream.hasUnstoredWrites && (now >= storeDue || stream.hasEnded || isDrained)
-        if isFull || leadsToBackup || isDue, now >= storing.until { return .store(stream.pending) }
-        if stream.isConfirmed, !stream.hasEnded, stream.restorable > stream.reported, now >= reporting.until {
-            return .report(stream.cluster, stream.restorable)
-        }
-        guard mayFetch, !isFull else { return nil }
-        guard stream.hasEnded else { return .fetch(after: stream.pending.last.index, isLast: isStopping) }
-        return stream.hasUnstoredWrites ? nil : .locate
+    func nextFetchStep(at now: Duration) -> Step? {
+        guard let stream, stream.link != .ended, stream.buffer.byteCount < options.maxRunBytes, mayFetch(at: now)
+        else { return nil }
+        return .fetch(after: stream.buffer.last.index, isLast: shutdown == .draining)
     }
 
-    package mutating func located(_ head: EntryRun) {
-        (self.head, stream) = (head, nil)
-        fetching.succeed()
-    }
-
-    /// - Returns: whether the log cannot be followed from where the archive ends.
-    package mutating func listed(_ catalog: ArchiveCatalog, at now: Duration, time: UnixTime) -> Bool {
-        guard let head = head.take() else { return false }
-        storing.succeed()
-        let floor = gone?.cluster == catalog.cluster ? gone?.index : nil
-        // The older period comes first: the log may still close the gap, as after a crash just behind a backup.
-        let end = catalog.periods.suffix(2).map(\.last).first { $0.index > floor ?? 0 }
-        var stream = Stream(
-            pending: EntryRun(clusterID: head.clusterID, after: end ?? head.last), start: (end ?? head.last).index,
-            hasBase: end != nil, isConfirmed: end == nil)
-        stream.reviewDue = now + options.reviewInterval
-        if let period = catalog.periods.last, let backup = period.backups.last, let taken = backup.backupTime {
-            let age = Duration.seconds(time.seconds - min(time, taken).seconds)
-            (stream.newestBackup, stream.backupDue) = (backup.last.index, now + options.backupInterval - age)
-            (stream.restorable, stream.reviewDue) = (period.last.index, now)
-            stream.clusterTime = catalog.periods.flatMap(\.runs).last { $0.labels != nil }?.labels?.upperBound
-            if period.runs.last?.previous ?? 0 >= backup.last.index { stream.lastWrite = period.last.index }
-        }
-        self.stream = stream
-        return end == nil && !catalog.periods.isEmpty
+    private func mayFetch(at now: Duration) -> Bool {
+        !isDrained && now >= fetchDue && backoffs.fetching.allowsAttempt(at: now)
     }
 
     /// - Parameters:
     ///   - page: nil if no node has those entries any more.
     ///   - newest: the last entry that the node had.
     /// - Throws: ``ArchiveError/diverged(_:_:)``, after which the archiver must stop.
-    package mutating func fetched(_ page: EntryRun?, newest: LogIndex, isLast: Bool, at now: Duration)
-        throws(ArchiveError)
-    {
-        guard let (cluster, position) = stream.map({ ($0.cluster, $0.pending.last) }) else { return }
-        let denials = page == nil ? (stream?.denials ?? 0) + 1 : 0
-        stream?.denials = denials
-        if 1..<Self.maxDenials ~= denials { return fetching.fail(at: now) }
-        fetching.succeed()
-        guard let page, page.clusterID == cluster else {
-            if page == nil { gone = (cluster, position.index) } else { fetchDue = now + pollInterval }
-            stream?.hasEnded = true
-            return
+    mutating func fetched(_ page: EntryRun?, newest: LogIndex, isLast: Bool, at now: Duration) throws(ArchiveError) {
+        guard let page else { return denied(at: now) }
+        backoffs.fetching.reset()
+        guard page.clusterID == stream?.cluster else {
+            fetchDue = now + pollInterval
+            return updateStream { stream, _ in stream.end() }
         }
-        let known = stream?.checksum ?? page.previousChecksum
-        guard page.previous == position, page.previousChecksum ?? known == known else {
-            throw .diverged(cluster, position.index)
+        try updateStream { stream, agenda throws(ArchiveError) in
+            agenda.denials = 0
+            try stream.append(page)
         }
-        stream?.isConfirmed = true
-        stream?.pending.append(contentsOf: page)
-        var lastWrite = stream?.lastWrite ?? 0
-        stream?.checksum = known
-        for entry in page.entries {
-            if entry.index == page.last.index { stream?.checksum = entry.checksum }
-            if entry.needsBackup { lastWrite = max(lastWrite, entry.index) }
-            if let time = entry.timeLabel { stream?.clusterTime = time }
-        }
-        stream?.lastWrite = lastWrite
-        guard page.last.index >= newest, isLast || !isStopping else { return }
-        (fetchDue, isDrained, hasLastWrites) = (now + pollInterval, isLast, isLast)
+        guard page.last.index >= newest else { return }
+        if isLast { shutdown = .drained(hasLastWrites: true) }
+        if shutdown == .notRequested { fetchDue = now + pollInterval }
     }
 
-    private var pollInterval: Duration { min(options.interval / 4, .seconds(1)) }
-
-    /// - Parameter start: when the step began.
-    package mutating func stored(since start: Duration) {
-        guard var stream else { return }
-        stream.pending = EntryRun(clusterID: stream.cluster, after: stream.pending.last)
-        if stream.hasBase { stream.restorable = max(stream.restorable, stream.stored) }
-        (self.stream, storeDue) = (stream, start + options.interval)
-        storing.succeed()
-    }
-
-    package mutating func reported(_ index: LogIndex) {
-        stream?.reported = index
-        reporting.succeed()
-    }
-
-    package mutating func failed(_ step: LogStep, at now: Duration) {
-        switch step {
-        case .list, .store: storing.fail(at: now)
-        case .report: reporting.fail(at: now)
-        case .locate, .fetch:
-            fetching.fail(at: now)
-            isDrained = isStopping
+    private mutating func denied(at now: Duration) {
+        updateStream { stream, agenda in
+            agenda.denials += 1
+            if agenda.denials >= Self.maxDenials { stream.end() }
         }
+        guard let stream, stream.link == .ended else { return backoffs.fetching.fail(at: now) }
+        discarded = (stream.cluster, stream.buffer.last.index)
+        backoffs.fetching.reset()
+    }
+
+    // MARK: Storing
+
+    /// Nil if there is nothing to do now.
+    mutating func nextStoreStep(at now: Duration) -> Step? {
+        if let misinformed, backoffs.reporting.allowsAttempt(at: now) { return .withdraw(misinformed) }
+        if let stream, stream.link == .ended, !stream.hasUnstoredWrites, !isDrained { startOver() }
+        switch phase {
+        case .locating: return mayFetch(at: now) && backoffs.repairing.allowsAttempt(at: now) ? .locate : nil
+        case .listing(let cluster, _): return backoffs.storing.allowsAttempt(at: now) ? .list(cluster) : nil
+        case .following: return nextCheck(at: now) ?? nextRun(at: now)
+        }
+    }
+
+    private func nextCheck(at now: Duration) -> Step? {
+        guard case .following(let stream, let agenda) = phase, stream.link == .confirmed,
+            backoffs.reporting.allowsAttempt(at: now),
+            let report = stream.report(backupInterval: options.backupInterval)
+        else { return nil }
+        guard report != agenda.lastReport else {
+            return now >= agenda.check ? .check(stream.filesToCheck, then: nil) : nil
+        }
+        return now >= agenda.report || isDrained ? .check(stream.filesToCheck, then: report) : nil
+    }
+
+    private mutating func nextRun(at now: Duration) -> Step? {
+        updateStream { [options, isDrained] stream, agenda in
+            let isFull = stream.buffer.byteCount >= options.maxRunBytes
+            let isDue = stream.hasBufferedWrites && (now >= agenda.store || stream.link == .ended || isDrained)
+            guard stream.sealed == nil, isFull || isDue || stream.bufferLeadsToBackup else { return }
+            stream.seal()
+            agenda.store = now + options.interval
+        }
+        guard let stream, let run = stream.sealed, backoffs.storing.allowsAttempt(at: now) else { return nil }
+        return .store(run, inDailyFolder: stream.usesDailyFolders)
+    }
+
+    mutating func located(_ head: EntryRun) {
+        phase = .listing(head.clusterID, head: head.last)
+        if misinformed != head.clusterID { misinformed = nil }
+        backoffs.fetching.reset()
+    }
+
+    /// - Returns: whether the log cannot be followed from where the archive ends.
+    mutating func listed(_ summary: ArchiveSummary, at now: Duration, time: UnixTime) -> Bool {
+        guard case .listing(let cluster, let head) = phase else { return false }
+        backoffs.storing.reset()
+        let periods = summary.periods
+        let floor = discarded?.cluster == cluster ? discarded?.index : nil
+        // The older period comes first: the log may still close the gap, as after a crash just behind a backup.
+        let continued = periods.suffix(2).first { $0.last.index > floor ?? 0 }
+        var agenda = Agenda()
+        if let taken = summary.backups.last?.backupTime {
+            let age = Duration.seconds(time.seconds - min(time, taken).seconds)
+            agenda.backup = now + options.backupInterval - age
+            agenda.verification = now
+            agenda.listing = summary
+        } else {
+            agenda.review = now + options.reviewInterval
+            misinformed = cluster
+        }
+        phase = .following(ArchiveStream(summary, continuing: continued, head: head), agenda)
+        return continued == nil && !periods.isEmpty
+    }
+
+    mutating func stored(_ run: NeededFile) {
+        updateStream { stream, _ in stream.noteStored(run) }
+        backoffs.storing.reset()
+    }
+
+    /// - Parameter report: what was sent, if anything.
+    mutating func checked(_ report: ArchiveReport?, at now: Duration) {
+        updateStream { [options, pollInterval] stream, agenda in
+            stream.noteChecked()
+            agenda.lastReport = report ?? agenda.lastReport
+            // Under load there are many files in a second, and checking after each would halve their rate.
+            agenda.report = now + pollInterval
+            agenda.check = now + options.checkInterval
+        }
+        backoffs.reporting.reset()
+    }
+
+    /// The archive lacks a file that the newest state needs. The next listing shows what is left: if the log reaches
+    /// back that far, the entries are fetched again, and otherwise a full backup is taken.
+    mutating func lostFiles(at now: Duration) {
+        misinformed = stream?.cluster ?? misinformed
+        if now > backoffs.repairing.until + Self.unrelatedLossInterval { backoffs.repairing.reset() }
+        backoffs.repairing.fail(at: now)
+        startOver()
+    }
+
+    mutating func withdrew() {
+        misinformed = nil
+        backoffs.reporting.reset()
     }
 
     // MARK: Upkeep
 
     /// Nil if there is nothing to do now.
-    package func nextUpkeepStep(at now: Duration, time: UnixTime) -> UpkeepStep? {
-        guard let stream, stream.isConfirmed, !stream.hasEnded, !isStopping, now >= upkeep.until else { return nil }
+    func nextUpkeepStep(at now: Duration, time: UnixTime) -> Step? {
+        guard case .following(let stream, let agenda) = phase, stream.link == .confirmed, shutdown == .notRequested
+        else { return nil }
         // It comes first, because deleting may make the room that a backup needs.
-        if now >= stream.reviewDue {
-            // By the earlier of the two clocks. One that is ahead must not empty the archive.
-            let (present, kept) = (
-                stream.clusterTime.map { min($0, time).seconds }, options.retention.components.seconds
-            )
-            let cutoff = present.map { UnixTime(seconds: $0 - min($0, UInt64(kept))) }
+        if now >= agenda.review {
+            let clusterTime = now >= deletionDue ? stream.clusterTime : nil
+            let cutoff = clusterTime.map { oldestTimeToKeep(clusterTime: $0, ownTime: time) }
+            if let listing = agenda.listing { return .expire(listing, cutoff: cutoff) }
             return .review(stream.cluster, expected: stream.hasBase ? stream.restorable : 0, cutoff: cutoff)
         }
-        let isDue = now >= stream.backupDue && stream.lastWrite > stream.newestBackup
-        return isDue || !stream.hasBase ? .backUp(stream.cluster) : nil
+        let needsBackup = !stream.hasBase || now >= agenda.backup && stream.hasWritesSinceBackup
+        if needsBackup, backoffs.backingUp.allowsAttempt(at: now) { return .backUp(stream.cluster) }
+        guard stream.hasBase, let due = agenda.verification, now >= due else { return nil }
+        return stream.backup.map { .verify($0.file) }
     }
 
+    /// By the earlier of the two clocks. One that is ahead must not empty the archive.
+    private func oldestTimeToKeep(clusterTime: UnixTime, ownTime: UnixTime) -> UnixTime {
+        let present = min(clusterTime, ownTime).seconds
+        let kept = UInt64(options.retention.components.seconds)
+        return UnixTime(seconds: present - min(present, kept))
+    }
+
+    /// A backup counts even if the schedule has started over while it was taken.
+    ///
     /// - Parameter time: when the backup began, by the node's clock.
-    package mutating func backedUp(_ file: ArchiveFile, time: UnixTime, at now: Duration) {
-        upkeep.succeed()
-        guard var stream, stream.cluster == file.cluster else { return }
-        let index = file.last.index
-        // Not after a backup that replaced missing files, or a listing that lags would cause one after another.
-        if stream.hasBase { stream.reviewDue = now }
-        stream.hasBase = stream.hasBase || index >= stream.start
-        stream.restorable = max(stream.restorable, index, stream.hasBase ? stream.stored : 0)
-        (stream.newestBackup, stream.backupDue) = (max(stream.newestBackup, index), now + options.backupInterval)
-        stream.clusterTime = time
-        self.stream = stream
+    mutating func backedUp(_ backup: NeededFile, time: UnixTime, at now: Duration) {
+        backoffs.backingUp.reset()
+        updateStream { [options] stream, agenda in
+            guard stream.cluster == backup.file.cluster else { return }
+            // Not after a backup that replaced missing files, or a listing that lags would cause one after another.
+            if stream.hasBase { agenda.review = now }
+            stream.noteBackup(backup, time: time)
+            agenda.backup = now + options.backupInterval
+            agenda.verification = nil
+        }
     }
 
-    /// - Parameter isIntact: whether the files reach the expected index. If not, a new backup is taken.
-    package mutating func reviewed(_ cluster: ClusterID, isIntact: Bool, at now: Duration) {
-        upkeep.succeed()
-        guard var stream, stream.cluster == cluster else { return }
-        stream.reviewDue = now + options.reviewInterval
-        if !isIntact { (stream.hasBase, stream.start, stream.restorable) = (false, stream.stored, 0) }
-        self.stream = stream
+    mutating func verified() { updateStream { _, agenda in agenda.verification = nil } }
+
+    mutating func reviewed(at now: Duration) {
+        updateStream { [options] _, agenda in
+            agenda.review = now + options.reviewInterval
+            agenda.listing = nil
+        }
     }
 
-    package mutating func failed(_ step: UpkeepStep, at now: Duration) {
-        upkeep.fail(at: now)
-        // An archive that refuses deletions must still get its backups.
-        if case .review = step { stream?.reviewDue = now + options.reviewInterval }
-    }
+    /// Each attempt to delete reads a whole backup first, and the storage may well refuse for good.
+    mutating func deletionFailed(at now: Duration) { deletionDue = now + options.backupInterval }
 
-    // MARK: Stopping
+    // MARK: Failing and stopping
+
+    mutating func failed(_ step: Step, at now: Duration) {
+        switch step {
+        case .locate, .fetch:
+            backoffs.fetching.fail(at: now)
+            if shutdown == .draining { shutdown = .drained(hasLastWrites: false) }
+        case .list, .store: backoffs.storing.fail(at: now)
+        case .check, .withdraw: backoffs.reporting.fail(at: now)
+        case .backUp: backoffs.backingUp.fail(at: now)
+        case .verify: updateStream { [options] _, agenda in agenda.verification = now + options.reviewInterval }
+        case .review, .expire: reviewed(at: now)
+        }
+    }
 
     /// Asks for one last round of fetching, storing and reporting.
-    package mutating func stop() {
-        (isStopping, fetchDue) = (true, .zero)
-        fetching.succeed()
-        storing.succeed()
+    mutating func stop() {
+        shutdown = .draining
+        fetchDue = .zero
+        backoffs = Backoffs()
     }
 
-    package func hasStopped(at now: Duration) -> Bool {
-        isDrained && stream?.hasUnstoredWrites != true && nextLogStep(at: now) == nil
+    /// Ask only between two steps of storing.
+    func hasStopped(at now: Duration) -> Bool {
+        guard isDrained, stream?.hasUnstoredWrites != true else { return false }
+        var copy = self
+        return copy.nextStoreStep(at: now) == nil
     }
 }

@@ -1,14 +1,19 @@
 import NIOCore
 import VikWire
 
-/// Where an archive's files are. Paths have the form `folder/name`. Calls block, and may come from several threads. One
+/// Where an archive's files are. Paths are those of ``ArchiveFile``. Calls block, and may come from several threads. One
 /// that fails may still take effect, even later.
 package protocol ArchiveStorage: Sendable {
     /// Returns the next bytes of a file, or an empty buffer at its end.
     typealias Bytes = () throws(ArchiveError) -> ByteBuffer
 
-    /// The paths of all files in folders, or in the one given. A folder that does not exist is empty.
-    func list(_ folder: ClusterID?) throws(ArchiveError) -> [String]
+    /// The clusters that have a folder.
+    func clusters() throws(ArchiveError) -> [ClusterID]
+    /// Visits the paths in a cluster's folder and its daily folders, in any order and without holding them in memory.
+    /// A folder that does not exist is empty.
+    func list(_ cluster: ClusterID, visit: (String) -> Void) throws(ArchiveError)
+    /// The sizes of those files that exist. It lists no folder.
+    func sizes(of paths: [String]) throws(ArchiveError) -> [String: Int]
     func open(_ path: String) throws(ArchiveError) -> Bytes
     /// Continues a read that has failed after `offset` bytes.
     func open(_ path: String, from offset: Int) throws(ArchiveError) -> Bytes
@@ -16,9 +21,10 @@ package protocol ArchiveStorage: Sendable {
     func pause(afterFailures count: Int)
     /// Announces that these files will be opened in this order.
     func prefetch(_ paths: [String])
-    /// Creates a file durably. It has its name only once it is complete, and ``ArchiveFile/partialSuffix`` before.
+    /// Creates a file as durably as the storage can. It has its name only once it is complete. Until then it is
+    /// invisible, or has ``ArchiveFile/partialSuffix``.
     func create(_ path: String, from next: Bytes) throws(ArchiveError)
-    /// Files that do not exist are skipped.
+    /// Files that do not exist are skipped. Daily folders that become empty are removed too.
     func remove(_ paths: [String]) throws(ArchiveError)
 }
 
@@ -42,8 +48,29 @@ extension ArchiveStorage {
         }
     }
 
-    func catalog(of cluster: ClusterID) throws(ArchiveError) -> ArchiveCatalog {
-        ArchiveCatalog.all(in: try list(cluster)).first { $0.cluster == cluster } ?? ArchiveCatalog(of: cluster)
+    /// Visits a cluster's files, and says whether each is partial. Paths that are not an archiver's are ignored.
+    package func forEachFile(of cluster: ClusterID, visit: (ArchiveFile, _ isPartial: Bool) -> Void)
+        throws(ArchiveError)
+    {
+        try list(cluster) { path in
+            let isPartial = path.hasSuffix(ArchiveFile.partialSuffix)
+            let finalPath = isPartial ? String(path.dropLast(ArchiveFile.partialSuffix.count)) : path
+            if let file = ArchiveFile(path: finalPath) { visit(file, isPartial) }
+        }
+    }
+
+    package func catalog(of cluster: ClusterID) throws(ArchiveError) -> ArchiveCatalog {
+        var files: [ArchiveFile] = []
+        try forEachFile(of: cluster) { file, isPartial in
+            if !isPartial { files.append(file) }
+        }
+        return ArchiveCatalog(of: cluster, files: files)
+    }
+
+    /// The daily folders that hold these paths.
+    package static func dailyFolders(of paths: [String]) -> [String] {
+        let folders = paths.map { $0.split(separator: "/").dropLast() }.filter { $0.count == 2 }
+        return Set(folders.map { $0.joined(separator: "/") }).sorted()
     }
 
     /// A read fails once this many attempts in a row have brought no bytes.
@@ -64,7 +91,7 @@ extension ArchiveStorage {
                 } catch {
                     next = nil
                     failures += 1
-                    if failures == 1, (try? list(file.cluster))?.contains(file.path) == false { throw .missing(file) }
+                    if failures == 1, (try? sizes(of: [file.path]))?.isEmpty == true { throw .missing(file) }
                     guard failures < Self.maxAttempts else {
                         throw try unlessMissing(file, .unreadable(file, "\(error)"))
                     }
@@ -74,11 +101,11 @@ extension ArchiveStorage {
         }
     }
 
-    /// Only a listing shows that a file is missing: a read of it fails like any other, or in a bucket is empty.
+    /// A read does not show that a file is missing: it fails like any other, or in a bucket is empty.
     ///
-    /// - Throws: if the listing fails too, since then no other file can be read either.
+    /// - Throws: if the lookup fails too, since then no other file can be read either.
     private func unlessMissing(_ file: ArchiveFile, _ error: ArchiveError) throws(ArchiveError) -> ArchiveError {
-        try list(file.cluster).contains(file.path) ? error : .missing(file)
+        try sizes(of: [file.path]).isEmpty ? .missing(file) : error
     }
 
     /// Reads and verifies a file of entries.

@@ -17,7 +17,7 @@ struct ArchiveTimeline {
     /// The term of the last label, if that was read from a file.
     private var lastTerm: Term?
 
-    /// The last entry before the second `time`.
+    /// The last entry before the second `time`. It may be lower than a node's answer, but has the same keys.
     ///
     /// - Throws: ``ArchiveError/unreachable(_:)`` unless the archive has exactly one such state.
     static func index(at time: UnixTime, in catalog: ArchiveCatalog, _ storage: any ArchiveStorage)
@@ -34,7 +34,7 @@ struct ArchiveTimeline {
         let earlier = catalog.periods.last { $0.firstTime <= time }
         // The labels are in memory, so this cannot fail.
         switch try? timeline.resolve(time) {
-        case .state(let index): return index
+        case .state(let index): return try withoutLaterClockEntries(before: index)
         case .ambiguous(let candidates) where !isInHole:
             let restorable = candidates.filter { (try? catalog.period(containing: $0)) != nil }
             guard !restorable.isEmpty else { throw catalog.unreachable(text, after: nil) }
@@ -43,6 +43,26 @@ struct ArchiveTimeline {
         // Without a later write, nothing shows that the archiver was still running at that time.
         case .ambiguous, .afterLastLabel, .beforeFirstLabel, nil: throw catalog.unreachable(text, after: earlier)
         }
+    }
+
+    /// Entries that only advance the cluster's clock, or renew leases, get no label. So `index`, the entry before the
+    /// next write, may be from long after ``time``, and keys would have too little time left.
+    ///
+    /// - Returns: the entry at which the cluster's clock was behind that next write by as much as ``time`` is.
+    private mutating func withoutLaterClockEntries(before index: LogIndex) throws(ArchiveError) -> LogIndex {
+        guard let next = try? timeline.firstLabel(after: index), next.time > time,
+            let period = try? catalog.period(containing: index)
+        else { return index }
+        // That write may be from the very end of its second.
+        var rewind = ClockRewind(from: index, milliseconds: 1_000 * (next.time.seconds + 1 - time.seconds))
+        let files = Array(period.runs.prefix { $0.previous < index }.reversed())
+        // The walk usually ends in the first file.
+        storage.prefetch(files.dropFirst().map(\.path))
+        for file in files {
+            let entries = try storage.run(in: file).entries.filter { $0.index > period.first }
+            if rewind.passBack(over: entries) { break }
+        }
+        return rewind.index
     }
 
     private var isInHole: Bool {

@@ -1,29 +1,67 @@
 import NIOCore
 import VikWire
 
-/// An archive in a directory.
+/// An archive in a directory, which must exist. If it vanishes, its disk is probably no longer mounted, and a new
+/// directory would put the archive on the wrong one.
 package struct DirectoryStorage: ArchiveStorage {
     private static let pieceBytes: Int = 1 << 20
 
     private let root: String
     private let fileSystem: any FileSystem
+    private let isReadOnly: Bool
 
-    package init(_ root: String, fileSystem: any FileSystem) {
-        (self.root, self.fileSystem) = (root, fileSystem)
+    package init(_ root: String, fileSystem: any FileSystem, isReadOnly: Bool = false) {
+        self.root = root
+        self.fileSystem = fileSystem
+        self.isReadOnly = isReadOnly
     }
 
-    package func list(_ folder: ClusterID?) throws(ArchiveError) -> [String] {
-        try translatingErrors { () throws(StorageError) in
-            guard fileSystem.exists(root) else { return [] }
-            var paths: [String] = []
-            for name in try fileSystem.list(root) {
-                guard let cluster = ClusterID(name), cluster == folder ?? cluster else { continue }
-                // An archiver that was killed after a rename must not count on a name that a power loss takes away.
-                if folder != nil { try fileSystem.syncDirectory("\(root)/\(name)") }
-                paths += try fileSystem.list("\(root)/\(name)").map { "\(name)/\($0)" }
+    private func requireRoot() throws(ArchiveError) {
+        guard !fileSystem.exists(root) else { return }
+        throw .storage("\(root) no longer exists; mount its disk again, or create the directory to begin a new archive")
+    }
+
+    package func clusters() throws(ArchiveError) -> [ClusterID] {
+        try translatingErrors { () throws(StorageError) in try fileSystem.list(root).compactMap(ClusterID.init) }
+    }
+
+    package func list(_ cluster: ClusterID, visit: (String) -> Void) throws(ArchiveError) {
+        var days: [String] = []
+        try list(folder: "\(cluster)") { name, isDirectory in
+            if ArchiveFile.isDay(name) {
+                days.append(name)
+            } else if isDirectory != true {
+                visit("\(cluster)/\(name)")
             }
-            return paths
         }
+        for folder in days.sorted().map({ "\(cluster)/\($0)" }) {
+            try list(folder: folder) { name, isDirectory in
+                if isDirectory != true { visit("\(folder)/\(name)") }
+            }
+        }
+        try requireRoot()
+    }
+
+    private func list(folder: String, visit: (String, Bool?) -> Void) throws(ArchiveError) {
+        do throws(StorageError) {
+            try fileSystem.list("\(root)/\(folder)", visit: visit)
+            // An archiver that was killed after a rename must not count on a name that a power loss takes away.
+            if !isReadOnly { try fileSystem.syncDirectory("\(root)/\(folder)") }
+        } catch {
+            guard error.isNoSuchPath else { throw .storage("\(error)") }
+        }
+    }
+
+    package func sizes(of paths: [String]) throws(ArchiveError) -> [String: Int] {
+        var sizes: [String: Int] = [:]
+        for path in paths {
+            do throws(StorageError) {
+                sizes[path] = Int(clamping: try fileSystem.open("\(root)/\(path)", .read).size())
+            } catch {
+                guard error.isNoSuchPath else { throw .storage("\(error)") }
+            }
+        }
+        return sizes
     }
 
     package func open(_ path: String) throws(ArchiveError) -> Bytes {
@@ -43,9 +81,11 @@ package struct DirectoryStorage: ArchiveStorage {
     }
 
     package func create(_ path: String, from next: Bytes) throws(ArchiveError) {
-        let (name, partial) = ("\(root)/\(path)", "\(root)/\(path)\(ArchiveFile.partialSuffix)")
+        let name = "\(root)/\(path)"
+        let partial = name + ArchiveFile.partialSuffix
+        try requireRoot()
         let file = try translatingErrors { () throws(StorageError) in
-            try fileSystem.createDirectory("\(root)/\(path.prefix { $0 != "/" })")
+            try fileSystem.createDirectory(String(name[..<name.lastIndex(of: "/")!]))
             return try fileSystem.open(partial, .create)
         }
         do throws(ArchiveError) {
@@ -76,6 +116,7 @@ package struct DirectoryStorage: ArchiveStorage {
                 if fileSystem.exists(path) { throw .storage("\(error)") }
             }
         }
+        for folder in Self.dailyFolders(of: paths) { fileSystem.removeIfEmpty("\(root)/\(folder)") }
     }
 }
 

@@ -12,6 +12,10 @@ package protocol FileSystem: Sendable {
     func createDirectory(_ path: String) throws(StorageError)
     /// The names in a directory, sorted, without "." and "..".
     func list(_ directory: String) throws(StorageError) -> [String]
+    /// Visits the same names in any order, without holding them in memory. `isDirectory` is nil if it is unknown.
+    func list(_ directory: String, visit: (_ name: String, _ isDirectory: Bool?) -> Void) throws(StorageError)
+    /// Removes a directory if it is empty, and if that is possible.
+    func removeIfEmpty(_ directory: String)
     /// Renames `source` to `target` atomically, and replaces `target` if it exists. Durable after
     /// ``syncDirectory(_:)``.
     func rename(_ source: String, to target: String) throws(StorageError)
@@ -45,6 +49,12 @@ extension FileSystem {
         try rename(temporary, to: path)
         try syncDirectory(String(path[..<(path.lastIndex(of: "/") ?? path.startIndex)]))
     }
+
+    package func list(_ directory: String, visit: (String, Bool?) -> Void) throws(StorageError) {
+        for name in try list(directory) { visit(name, nil) }
+    }
+
+    package func removeIfEmpty(_ directory: String) {}
 
     /// For file systems without links whose callers always use the same path.
     package func canonicalPath(_ directory: String) -> String { directory }

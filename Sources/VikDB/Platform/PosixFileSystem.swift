@@ -36,12 +36,17 @@ package struct PosixFileSystem: FileSystem {
     }
 
     package func list(_ directory: String) throws(StorageError) -> [String] {
+        var names: [String] = []
+        try list(directory) { name, _ in names.append(name) }
+        return names.sorted()
+    }
+
+    package func list(_ directory: String, visit: (String, Bool?) -> Void) throws(StorageError) {
         var wait = DescriptorShortage.Wait()
         var opened = opendir(directory)
         while opened == nil, shortage?.shouldRetry(directory, errno, &wait) ?? false { opened = opendir(directory) }
         guard let stream = opened else { throw failure("list", directory) }
         defer { closedir(stream) }
-        var names: [String] = []
         while true {
             errno = 0  // the only way to tell an error of readdir from the end of the directory
             guard let item = readdir(stream) else {
@@ -51,10 +56,13 @@ package struct PosixFileSystem: FileSystem {
             let name = withUnsafeBytes(of: item.pointee.d_name) { bytes in
                 String(decoding: bytes.prefix { $0 != 0 }, as: UTF8.self)
             }
-            if name != ".", name != ".." { names.append(name) }
+            let type = Int(item.pointee.d_type)
+            let isDirectory = type == DT_UNKNOWN || type == DT_LNK ? nil : type == DT_DIR
+            if name != ".", name != ".." { visit(name, isDirectory) }
         }
-        return names.sorted()
     }
+
+    package func removeIfEmpty(_ directory: String) { rmdir(directory) }
 
     package func rename(_ source: String, to target: String) throws(StorageError) {
         guard Glibc.rename(source, target) == 0 else { throw failure("rename", source) }

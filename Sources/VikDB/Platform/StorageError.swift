@@ -52,6 +52,11 @@ package enum StorageError: Error, Equatable, Sendable, CustomStringConvertible {
         if case .io(_, _, EACCES) = self { true } else { false }
     }
 
+    /// Whether the path leads nowhere, as opposed to somewhere that cannot be read right now.
+    var isNoSuchPath: Bool {
+        if case .io(_, _, let code) = self { code == ENOENT || code == ENOTDIR } else { false }
+    }
+
     /// Whether the file system lacks lock support, so that other processes cannot be detected.
     var isWithoutLocks: Bool {
         if case .io("lock", _, _) = self { true } else { false }

@@ -23,8 +23,8 @@ struct ArchiveLocation {
         return stat(path, &status) == 0 ? status.st_mode & S_IFMT == S_IFDIR : nil
     }
 
-    /// - Parameter silence: how long rclone may make no progress.
-    init(_ text: String, silence: Duration = .seconds(60)) throws(CommandFailure) {
+    /// - Parameter silence: how long a server behind rclone may be silent.
+    init(_ text: String, silence: Duration = .seconds(60), isReadOnly: Bool = true) throws(CommandFailure) {
         func misuse(_ sentence: String) -> CommandFailure { CommandFailure(sentence, status: 2) }
         if text.hasPrefix(Self.rclonePrefix) {
             let remote = String(text.dropFirst(Self.rclonePrefix.count))
@@ -44,7 +44,21 @@ struct ArchiveLocation {
         guard Self.isDirectory(text) == true || !Self.namesRemote(text) else {
             throw misuse("expected a directory or rclone:REMOTE:PATH; write ./ before a directory with a colon")
         }
-        (storage, directory) = (DirectoryStorage(text, fileSystem: PosixFileSystem()), text)
+        storage = DirectoryStorage(text, fileSystem: PosixFileSystem(), isReadOnly: isReadOnly)
+        directory = text
+    }
+
+    /// Creates the archive if need be. A wrong path or password is reported at once, while its author is still looking.
+    func prepareForWriting() throws(CommandFailure) {
+        do {
+            if let directory {
+                try PosixFileSystem().createDirectory(directory)
+                _ = try storage.clusters()
+            }
+            try (storage as? RcloneStorage)?.prepareForWriting()
+        } catch {
+            throw CommandFailure("\(error)", status: 2)
+        }
     }
 
     private static func namesRemote(_ text: String) -> Bool { text.prefix { $0 != "/" }.contains(":") }
@@ -57,7 +71,7 @@ struct ArchiveLocation {
         if directory == nil { try RcloneStorage.cleanUpAtSignals() }
         let catalogs: [ArchiveCatalog]
         do throws(ArchiveError) {
-            catalogs = ArchiveCatalog.all(in: try listAll()).filter { !$0.files.isEmpty }
+            catalogs = try retrying(listAll).filter { !$0.files.isEmpty }
         } catch {
             throw CommandFailure("\(error)", status: 2)
         }
@@ -70,13 +84,17 @@ struct ArchiveLocation {
         return catalogs
     }
 
+    private func listAll() throws(ArchiveError) -> [ArchiveCatalog] {
+        try storage.clusters().sorted { $0.description < $1.description }.map(storage.catalog)
+    }
+
     /// A wrong password is reported after a few seconds, and a server that fails for a moment is not.
-    private func listAll() throws(ArchiveError) -> [String] {
+    private func retrying<Value>(_ call: () throws(ArchiveError) -> Value) throws(ArchiveError) -> Value {
         for failures in 1...3 {
-            if let paths = try? storage.list(nil) { return paths }
+            if let value = try? call() { return value }
             storage.pause(afterFailures: failures)
         }
-        return try storage.list(nil)
+        return try call()
     }
 
     /// A reader that shows its progress as that of `command`.

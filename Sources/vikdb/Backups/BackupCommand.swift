@@ -27,8 +27,8 @@ struct BackupCommand: Subcommand {
             to create a new cluster from it.
 
             With -follow, the command keeps copying every write to an archive: a directory, or rclone:REMOTE:PATH. It \
-            retries whatever fails, and on SIGTERM stores what it has and exits. rclone may be silent for as long as \
-            the last node, plus the time that its data needs on a slow link.
+            retries whatever fails, and on SIGTERM stores what it has and exits. With rclone, a request fails once \
+            its server has been silent for -timeout, or without that flag for a minute.
 
             The exit status is 1 if the backup fails or is invalid, 2 if the command could not start, and 3 if -verify \
             finds an archive intact but with gaps.
@@ -100,7 +100,7 @@ struct BackupCommand: Subcommand {
     }
 
     private var archive: ArchiveLocation {
-        get throws(CommandFailure) { try ArchiveLocation(file, silence: longestSilence) }
+        get throws(CommandFailure) { try ArchiveLocation(file, silence: longestSilence, isReadOnly: !follow.isOn) }
     }
 
     private var longestSilence: Duration { .milliseconds(max(cluster.timeout ?? 60_000, 3_000)) }

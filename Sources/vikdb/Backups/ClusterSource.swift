@@ -11,6 +11,8 @@ final class ClusterSource: ArchiveSource {
     private let rate: Int?
     /// Backups start at each node in turn, so that one which always fails halfway cannot prevent them.
     private let backupCount: Atomic<Int> = Atomic(0)
+    /// Whether the last page ended before its node's log did.
+    private let isBehind: Atomic<Bool> = Atomic(false)
 
     /// - Parameters:
     ///   - silence: how long a node may be silent during a backup.
@@ -20,7 +22,23 @@ final class ClusterSource: ArchiveSource {
     }
 
     func entries(after index: LogIndex?) throws(ArchiveError) -> (page: EntryRun, newest: LogIndex)? {
-        var request = APIRequest(.get, "/cluster/log?consistency=linearizable" + (index.map { "&after=\($0)" } ?? ""))
+        // A linearizable read waits for the writes in flight, so under load it would fetch more slowly than clients
+        // write. Any node's entries are committed; only the claim that there are no more needs a majority.
+        if isBehind.load(ordering: .relaxed), let result = try entries(after: index, .stale),
+            result.page.last.index < result.newest
+        {
+            return result
+        }
+        let result = try entries(after: index, .linearizable)
+        isBehind.store(result.map { $0.page.last.index < $0.newest } ?? false, ordering: .relaxed)
+        return result
+    }
+
+    private func entries(after index: LogIndex?, _ consistency: ReadConsistency) throws(ArchiveError)
+        -> (page: EntryRun, newest: LogIndex)?
+    {
+        let position = index.map { "&after=\($0)" } ?? ""
+        var request = APIRequest(.get, "/cluster/log?consistency=\(consistency.rawValue)\(position)")
         request.readsHistory = true
         let response = try send(request, accepting: [200, 410])
         guard response.status == 200 else { return nil }
@@ -53,10 +71,27 @@ final class ClusterSource: ArchiveSource {
         throw .cluster(reasons.joined(separator: "; "))
     }
 
-    func report(_ cluster: ClusterID, archivedThrough index: LogIndex) throws(ArchiveError) {
-        var request = APIRequest(.put, "/cluster/archive?cluster=\(cluster)&through=\(index)")
+    func send(_ report: ArchiveReport) throws(ArchiveError) {
+        let query = "cluster=\(report.cluster)&through=\(report.index)"
+        let due = report.backup.nextDue.map { "&backup_due=\($0)" } ?? ""
+        let backup = "&backup=\(report.backup.index)&backup_time=\(report.backup.time)\(due)"
+        guard try put(query + backup, accepting: [200] + Self.unsupported) != 200 else { return }
+        try put(query, accepting: [200])
+    }
+
+    func withdrawReports(of cluster: ClusterID) throws(ArchiveError) {
+        try put("cluster=\(cluster)&through=0&lost=true", accepting: [200] + Self.unsupported)
+    }
+
+    /// What a node before 0.6.0, and a cluster below level 12, respond to the newer parameters of a report.
+    private static let unsupported: [Int] = [400, 501]
+
+    /// - Returns: the status.
+    @discardableResult
+    private func put(_ query: String, accepting statuses: [Int]) throws(ArchiveError) -> Int {
+        var request = APIRequest(.put, "/cluster/archive?" + query)
         request.mayRepeat = true
-        _ = try send(request, accepting: [200])
+        return try send(request, accepting: statuses).status
     }
 
     private func send(_ request: APIRequest, accepting statuses: [Int]) throws(ArchiveError) -> APIResponse {

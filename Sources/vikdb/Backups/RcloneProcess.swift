@@ -3,20 +3,24 @@ import NIOCore
 import Synchronization
 import VikDB
 
-/// One run of the installed `rclone`, which is killed if it stays silent or is abandoned. Used by one thread.
+/// One run of the installed `rclone`, which is ended if it is abandoned. Used by one thread.
 final class RcloneProcess {
     static let program: String = "rclone"
     private static let pieceBytes: Int = 256 << 10
     private static let maxErrorBytes: Int = 8 << 10
+    /// After SIGTERM it has this long to abort a multipart upload, whose parts a bucket would otherwise keep.
+    private static let timeToCleanUp: Duration = .seconds(5)
     /// Nil once the program is exiting.
     private static let running: Mutex<Set<pid_t>?> = Mutex([])
-    /// The caller retries by itself, and wants to know the cause soon. The user's own settings take precedence.
-    private static let defaults: [String: String] = [
-        "RCLONE_RETRIES": "1", "RCLONE_LOW_LEVEL_RETRIES": "2", "RCLONE_CONTIMEOUT": "10s",
-    ]
 
-    /// How long it may take to accept or produce the next bytes, or to exit.
-    var patience: Duration
+    struct Settings {
+        /// For rclone's environment, where a version ignores what it does not know. The user's own take precedence.
+        var variables: [String: String]
+        /// How long it may take to accept or produce the next bytes, or to exit; nil for no limit.
+        var patience: Duration?
+    }
+
+    private let patience: Duration?
     private let command: String
     private var process: pid_t?
     /// Sockets, to which a write never raises SIGPIPE. One is standard input and output, the other standard error.
@@ -25,8 +29,12 @@ final class RcloneProcess {
     private var areErrorsOpen: Bool = true
     private var errorText: [UInt8] = []
 
-    /// - Parameter paths: passed as arguments, after which no flag is recognized.
-    init(_ command: String, flags: [String] = [], paths: [String], patience: Duration) throws(ArchiveError) {
+    /// - Parameters:
+    ///   - paths: passed as arguments, after which no flag is recognized.
+    ///   - input: its standard input, instead of what ``write(_:)`` sends.
+    init(_ command: String, flags: [String] = [], paths: [String], input: SpoolFile? = nil, _ settings: Settings)
+        throws(ArchiveError)
+    {
         var (data, errors): ([Int32], [Int32]) = ([-1, -1], [-1, -1])
         let kind = Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue)
         defer { for end in [data[1], errors[1]] { close(end) } }
@@ -41,8 +49,10 @@ final class RcloneProcess {
             ]
             let launch = Launch(
                 arguments: ([Self.program, command] + fixed + flags + ["--"] + paths).map { Array($0.utf8) },
-                variables: Self.defaults.filter { getenv($0.key) == nil }.mapValues { Array($0.utf8) },
-                descriptors: [(data[1], STDIN_FILENO), (data[1], STDOUT_FILENO), (errors[1], STDERR_FILENO)],
+                variables: settings.variables.filter { getenv($0.key) == nil }.mapValues { Array($0.utf8) },
+                descriptors: [
+                    (input?.descriptor ?? data[1], STDIN_FILENO), (data[1], STDOUT_FILENO), (errors[1], STDERR_FILENO),
+                ],
                 hasOwnGroup: true)
             process = try Self.running.withLock { running throws(Launch.Failure) in
                 guard running != nil else { throw Launch.Failure(code: ECANCELED) }
@@ -54,21 +64,36 @@ final class RcloneProcess {
             for end in [data[0], errors[0]] { close(end) }
             throw .storage(error.sentence(for: [Array(Self.program.utf8)]))
         }
-        (self.command, self.patience, self.data, self.errors) = (command, patience, data[0], errors[0])
+        self.command = command
+        self.data = data[0]
+        self.errors = errors[0]
+        patience = settings.patience
     }
 
     deinit {
-        if let process { kill(-process, SIGKILL) }
+        if let process { Self.terminate([process]) }
         _ = reap()
         close(data)
         close(errors)
     }
 
     /// For a program that is about to exit. No other rclone starts afterwards.
-    static func killAll() {
-        running.withLock { running in
-            for process in running.take() ?? [] { kill(-process, SIGKILL) }
-        }
+    static func terminateAll() {
+        // The lock makes a second caller wait too.
+        running.withLock { terminate(Array($0.take() ?? [])) }
+    }
+
+    private static func terminate(_ processes: [pid_t]) {
+        for process in processes { kill(-process, SIGTERM) }
+        let deadline = ContinuousClock.now + timeToCleanUp
+        while .now < deadline, !processes.allSatisfy(hasExited) { usleep(10_000) }
+        for process in processes where !hasExited(process) { kill(-process, SIGKILL) }
+    }
+
+    /// Does not reap it.
+    private static func hasExited(_ process: pid_t) -> Bool {
+        var info = siginfo_t()
+        return waitid(P_PID, id_t(process), &info, WEXITED | WNOHANG | WNOWAIT) != 0 || info.si_signo != 0
     }
 
     func write(_ bytes: ByteBuffer) throws(ArchiveError) {
@@ -96,31 +121,38 @@ final class RcloneProcess {
         return piece
     }
 
-    /// Ends its input, and waits for it to exit.
+    /// Ends its input, passes on its output, and waits for it to exit.
     ///
-    /// - Returns: the rest of its output.
-    /// - Throws: unless its exit status is 0 or one of `accepted`.
+    /// - Returns: its exit status.
+    /// - Throws: unless that is 0 or one of `accepted`.
     @discardableResult
-    func finish(accepting accepted: [Int32] = [], maxOutput: Int = 1 << 20) throws(ArchiveError) -> ByteBuffer {
+    func finish(accepting accepted: [Int32] = [], onLine: (String) -> Void = { _ in }) throws(ArchiveError) -> Int32 {
         shutdown(data, Int32(SHUT_WR))
         var output = ByteBuffer()
         while case var piece = try read(), piece.readableBytes > 0 {
             output.writeBuffer(&piece)
-            guard output.readableBytes <= maxOutput else { throw failure("printed more than \(maxOutput >> 20) MiB") }
+            while let end = output.readableBytesView.firstIndex(of: UInt8(ascii: "\n")) {
+                onLine(output.readString(length: end - output.readerIndex) ?? "")
+                output.moveReaderIndex(forwardBy: 1)
+            }
+            output.discardReadBytes()
+            guard output.readableBytes <= Self.pieceBytes else { throw failure("printed a line that is too long") }
         }
         try wait(for: nil)
         let status = reap()
         guard status == 0 || accepted.contains(status) else { throw failure("failed with status \(status)") }
-        return output
+        return status
     }
 
     /// Collects its messages meanwhile.
     ///
     /// - Parameter events: of the data socket; nil to wait for the end of the messages.
     private func wait(for events: Int32?) throws(ArchiveError) {
-        let deadline = ContinuousClock.now + patience
+        let start = ContinuousClock.now
         while events != nil || areErrorsOpen {
-            guard .now < deadline else { throw failure("made no progress for \(patience.components.seconds) s") }
+            if let patience, .now - start >= patience {
+                throw failure("did not respond for \(patience.components.seconds) s")
+            }
             var watched = [
                 pollfd(fd: events == nil ? -1 : data, events: Int16(events ?? 0), revents: 0),
                 pollfd(fd: areErrorsOpen ? errors : -1, events: Int16(POLLIN), revents: 0),

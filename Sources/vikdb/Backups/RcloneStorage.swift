@@ -7,95 +7,136 @@ import VikWire
 
 /// An archive wherever rclone can reach.
 ///
-/// Some of rclone's backends show a file while it is being uploaded, and those with buckets treat a missing file as an
-/// empty folder, so that moving or reading it succeeds. Hence the temporary name, and the check of the result.
+/// rclone is given only complete local files, so it knows their sizes and checksums, can repeat a request, and cannot
+/// take a closed pipe for the end of a file. A bucket shows a file only once it is complete. Other backends may show
+/// it sooner, so there it is uploaded under a temporary name.
 final class RcloneStorage: ArchiveStorage {
     /// rclone's exit statuses for a directory and a file that do not exist.
     private static let notFound: [Int32] = [3, 4]
     /// Starting rclone costs more than reading a small file, so they are downloaded or deleted in batches.
     private static let batchFiles: Int = 64
-    /// About ten million files.
-    private static let maxListingBytes: Int = 1 << 30
-    /// rclone may print nothing until it has listed them all, so its own timeout has to notice a silent server.
-    private static let listingPatience: Duration = .seconds(1_800)
     private static let downloadDirectory: Mutex<String?> = Mutex(nil)
-    /// rclone shows no progress while it uploads what it has buffered, nor while a server copies a file.
-    private static let maxBufferedBytes: Int = 40 << 20
-    private static let slowestUpload: Int = 128 << 10
-    private static let slowestCopy: Int = 4 << 20
     /// It doubles with each failure, so the attempts at one read span about eight seconds.
     private static let firstPauseMicroseconds: UInt32 = 500_000
+    /// How rclone can open its standard input as a file.
+    private static let standardInput: String = ":local,copy_links:/proc/self/fd/0"
 
     private let remote: String
-    private let silence: Duration
+    private let settings: RcloneSettings
+    private let knownIsBucket: Mutex<Bool?> = Mutex(nil)
     /// The files that will be opened next, and those of them that are downloaded.
     private let upcoming: Mutex<(paths: ArraySlice<String>, copies: [String: any File])> = Mutex(([], [:]))
 
+    /// - Parameter silence: how long a server may be silent.
     init(_ remote: String, silence: Duration) {
         self.remote = remote.hasSuffix(":") || remote.hasSuffix("/") ? remote : remote + "/"
-        self.silence = silence
+        settings = RcloneSettings(silence: silence)
     }
 
-    func list(_ folder: ClusterID?) throws(ArchiveError) -> [String] {
-        let prefix = folder.map { "\($0)/" } ?? ""
-        let flags = [
-            "--files-only", "--recursive", "--max-depth", folder == nil ? "2" : "1", "--timeout",
-            "\(max(silence.components.seconds / 2, 1))s",
-        ]
-        let rclone = try RcloneProcess(
-            "lsf", flags: flags, paths: [remote + prefix], patience: folder == .zero ? silence : Self.listingPatience)
-        return try rclone.finish(accepting: Self.notFound, maxOutput: Self.maxListingBytes).readableBytesView
-            .split(separator: UInt8(ascii: "\n")).map { prefix + String(decoding: $0, as: UTF8.self) }
+    /// Creates the bucket or directory if there is none, and checks that an upload can be prepared.
+    func prepareForWriting() throws(ArchiveError) {
+        _ = try SpoolFile { ByteBuffer() }
+        let listing = try RcloneProcess("lsf", flags: ["--dirs-only"], paths: [remote], settings.forSmallJobs)
+        guard try listing.finish(accepting: Self.notFound) != 0 else { return }
+        do throws(ArchiveError) {
+            try RcloneProcess("mkdir", paths: [remote], settings.forCreatingBucket).finish()
+        } catch {
+            throw .storage("the bucket or directory does not exist, and cannot be created; create it first: \(error)")
+        }
     }
+
+    private func isBucket() throws(ArchiveError) -> Bool {
+        struct Backend: Decodable {
+            enum CodingKeys: String, CodingKey { case features = "Features" }
+            let features: [String: Bool]
+        }
+        if let known = knownIsBucket.withLock({ $0 }) { return known }
+        var json = ByteBuffer()
+        try RcloneProcess("backend", paths: ["features", remote], settings.forSmallJobs).finish { json.writeString($0) }
+        guard let backend = json.decoded(as: Backend.self) else {
+            throw .storage("rclone did not describe the remote; it must be version 1.57 or later")
+        }
+        let isBucket = backend.features["BucketBased"] == true
+        knownIsBucket.withLock { $0 = isBucket }
+        return isBucket
+    }
+
+    // MARK: Listing
+
+    func clusters() throws(ArchiveError) -> [ClusterID] {
+        var clusters: [ClusterID] = []
+        let rclone = try RcloneProcess("lsf", flags: ["--dirs-only"], paths: [remote], settings.forSmallJobs)
+        try rclone.finish(accepting: Self.notFound) { folder in
+            if let cluster = ClusterID(String(folder.dropLast())) { clusters.append(cluster) }
+        }
+        return clusters
+    }
+
+    func list(_ cluster: ClusterID, visit: (String) -> Void) throws(ArchiveError) {
+        // Without limits, rclone prints a bucket's pages as they arrive. Elsewhere it holds whole folders, one for each
+        // checker, and would fail at a folder that is not ours and cannot be read.
+        let limits = ["--max-depth", "2", "--checkers", "2", "--include", "/*", "--include", "/????-??-??/*"]
+        let flags = ["--files-only", "--recursive", "--fast-list=false"] + (try isBucket() ? [] : limits)
+        let folder = "\(cluster)/"
+        let rclone = try RcloneProcess("lsf", flags: flags, paths: [remote + folder], settings.forSmallJobs)
+        try rclone.finish(accepting: Self.notFound) { visit(folder + $0) }
+    }
+
+    func sizes(of paths: [String]) throws(ArchiveError) -> [String: Int] {
+        var sizes: [String: Int] = [:]
+        let flags = ["--files-only", "--recursive", "--format", "sp", "--separator", " "]
+        try run("lsf", flags: flags, on: paths[...], paths: [remote]) { line in
+            let fields = line.split(separator: " ")
+            if fields.count == 2 { sizes[String(fields[1])] = Int(fields[0]) }
+        }
+        return sizes
+    }
+
+    // MARK: Writing
 
     func create(_ path: String, from next: Bytes) throws(ArchiveError) {
-        let (name, partial) = (remote + path, remote + path + ArchiveFile.partialSuffix)
+        let name = remote + path
+        guard try !isBucket() else { return try upload(try SpoolFile(from: next), to: name) }
+        let file = try SpoolFile(from: next)
+        let partial = name + ArchiveFile.partialSuffix
         do throws(ArchiveError) {
-            let size = try upload(to: partial, from: next)
-            let patience = silence + .seconds(size / Self.slowestCopy)
-            try RcloneProcess("moveto", paths: [partial, name], patience: patience).finish()
-            struct Status: Decodable {
-                enum CodingKeys: String, CodingKey { case size = "Size" }
-                let size: Int
-            }
-            let flags = ["--stat", "--no-modtime", "--no-mimetype"]
-            let status = try RcloneProcess("lsjson", flags: flags, paths: [name], patience: silence).finish()
-            guard status.decoded(as: Status.self)?.size == size else {
-                _ = try? RcloneProcess("deletefile", paths: [name], patience: silence).finish()
-                throw .storage("rclone reported no error, but \(path) is missing or has the wrong size")
-            }
+            try upload(file, to: partial)
+            try RcloneProcess("moveto", paths: [partial, name], settings.forTransfer(ofBytes: file.size)).finish()
         } catch {
             // If this fails too, a later review deletes it.
-            _ = try? RcloneProcess("deletefile", paths: [partial], patience: .seconds(3)).finish()
+            _ = try? RcloneProcess("deletefile", paths: [partial], settings.forCleaningUp).finish()
             throw error
         }
     }
 
-    /// - Returns: the file's size.
-    private func upload(to name: String, from next: Bytes) throws(ArchiveError) -> Int {
-        let rclone = try RcloneProcess("rcat", paths: [name], patience: silence)
-        var size = 0
-        while case let piece = try next(), piece.readableBytes > 0 {
-            size += piece.readableBytes
-            rclone.patience = silence + .seconds(min(size, Self.maxBufferedBytes) / Self.slowestUpload)
-            try rclone.write(piece)
-        }
+    private func upload(_ file: SpoolFile, to name: String) throws(ArchiveError) {
+        // Every name is new, so there is nothing to compare with.
+        let rclone = try RcloneProcess(
+            "copyto", flags: ["--no-check-dest"], paths: [Self.standardInput, name], input: file,
+            settings.forTransfer(ofBytes: file.size))
         try rclone.finish()
-        return size
     }
 
     func remove(_ paths: [String]) throws(ArchiveError) {
         for start in stride(from: 0, to: paths.count, by: Self.batchFiles) {
             try run("delete", on: paths[start...].prefix(Self.batchFiles), paths: [remote])
         }
+        guard !paths.isEmpty, try !isBucket() else { return }
+        for folder in Self.dailyFolders(of: paths) {
+            // It fails unless the folder is empty.
+            _ = try? RcloneProcess("rmdir", paths: [remote + folder], settings.forSmallJobs).finish()
+        }
     }
 
-    private func run(_ command: String, on files: ArraySlice<String>, paths: [String]) throws(ArchiveError) {
+    /// Runs a command on these files alone, without listing any folder.
+    private func run(
+        _ command: String, flags: [String] = [], on files: ArraySlice<String>, paths: [String],
+        onLine: (String) -> Void = { _ in }
+    ) throws(ArchiveError) {
         let rclone = try RcloneProcess(
-            command, flags: ["--files-from-raw", "-", "--no-traverse"], paths: paths,
-            patience: silence + .seconds(2 * files.count))
+            command, flags: flags + ["--files-from-raw", "-", "--no-traverse"], paths: paths, settings.forSmallJobs)
         try rclone.write(ByteBuffer(string: files.joined(separator: "\n") + "\n"))
-        try rclone.finish(accepting: Self.notFound)
+        try rclone.finish(accepting: Self.notFound, onLine: onLine)
     }
 
     // MARK: Reading
@@ -118,7 +159,7 @@ final class RcloneStorage: ArchiveStorage {
 
     func open(_ path: String, from offset: Int) throws(ArchiveError) -> Bytes {
         let flags = ["--no-traverse", "--offset", "\(offset)"]
-        let rclone = try RcloneProcess("cat", flags: flags, paths: [remote + path], patience: silence)
+        let rclone = try RcloneProcess("cat", flags: flags, paths: [remote + path], settings.forSmallJobs)
         return { () throws(ArchiveError) in
             let piece = try rclone.read()
             // Only the exit status tells the end of the file from a broken connection.
@@ -143,7 +184,7 @@ final class RcloneStorage: ArchiveStorage {
     /// Makes a signal end rclone too, and remove what it has downloaded.
     static func cleanUpAtSignals() throws(CommandFailure) {
         try Signals.handle([SIGINT, SIGTERM, SIGHUP]) { signal in
-            RcloneProcess.killAll()
+            RcloneProcess.terminateAll()
             removeDownloads()
             Signals.die(by: signal.number)
         }
@@ -152,13 +193,15 @@ final class RcloneStorage: ArchiveStorage {
     private static func removeDownloads() {
         downloadDirectory.withLock { directory in
             guard let directory = directory.take() else { return }
-            let disk = PosixFileSystem()
-            for folder in ((try? disk.list(directory)) ?? []).map({ "\(directory)/\($0)" }) {
-                for name in (try? disk.list(folder)) ?? [] { unlink("\(folder)/\(name)") }
-                rmdir(folder)
-            }
-            rmdir(directory)
+            removeTree(directory)
         }
+    }
+
+    private static func removeTree(_ directory: String) {
+        for name in (try? PosixFileSystem().list(directory)) ?? [] where unlink("\(directory)/\(name)") != 0 {
+            removeTree("\(directory)/\(name)")
+        }
+        rmdir(directory)
     }
 
     private static func text(of name: [CChar]) -> String {

@@ -7,7 +7,7 @@ import VikWire
 /// Archivers between a ``ModelCluster`` and a directory in memory, with a clock of their own and calls that may fail,
 /// take long or take effect late.
 ///
-/// `@unchecked Sendable`: everything runs on the test's thread. The archivers' two threads are played by nesting.
+/// `@unchecked Sendable`: everything runs on the test's thread. The archivers' threads are played by nesting.
 final class ArchiveHarness: ArchiveSource, ArchiveStorage, @unchecked Sendable {
     private static let start: UInt64 = 1_800_000_000
 
@@ -18,27 +18,44 @@ final class ArchiveHarness: ArchiveSource, ArchiveStorage, @unchecked Sendable {
     /// The percentage of calls that go wrong.
     var faults = 0
     var refusesBackups = false
+    var refusesDeletions = false
+    /// Whether the cluster's level allows reports about full backups.
+    var isUpgraded = true
+    /// Whether each report is checked by restoring its index.
+    var checksReports = false
+    /// Where the archive is. Another path stands for a disk that is not mounted.
+    var root = "/archive"
+    /// Called while a file is being uploaded.
+    var duringUpload: () throws -> Void = {}
     /// Added to the archivers' wall clock.
     var clockError: UInt64 = 0
     /// Added to the wall clocks of both the cluster and the archivers.
-    var clockJump: UInt64 = 0
+    var clockJump: Int = 0
     private(set) var archivers: [Archiver] = []
     private(set) var events: [Archiver.Event] = []
     private(set) var reported: LogIndex = 0
+    private(set) var reportedBackup: FullBackupReport?
+    private(set) var opened: [String] = []
     private(set) var now = Duration.zero
     private var lateCalls: [() -> Void] = []
-    /// The threads that are inside a step, as twice the archiver's position, plus one for upkeep.
-    private var busy: Set<Int> = []
+    private var busy: Set<Thread> = []
+
+    private struct Thread: Hashable {
+        let archiver: Int
+        let worker: Archiver.Worker
+    }
 
     init(seed: UInt64) throws {
         cluster = try ModelCluster(seed: seed)
         random = SplitMix64(seed: ~seed)
         (options.interval, options.backupInterval, options.retention) = (.seconds(2), .seconds(15), .seconds(30))
         (options.maxRunBytes, options.reviewInterval) = (1_500, .seconds(20))
+        options.checkInterval = .seconds(5)
+        try disk.createDirectory(root)
     }
 
-    var time: UnixTime { UnixTime(seconds: Self.start + clockJump + UInt64(now.components.seconds)) }
-    var directory: DirectoryStorage { DirectoryStorage("/archive", fileSystem: disk) }
+    var time: UnixTime { UnixTime(seconds: UInt64(Int(Self.start) + clockJump + Int(now.components.seconds))) }
+    var directory: DirectoryStorage { DirectoryStorage(root, fileSystem: disk) }
 
     func draw(_ range: ClosedRange<Int>) -> Int { .random(in: range, using: &random) }
 
@@ -52,7 +69,11 @@ final class ArchiveHarness: ArchiveSource, ArchiveStorage, @unchecked Sendable {
     }
 
     /// Breaks the cycles between the harness and its archivers.
-    func shutDown() { (archivers, lateCalls) = ([], []) }
+    func shutDown() {
+        archivers = []
+        lateCalls = []
+        duringUpload = {}
+    }
 
     /// - Parameter writes: the most entries in each quarter of a second.
     func run(seconds: Int, writes: Int = 0) throws {
@@ -60,16 +81,28 @@ final class ArchiveHarness: ArchiveSource, ArchiveStorage, @unchecked Sendable {
             now += .milliseconds(250)
             for _ in 0..<draw(0...writes) { try cluster.write(at: time) }
             if !lateCalls.isEmpty, draw(0...9) == 0 { lateCalls.removeFirst()() }
-            for thread in 0..<2 * archivers.count where busy.insert(thread).inserted {
-                defer { busy.remove(thread) }
-                let archiver = archivers[thread / 2]
-                var steps = 0
-                while thread % 2 == 0 ? try archiver.followLog() : archiver.keepUp() {
-                    steps += 1
-                    try #require(steps < 1_000, "the archiver spins")
-                }
+            var rounds = 0
+            while try takeSteps() {
+                rounds += 1
+                try #require(rounds < 1_000, "the archiver spins")
             }
         }
+    }
+
+    /// Lets each thread that is not inside a step take one.
+    ///
+    /// - Returns: whether any did.
+    func takeSteps() throws -> Bool {
+        var hasWorked = false
+        for (position, archiver) in archivers.enumerated() {
+            for worker in Archiver.Worker.allCases {
+                let thread = Thread(archiver: position, worker: worker)
+                guard busy.insert(thread).inserted else { continue }
+                defer { busy.remove(thread) }
+                if try archiver.takeStep(of: worker) { hasWorked = true }
+            }
+        }
+        return hasWorked
     }
 
     /// Makes a call, which may fail before or after it takes effect, or let the other threads run for a while.
@@ -100,43 +133,66 @@ final class ArchiveHarness: ArchiveSource, ArchiveStorage, @unchecked Sendable {
         return { bytes.readSlice(length: min(bytes.readableBytes, 500))! }
     }
 
-    func report(_ id: ClusterID, archivedThrough index: LogIndex) throws(ArchiveError) {
+    func send(_ report: ArchiveReport) throws(ArchiveError) {
+        if checksReports { #expect(throws: Never.self) { try restore(.index(report.index)) } }
         try attempt { [self] in
-            guard id == cluster.id else { return }
-            reported = max(reported, index)
-            try! cluster.append(Proposal(ArchiveCommand.archived(through: index)))
+            guard report.cluster == cluster.id else { return }
+            reported = max(reported, report.index)
+            reportedBackup = isUpgraded ? report.backup : nil
+            try! cluster.append(Proposal(ArchiveCommand.archived(through: report.index, backup: reportedBackup)))
         }
+    }
+
+    func withdrawReports(of id: ClusterID) throws(ArchiveError) {
+        guard draw(0...99) >= faults else { throw .cluster("an injected fault") }
+        if id == cluster.id { reported = 0 }
     }
 
     // MARK: The archive
 
-    func list(_ folder: ClusterID?) throws(ArchiveError) -> [String] {
-        try attempt { [self] () throws(ArchiveError) in try directory.list(folder) }
+    func clusters() throws(ArchiveError) -> [ClusterID] { try directory.clusters() }
+
+    func list(_ cluster: ClusterID, visit: (String) -> Void) throws(ArchiveError) {
+        let paths = try attempt { [self] () throws(ArchiveError) in try directory.paths(of: cluster) }
+        paths.shuffled(using: &random).forEach(visit)
     }
 
-    func open(_ path: String) throws(ArchiveError) -> Bytes { try directory.open(path) }
+    func sizes(of paths: [String]) throws(ArchiveError) -> [String: Int] {
+        try attempt { [self] () throws(ArchiveError) in try directory.sizes(of: paths) }
+    }
+
+    func open(_ path: String) throws(ArchiveError) -> Bytes {
+        opened.append(path)
+        let next = try directory.open(path)
+        return { [self] () throws(ArchiveError) in
+            guard draw(0...99) >= faults else { throw .storage("an injected fault") }
+            return try next()
+        }
+    }
 
     func create(_ path: String, from next: Bytes) throws(ArchiveError) {
         var whole = ByteBuffer()
         while case let piece = try next(), piece.readableBytes > 0 { whole.writeImmutableBuffer(piece) }
+        #expect(throws: Never.self) { try duringUpload() }
         try attempt { [self] () throws(ArchiveError) in
-            #expect(!disk.exists("/archive/" + path), "nothing is overwritten")
+            #expect(!disk.exists("\(root)/\(path)"), "nothing is overwritten")
             try directory.create(path) { exchange(&whole, with: ByteBuffer()) }
         }
     }
 
     func remove(_ paths: [String]) throws(ArchiveError) {
+        guard !refusesDeletions else { throw .storage("access denied") }
         try attempt { [self] () throws(ArchiveError) in try directory.remove(paths) }
     }
 
     // MARK: Checks
 
-    var paths: [String] { get throws { try directory.list(nil) } }
+    var paths: [String] { get throws { try directory.clusters().flatMap(directory.paths) } }
+    var catalog: ArchiveCatalog { get throws { try directory.catalog(of: cluster.id) } }
+    var backupCount: Int { events.count { if case .backedUp = $0 { true } else { false } } }
 
-    var catalog: ArchiveCatalog {
-        get throws {
-            ArchiveCatalog.all(in: try paths).first { $0.cluster == cluster.id } ?? ArchiveCatalog(of: cluster.id)
-        }
+    func truncate(_ file: ArchiveFile, to size: UInt64 = 0) throws {
+        try disk.open("\(root)/\(file.path)", .readWrite).truncate(to: size)
     }
 
     func reader(of storage: (any ArchiveStorage)? = nil) throws -> ArchiveReader {
@@ -157,6 +213,9 @@ final class ArchiveHarness: ArchiveSource, ArchiveStorage, @unchecked Sendable {
     func checkOffers() throws {
         let periods = try catalog.periods
         try #require(periods.last?.last.index ?? 0 >= reported)
+        var summary = ArchiveSummary(of: cluster.id)
+        for file in try catalog.files.shuffled(using: &random) { summary.add(file) }
+        try #require(summary.periods.map { $0.first...$0.last.index } == periods.map { $0.first...$0.last.index })
         for period in periods {
             for index in [period.last.index, LogIndex(draw(Int(period.first)...Int(period.last.index)))] {
                 try #require(try restore(.index(index)) == index)
@@ -164,7 +223,10 @@ final class ArchiveHarness: ArchiveSource, ArchiveStorage, @unchecked Sendable {
             guard period.firstTime <= period.lastTime else { continue }
             let time = UnixTime(
                 seconds: .random(in: period.firstTime.seconds...period.lastTime.seconds, using: &random))
-            try #require(try restore(.time(time)) == cluster.labels.first { $0.time >= time }!.index - 1)
+            let (index, end) = (try restore(.time(time)), cluster.labels.first { $0.time >= time }!.index - 1)
+            try #require(index <= end)
+            let skipped = cluster.log.entries[Int(index)..<Int(end)]
+            try #require(skipped.allSatisfy { !$0.needsBackup || Proposal($0.kind, $0.payload).renewsLeases })
         }
     }
 
@@ -182,4 +244,24 @@ func withArchive(seed: UInt64 = 1, _ body: (ArchiveHarness) throws -> Void) thro
     let harness = try ArchiveHarness(seed: seed)
     defer { harness.shutDown() }
     try body(harness)
+}
+
+extension DirectoryStorage {
+    func paths(of cluster: ClusterID) throws(ArchiveError) -> [String] {
+        var paths: [String] = []
+        try list(cluster) { paths.append($0) }
+        return paths.sorted()
+    }
+}
+
+/// Three backups, none of which has expired.
+func withFilledArchive(_ body: (ArchiveHarness) throws -> Void) throws {
+    try withArchive { harness in
+        harness.options.retention = .seconds(1_000)
+        harness.start()
+        try harness.run(seconds: 38, writes: 2)
+        try harness.run(seconds: 3)
+        try #require(try harness.catalog.periods.map(\.backups.count) == [3])
+        try body(harness)
+    }
 }

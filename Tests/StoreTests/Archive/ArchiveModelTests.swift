@@ -38,6 +38,57 @@ import VikWire
         }
     }
 
+    @Test(arguments: Seeds.list(24)) func everyReportCanBeRestoredWhileTheStorageLosesFiles(seed: UInt64) throws {
+        try withArchive(seed: seed) { harness in
+            harness.faults = harness.draw(0...15)
+            harness.checksReports = true
+            harness.start()
+            for _ in 0..<16 {
+                try harness.run(seconds: harness.draw(3...6), writes: harness.draw(0...3))
+                // Listing a disk that is not mounted fails.
+                harness.root = "/archive"
+                let catalog = try harness.catalog
+                let newestBackup = catalog.periods.last?.backups.last
+                switch harness.draw(0...9) {
+                case 0: harness.root = "/unmounted"
+                case 1: try harness.directory.remove(try harness.paths)
+                case 2: try harness.directory.remove(catalog.files.suffix(harness.draw(1...3)).map(\.path))
+                case 3: try newestBackup.map { try harness.truncate($0) }
+                case 4: try catalog.periods.last?.runs.last.map { try harness.truncate($0) }
+                case 5: harness.refusesDeletions.toggle()
+                case 6: harness.cluster.base = harness.cluster.last
+                case 7: harness.start()
+                default: break
+                }
+            }
+            harness.root = "/archive"
+            harness.faults = 0
+            try harness.run(seconds: 190)
+            try #require(try harness.restore(nil) >= harness.cluster.lastWrite)
+            try #require(harness.reported >= harness.cluster.lastWrite)
+        }
+    }
+
+    @Test(arguments: Seeds.list(12)) func noClockDeletesTheNewestBackupsOrTheirEntries(seed: UInt64) throws {
+        try withArchive(seed: seed) { harness in
+            harness.faults = harness.draw(0...10)
+            harness.start()
+            for _ in 0..<12 {
+                harness.clockJump = 30 * 86_400 * harness.draw(-1...1)
+                if harness.draw(0...3) == 0 { harness.start() }
+                try harness.run(seconds: harness.draw(1...12), writes: 1)
+                let backups = harness.events.compactMap { if case .backedUp(let file, _, _) = $0 { file } else { nil } }
+                // A failed upload may have left a backup that no event names.
+                let known = Set(backups + (try harness.catalog.periods.flatMap(\.backups))).map(\.last.index).sorted()
+                guard let oldestKept = known.suffix(3).first else { continue }
+                try #require(try harness.restore(.index(oldestKept)) == oldestKept)
+            }
+            harness.faults = 0
+            try harness.run(seconds: 40)
+            try #require(try harness.catalog.periods.count == 1 && harness.restore(nil) >= harness.cluster.lastWrite)
+        }
+    }
+
     @Test(arguments: MemoryFileSystem.Keep.allCases)
     func powerLossAtAnyCallKeepsWhatWasReported(keep: MemoryFileSystem.Keep) throws {
         var (calls, hasCrashed, hasDeleted) = (0, true, false)

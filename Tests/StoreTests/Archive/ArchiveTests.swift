@@ -7,18 +7,6 @@ import VikWire
 
 /// What an archiver writes and deletes, and what a reader makes of an archive that is not whole.
 @Suite struct ArchiveTests {
-    /// Three backups, none of which has expired.
-    private func withFilledArchive(_ body: (ArchiveHarness) throws -> Void) throws {
-        try withArchive { harness in
-            harness.options.retention = .seconds(1_000)
-            harness.start()
-            try harness.run(seconds: 38, writes: 2)
-            try harness.run(seconds: 3)
-            try #require(try harness.catalog.periods.map(\.backups.count) == [3])
-            try body(harness)
-        }
-    }
-
     private func refusal(_ harness: ArchiveHarness, _ point: HistoryPoint?) -> String {
         #expect(throws: ArchiveError.self) { try harness.restore(point) }?.description ?? ""
     }
@@ -115,6 +103,27 @@ import VikWire
             try harness.directory.remove([file.path])
             try harness.directory.create(file.path) { exchange(&bytes, with: ByteBuffer()) }
             #expect(try harness.reader().verify().problems.map { $0.contains("differs from the replay") } == [true])
+        }
+    }
+
+    @Test func restoreByTimeLeavesOutTheClockEntriesAfterThatTime() throws {
+        try withArchive { harness in
+            harness.options.backupInterval = .seconds(1_000)
+            harness.start()
+            try harness.run(seconds: 3, writes: 2)
+            try harness.cluster.append(Proposal(.command, Command.put(key: [1], value: [])))
+            var ticks: [(time: UnixTime, index: LogIndex)] = []
+            for second in 1...20 {
+                try harness.run(seconds: 1)
+                try harness.cluster.append(Proposal(ClockEntry(served: 1_000_000_000 + 1_000 * UInt64(second))))
+                ticks.append((harness.time, harness.cluster.last))
+            }
+            try harness.cluster.write(at: harness.time)
+            try harness.cluster.append(Proposal(.command, Command.put(key: [2], value: [])))
+            try harness.run(seconds: 3)
+            // The model changes its leader twice meanwhile, and the second between two leaders does not count.
+            #expect(try ticks[2].index..<ticks[5].index ~= harness.restore(.time(ticks[5].time)))
+            #expect(try harness.restore(.time(ticks[0].time)) == ticks[0].index - 1)
         }
     }
 
@@ -277,7 +286,7 @@ import VikWire
             try harness.run(seconds: 5, writes: 3)
             try #require(harness.reported < harness.cluster.lastWrite)
             harness.archivers[0].stop()
-            while !harness.archivers[0].hasStopped { try #require(try harness.archivers[0].followLog()) }
+            while !harness.archivers[0].hasStopped { try #require(try harness.takeSteps()) }
             #expect(try harness.restore(nil) == harness.reported && harness.reported >= harness.cluster.lastWrite)
             #expect(harness.archivers[0].isComplete)
         }
@@ -305,8 +314,8 @@ import VikWire
     private func checkFixture(_ folder: URL) throws {
         let hashes = try JSONDecoder().decode(
             [String: String].self, from: Data(contentsOf: folder.appending(path: "expected.json")))
-        let storage = DirectoryStorage(folder.path, fileSystem: PosixFileSystem())
-        let catalog = try #require(ArchiveCatalog.all(in: try storage.list(nil)).first)
+        let storage = DirectoryStorage(folder.path, fileSystem: PosixFileSystem(), isReadOnly: true)
+        let catalog = try storage.catalog(of: #require(storage.clusters().first))
         var reader = ArchiveReader(catalog, in: storage, scratch: { MemoryFileSystem() }, report: { _ in })
         #expect(try reader.verify().problems == [] && hashes.count > 10)
         for (index, hash) in hashes {
@@ -325,6 +334,7 @@ import VikWire
         try withFilledArchive { harness in
             try withTemporaryDirectory { temporary in
                 let folder = Fixtures.newFolder ?? URL(filePath: temporary)
+                try PosixFileSystem().createDirectory(folder.path)
                 let copy = DirectoryStorage(folder.path, fileSystem: PosixFileSystem())
                 for path in try harness.paths { try copy.create(path, from: try harness.open(path)) }
                 let period = try harness.catalog.periods[0]
@@ -351,7 +361,9 @@ private struct FailingStorage: ArchiveStorage {
         self.maxBytes = maxBytes
     }
 
-    func list(_ folder: ClusterID?) throws(ArchiveError) -> [String] { try directory.list(folder) }
+    func clusters() throws(ArchiveError) -> [ClusterID] { try directory.clusters() }
+    func list(_ id: ClusterID, visit: (String) -> Void) throws(ArchiveError) { try directory.list(id, visit: visit) }
+    func sizes(of paths: [String]) throws(ArchiveError) -> [String: Int] { try directory.sizes(of: paths) }
     func create(_ path: String, from next: Bytes) throws(ArchiveError) { try directory.create(path, from: next) }
     func remove(_ paths: [String]) throws(ArchiveError) { try directory.remove(paths) }
     func open(_ path: String) throws(ArchiveError) -> Bytes { try open(path, from: 0) }

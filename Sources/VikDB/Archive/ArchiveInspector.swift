@@ -1,0 +1,129 @@
+import Synchronization
+import VikWire
+
+/// Finds out for an archiver which files are there and intact, and remembers those that are not. Calls block, and may
+/// come from several threads.
+final class ArchiveInspector: Sendable {
+    /// A file that could not be read on this many occasions is left out like a damaged one. It may be in cold storage,
+    /// and must not keep new writes from being archived.
+    private static let maxReadFailures: Int = 3
+    /// If the newest files are still damaged after this many listings, the archive is not continued.
+    private static let maxListings: Int = 8
+
+    private let storage: any ArchiveStorage
+    private let onUnusableFile: @Sendable (ArchiveError) -> Void
+    private let readFailures: Mutex<[ArchiveFile: Int]> = Mutex([:])
+
+    init(_ storage: any ArchiveStorage, onUnusableFile: @escaping @Sendable (ArchiveError) -> Void) {
+        self.storage = storage
+        self.onUnusableFile = onUnusableFile
+    }
+
+    /// Lists the files, without those that are known to be unusable.
+    func summary(of cluster: ClusterID) throws(ArchiveError) -> ArchiveSummary {
+        let failures = readFailures.withLock { $0 }
+        var summary = ArchiveSummary(of: cluster)
+        try storage.forEachFile(of: cluster) { file, isPartial in
+            if isPartial {
+                summary.addPartial(file)
+            } else if failures[file, default: 0] < Self.maxReadFailures {
+                summary.add(file)
+            }
+        }
+        return summary
+    }
+
+    /// Lists the files, and reads the newest ones, on which everything that follows will rest.
+    ///
+    /// - Throws: ``ArchiveError/diverged(_:_:)`` if the cluster has other entries than the archive.
+    func checkedSummary(of cluster: ClusterID, against source: any ArchiveSource) throws(ArchiveError) -> ArchiveSummary
+    {
+        for _ in 0..<Self.maxListings {
+            let summary = try summary(of: cluster)
+            if try areNewestFilesUsable(in: summary, source) { return summary }
+        }
+        return ArchiveSummary(of: cluster)
+    }
+
+    private func areNewestFilesUsable(in summary: ArchiveSummary, _ source: any ArchiveSource) throws(ArchiveError)
+        -> Bool
+    {
+        guard let backup = summary.backups.last else { return true }
+        // Only its header, since it may be large. The rest is read while the archiver is already at work.
+        var areUsable = try succeeds { () throws(ArchiveError) in try storage.withBackup(in: backup) { _ in } }
+        for file in summary.newestRuns {
+            let isNewest = file == summary.newestRuns.first
+            guard isNewest || file.last.index > backup.last.index else { break }
+            let isUsable = try succeeds { () throws(ArchiveError) in
+                let run = try storage.run(in: file)
+                if isNewest { try Self.compare(run, with: source) }
+            }
+            areUsable = areUsable && isUsable
+        }
+        return areUsable
+    }
+
+    /// - Throws: ``ArchiveError/diverged(_:_:)`` if the cluster has other entries in their place.
+    private static func compare(_ run: EntryRun, with source: any ArchiveSource) throws(ArchiveError) {
+        var archived = run.entries.makeIterator()
+        var position = run.previous.index
+        while position < run.last.index, let page = try source.entries(after: position)?.page,
+            page.clusterID == run.clusterID
+        {
+            guard !page.isEmpty else { throw .diverged(run.clusterID, run.last.index) }
+            for entry in page.entries where entry.index <= run.last.index {
+                guard entry == archived.next() else { throw .diverged(run.clusterID, entry.index) }
+            }
+            position = page.last.index
+        }
+    }
+
+    /// Reads a backup to its end.
+    func isIntact(_ backup: ArchiveFile) throws(ArchiveError) -> Bool {
+        try succeeds { () throws(ArchiveError) in try storage.verifyBackup(in: backup) }
+    }
+
+    /// Whether all these files exist, with the sizes that they were written with.
+    func areComplete(_ files: [NeededFile]) throws(ArchiveError) -> Bool {
+        let sizes = try storage.sizes(of: files.map(\.file.path))
+        var areComplete = true
+        for needed in files {
+            guard let size = sizes[needed.file.path] else {
+                areComplete = false
+                continue
+            }
+            guard size == 0 || size != needed.size ?? size else { continue }
+            areComplete = false
+            leaveOut(needed.file, .damaged(needed.file, "its size has changed to \(size) bytes"))
+        }
+        return areComplete
+    }
+
+    /// - Returns: false if the file that `read` needs is missing or unusable.
+    /// - Throws: if a later attempt may succeed.
+    private func succeeds(_ read: () throws(ArchiveError) -> Void) throws(ArchiveError) -> Bool {
+        do throws(ArchiveError) {
+            try read()
+            return true
+        } catch .missing {
+            return false
+        } catch {
+            guard let file = error.file else { throw error }
+            if case .unreadable = error, countFailure(of: file) < Self.maxReadFailures { throw error }
+            leaveOut(file, error)
+            return false
+        }
+    }
+
+    private func countFailure(of file: ArchiveFile) -> Int {
+        readFailures.withLock { failures in
+            failures[file, default: 0] += 1
+            return failures[file, default: 0]
+        }
+    }
+
+    private func leaveOut(_ file: ArchiveFile, _ error: ArchiveError) {
+        readFailures.withLock { $0[file] = Self.maxReadFailures }
+        onUnusableFile(error)
+    }
+}

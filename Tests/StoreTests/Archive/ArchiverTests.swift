@@ -1,0 +1,144 @@
+import NIOCore
+import Testing
+import VikDB
+import VikTestSupport
+import VikWire
+
+/// What an archiver reports and repairs when its storage misbehaves.
+@Suite struct ArchiverTests {
+    @Test func vanishedDirectoryIsNotCreatedAgainAndIsContinuedWhenItReturns() throws {
+        try withFilledArchive { harness in
+            harness.root = "/unmounted"
+            try harness.run(seconds: 8, writes: 2)
+            #expect(harness.reported == 0 && !harness.disk.exists("/unmounted"))
+            harness.root = "/archive"
+            try harness.checkRecovery()
+            #expect(try harness.catalog.periods.count == 1)
+        }
+    }
+
+    @Test(arguments: [0, 2]) func lostFilesWithdrawTheReportUntilANewBackupIsStored(writes: Int) throws {
+        try withFilledArchive { harness in
+            harness.options.reviewInterval = .seconds(3_600)
+            harness.checksReports = true
+            harness.refusesBackups = true
+            harness.start()
+            try harness.run(seconds: 1)
+            try harness.directory.remove(try harness.paths)
+            try harness.run(seconds: 7, writes: writes)
+            #expect(harness.reported == 0)
+            harness.refusesBackups = false
+            try harness.checkRecovery()
+        }
+    }
+
+    @Test func runThatLosesItsBytesIsFetchedAgain() throws {
+        try withFilledArchive { harness in
+            harness.refusesBackups = true
+            try harness.truncate(try harness.catalog.periods[0].runs.last!, to: 70)
+            try harness.run(seconds: 8, writes: 2)
+            try harness.run(seconds: 3)
+            #expect(try harness.restore(nil) >= harness.cluster.lastWrite)
+        }
+    }
+
+    @Test func restartedArchiverNoticesDamageBeyondTheHeaderOfTheOnlyBackup() throws {
+        try withArchive { harness in
+            harness.options.backupInterval = .seconds(1_000)
+            harness.start(archivers: 0)
+            try harness.run(seconds: 10, writes: 3)
+            harness.start()
+            try harness.run(seconds: 3)
+            let backup = try harness.catalog.periods[0].backups[0]
+            try harness.truncate(backup, to: try harness.disk.open("/archive/" + backup.path, .read).size() - 1)
+            harness.start()
+            try harness.run(seconds: 5)
+            #expect(try harness.restore(nil) >= harness.cluster.lastWrite)
+        }
+    }
+
+    @Test func storageThatLosesEverythingGetsFewBackups() throws {
+        try withArchive { harness in
+            harness.start()
+            for _ in 0..<120 {
+                try harness.run(seconds: 1, writes: 1)
+                try harness.directory.remove(try harness.paths)
+            }
+            #expect(harness.backupCount <= 10)
+        }
+    }
+
+    @Test func storageThatRefusesDeletionsCostsOneReadOfABackupPerBackup() throws {
+        try withArchive { harness in
+            harness.options.reviewInterval = .seconds(1)
+            harness.refusesDeletions = true
+            harness.start()
+            try harness.run(seconds: 120, writes: 1)
+            #expect(harness.events.contains(.cannotDelete(.storage("access denied"))))
+            #expect(harness.backupCount <= 9 && harness.opened.count <= harness.backupCount)
+            try harness.checkRecovery()
+        }
+    }
+
+    @Test func nextBackupIsReportedAsDueOnlyOnceAWriteFollowsTheNewest() throws {
+        try withArchive { harness in
+            harness.start()
+            try harness.run(seconds: 40)
+            let first = try #require(harness.reportedBackup)
+            #expect(first.nextDue == nil)
+            harness.refusesBackups = true
+            try harness.run(seconds: 20, writes: 2)
+            #expect(harness.reportedBackup?.time == first.time)
+            #expect(harness.reportedBackup?.nextDue == first.time.adding(seconds: 15))
+        }
+    }
+
+    @Test func logIsFetchedWhileARunIsUploaded() throws {
+        try withArchive { harness in
+            harness.options.maxRunBytes = 1 << 20
+            harness.options.backupInterval = .seconds(1_000)
+            harness.start()
+            try harness.run(seconds: 3)
+            harness.duringUpload = {
+                harness.duringUpload = {}
+                try harness.run(seconds: 5, writes: 2)
+                try harness.run(seconds: 1)
+                harness.cluster.base = harness.cluster.last
+            }
+            try harness.run(seconds: 3, writes: 2)
+            try harness.checkRecovery()
+            #expect(try harness.catalog.periods.count == 1 && harness.cluster.base > 0)
+        }
+    }
+
+    @Test func dailyFoldersBeginAfterAnEntryAtWhichEarlierBuildsStop() throws {
+        try withArchive { harness in
+            harness.options.retention = .seconds(1_000)
+            harness.isUpgraded = false
+            harness.start()
+            try harness.run(seconds: 10, writes: 2)
+            #expect(try harness.catalog.files.allSatisfy { $0.day == nil })
+            harness.isUpgraded = true
+            try harness.run(seconds: 10, writes: 2)
+            let first = try #require(try harness.catalog.files.first { $0.day == "2027-01-15" })
+            let earlier = harness.cluster.log.entries.prefix(Int(first.previous))
+            #expect(earlier.contains { Proposal($0.kind, $0.payload).level == .backupReports })
+            try harness.checkRecovery()
+        }
+    }
+
+    @Test func foreignFilesAndFoldersAreIgnored() throws {
+        try withTemporaryDirectory { root in
+            let (disk, cluster) = (PosixFileSystem(), ClusterID(high: 1, low: 2))
+            let lookalike = ArchiveFile(backupOf: cluster, at: LogPlace(term: 1, index: 5), time: .latest, nonce: 1)
+            for folder in [lookalike.path, "\(cluster)/.snapshot/2026-01-01", "lost+found"] {
+                try disk.createDirectory("\(root)/\(folder)")
+            }
+            for file in ["\(cluster)/2026-01-01", "\(cluster)/notes.txt", "\(ClusterID(high: 3, low: 4))"] {
+                _ = try disk.open("\(root)/\(file)", .create)
+            }
+            let storage = DirectoryStorage(root, fileSystem: disk)
+            #expect(try storage.clusters().map { try storage.catalog(of: $0).files } == [[], []])
+        }
+    }
+}

@@ -4,7 +4,8 @@
 #     kubectl create secret generic vikdb-backup --from-env-file=backup.env
 #     kubectl apply -f deploy/kubernetes/backup.yaml
 #
-# backup.env has ARCHIVE, VIKDB_TOKEN and rclone's variables, as shown in deploy/service/vikdb-backup.service.
+# backup.env has ARCHIVE, FLAGS, VIKDB_TOKEN and rclone's variables, as shown in deploy/service/vikdb-backup.service.
+# The endpoints are set below.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -32,7 +33,8 @@ spec:
         - name: archiver
           # docker build -f deploy/Containerfile --build-arg PACKAGES="rclone ca-certificates" -t vikdb-backup dist
           image: vikdb-backup
-          args: [backup, -follow, $(ARCHIVE)]
+          # The shell splits FLAGS into words.
+          command: [sh, -c, 'exec vikdb backup -follow "$ARCHIVE" $FLAGS']
           envFrom:
             - secretRef:
                 name: vikdb-backup
@@ -58,5 +60,6 @@ spec:
             - name: tmp
               mountPath: /tmp
       volumes:
+        # It holds each full backup until that is uploaded.
         - name: tmp
           emptyDir: {}

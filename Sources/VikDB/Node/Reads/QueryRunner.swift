@@ -7,7 +7,6 @@ import VikWire
 /// way of the ``DiskReadQueue``, so it delays neither its batch nor any other read from memory.
 final class QueryRunner: Sendable {
     let pins: PinnedViews
-    let lowestLogRequest: Mutex<LogIndex?> = Mutex(nil)
     private let lanes: NodeLanes
     private let board: StatusBoard
     private let diskReads: Mutex<DiskReadQueue>
@@ -17,6 +16,7 @@ final class QueryRunner: Sendable {
     private let logCredit = Mutex<Int>(maxLogCredit)
     private static let logBytesPerTick: Int = (128 << 20) / NodeDuration.seconds(1).ticks
     private static let maxLogCredit: Int = 16 << 20
+    private let lowestLogRequest: Mutex<LogIndex?> = Mutex(nil)
 
     init(options: NodeOptions, lanes: NodeLanes, board: StatusBoard, seed: UInt64) {
         self.lanes = lanes
@@ -171,6 +171,8 @@ final class QueryRunner: Sendable {
     }
 
     // MARK: Pages
+
+    func takeLowestLogRequest() -> LogIndex? { lowestLogRequest.withLock { $0.take() } }
 
     private func logPage(after index: LogIndex?, _ view: EngineView) throws(StorageError) -> ReadOutcome {
         if view.state.access == .withoutWaiting { throw .wouldWait }

@@ -24,7 +24,7 @@ struct ReadService {
     private var pins: PinnedViews { runner.pins }
 
     /// The lowest index after which entries of the log were served since the last call.
-    func takeLowestLogRequest() -> LogIndex? { runner.lowestLogRequest.withLock { $0.take() } }
+    func takeLowestLogRequest() -> LogIndex? { runner.takeLowestLogRequest() }
     var pinnedViews: Int { pins.count }
 
     /// - Parameter obstacle: why the node serves no reads at all, if so.

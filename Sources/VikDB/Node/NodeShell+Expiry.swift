@@ -8,18 +8,24 @@ extension NodeShell {
     /// proposed.
     func keepTime() {
         guard core.isLeader, level >= .lifetimes else { return cleanup.interrupt() }
-        // A renewal or touch may be waiting for a revocation to be applied, or for admission. In the second case it
-        // goes first only if it arrived before the deadlines were found due, so a stream of them cannot prevent expiry.
-        let isHolding = writes.mayHoldRenewal || admission.mayHoldRenewal(of: time.dueDeadlines, arrivedBy: scannedAt)
         let acceptsRenewals =
-            !core.isTransferringLeadership && !isHolding && refusalOfWrite(Self.renewal, .reserved) == nil
-            && applier.stage.lag < options.successorLag
+            !core.isTransferringLeadership && refusalOfWrite(Self.renewal, .reserved) == nil
+            && applier.stage.lag < options.successorLag && !health.commit.isStalled
         countTime(isServing: core.leadsMajority && acceptsRenewals)
         // Earlier leaders' clock entries must be applied first.
-        guard phase == .running, core.termOfEntry(at: applied) == core.term, !isHolding else { return }
+        guard phase == .running, core.termOfEntry(at: applied) == core.term, !holdsTimelyRenewal else { return }
         expire()
         // A cleanup entry needs no more space in the log than a renewal.
         if level >= .cleanup, acceptsRenewals { cleanUp() }
+    }
+
+    /// Whether a renewal or touch that arrived before the deadlines were found due is still waiting, for admission or
+    /// for a revocation to be applied. Later ones do not count, so a stream of them cannot prevent expiry.
+    private var holdsTimelyRenewal: Bool {
+        let due = time.dueDeadlines
+        guard !due.isEmpty else { return false }
+        return writes.holdsRenewalOrTouch(arrivedBy: scannedAt)
+            || admission.mayHoldRenewal(of: due, arrivedBy: scannedAt)
     }
 
     private func expire() {

@@ -103,7 +103,7 @@ extension ForwardedReply.Refusal {
         self =
             switch refusal {
             case .notLeader: .notLeader
-            case .overloaded: .overloaded
+            case .overloaded, .expiryBehind: .overloaded
             case .engineBehind: .engineBehind
             case .noQuorum: .noQuorum
             case .diskFull: .diskFull

@@ -83,7 +83,7 @@ extension NodeShell {
         admission.setExpiry(isOverdue: time.isOverdue && core.isLeader)
         guard !admission.isEmpty else { return }
         for write in admission.removeDeadlocked(with: time.dueDeadlines, arrivedBy: scannedAt) {
-            reject(write, .overloaded)
+            reject(write, .expiryBehind)
         }
         let hasLeader = core.isLeader || leaderHello != nil
         let limit = hasLeader ? options.maxQueueTime : phase == .running ? options.leaderWait : .zero
@@ -144,7 +144,6 @@ extension NodeShell {
 
     private func proposeAsLeader() {
         guard knowsNewestTokens() else {
-            if writes.mayHoldRenewal { time.interrupt() }
             // These writes would have waited for the same entries after being proposed, so they get more time.
             let expiry = now - options.requestWait / 2
             return writes.refuseAdmitted(.notReady("earlier entries are not applied yet"), expiredAt: expiry, &replies)

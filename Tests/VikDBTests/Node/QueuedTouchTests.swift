@@ -59,7 +59,7 @@ import VikWire
         let due = try nextToExpire() + 20
         let (unrelated, blocker, renewal) = (send([put(2_000)]), send([put(due)]), send([touch(due)]))
         step(40)
-        #expect(node.refusal(of: blocker) == .overloaded && node.isWritten(renewal))
+        #expect(node.refusal(of: blocker) == .expiryBehind && node.isWritten(renewal))
         #expect(try exists(due) && !exists(due + 20))
         #expect(node.outcome(of: unrelated) == nil)
     }
@@ -71,7 +71,7 @@ import VikWire
             send([.delete(key: key(2_000)), .delete(key: key(2_001))]), send([.delete(key: key(2_001)), touch(due)]),
         ]
         step(40)
-        #expect(node.refusal(of: blocker) == .overloaded && others.allSatisfy(node.isWritten))
+        #expect(node.refusal(of: blocker) == .expiryBehind && others.allSatisfy(node.isWritten))
         #expect(try exists(due) && !exists(due + 20))
     }
 
@@ -80,7 +80,7 @@ import VikWire
         let keys = [next + 20, next + 20, next + 40]
         let writes = keys.map { (put: send([put($0)]), touch: send([touch($0), touch($0)])) }
         step(60)
-        #expect(writes.allSatisfy { node.refusal(of: $0.put) == .overloaded && node.isWritten($0.touch) })
+        #expect(writes.allSatisfy { node.refusal(of: $0.put) == .expiryBehind && node.isWritten($0.touch) })
         #expect(try keys.allSatisfy(exists) && !exists(next + 60))
     }
 
@@ -88,7 +88,7 @@ import VikWire
         let due = try nextToExpire() + 20
         let write = send([touch(due), put(2_000)])
         step(40)
-        #expect(node.refusal(of: write) == .overloaded)
+        #expect(node.refusal(of: write) == .expiryBehind)
         #expect(try !exists(2_000) && !exists(due + 20))
     }
 }

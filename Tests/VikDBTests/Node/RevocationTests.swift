@@ -68,6 +68,31 @@ import VikWire
         #expect(try node.engine.view().execute(.get(key: [1])) != .value(nil))
     }
 
+    @Test func onlyUnrenewedLeasesExpireDuringAStreamOfTokenChanges() throws {
+        let node = try ShellHarness(options: NodeOptions())
+        let grants = [0, 1].map { _ in node.propose(Proposal(LeaseCommand.grant(milliseconds: 1_500))) }
+        node.tick()
+        let leases = try grants.map { try #require(node.version(of: $0)) }
+        func isAlive(_ renewal: UInt64) -> Bool {
+            if case .written(_, .leased(.renewed(_, gone: [])))? = node.outcome(of: renewal) { true } else { false }
+        }
+        var changes = (0..<4).map { _ in node.propose(Proposal(.delete(name: "any"))) }
+        var renewal = node.propose(Proposal(LeaseCommand.renew([leases[0]])))
+        // Each commit takes 400 ms, so a renewal cannot wait for all four changes.
+        for _ in 0..<15 {
+            node.tick(40, running: [.apply, .fetch])
+            node.runOnce(.log)
+            node.run(.apply)
+            changes = changes.map { node.outcome(of: $0) == nil ? $0 : node.propose(Proposal(.delete(name: "any"))) }
+            guard node.outcome(of: renewal) != nil else { continue }
+            try #require(isAlive(renewal))
+            renewal = node.propose(Proposal(LeaseCommand.renew([leases[0]])))
+        }
+        let late = node.propose(Proposal(LeaseCommand.renew([leases[1]])))
+        node.run(.log, .apply)
+        #expect(isAlive(renewal) && node.isWritten(late) && !isAlive(late))
+    }
+
     @Test func aRevocationIsAdmittedWhileOtherWritesAreRejected() throws {
         let node = try ShellHarness()
         _ = node.propose(Self.put(.none))

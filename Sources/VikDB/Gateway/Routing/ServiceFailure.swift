@@ -190,6 +190,8 @@ extension HTTPFailure {
         case .overloaded: .tryAgain(.overloaded, "the node has too many pending requests, try again")
         case .engineBehind:
             .tryAgain(.overloaded, "flushes and merges are behind, so the write would wait too long, try again")
+        case .expiryBehind:
+            .tryAgain(.overloaded, "expiry is behind, so a write with a TTL would wait too long, try again")
         case .notReady(let why): .tryAgain(.notReady, "the node is not ready: \(why)")
         case .diskFull: HTTPFailure(.diskFull, "the node's disk is full, nothing can be written")
         case .gone: .gone

@@ -60,8 +60,7 @@ struct WriteAdmission {
 
     /// Whether a lease renewal, or a touch of a key in `due`, has been waiting since `tick` or earlier.
     func mayHoldRenewal(of due: [Deadline], arrivedBy tick: NodeInstant) -> Bool {
-        guard !due.isEmpty else { return false }
-        return (reserved.oldestRenewalArrival ?? .never) <= tick || ordinary.hasTouch(of: due, arrivedBy: tick)
+        (reserved.oldestRenewalArrival ?? .never) <= tick || ordinary.hasTouch(of: due, arrivedBy: tick)
     }
 
     // MARK: Arrivals
@@ -106,7 +105,8 @@ struct WriteAdmission {
 
     /// Why a write is rejected that would have to wait too long.
     func overload(_ cost: WriteCost) -> Refusal {
-        awaitedCredit > 0 && cost.class != .reserved ? .engineBehind : .overloaded
+        if cost.deadlines > 0, let deadlineCredit, deadlineCredit <= 0 { return .expiryBehind }
+        return awaitedCredit > 0 && cost.class != .reserved ? .engineBehind : .overloaded
     }
 
     // MARK: Departures

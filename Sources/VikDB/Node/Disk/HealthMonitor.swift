@@ -8,6 +8,10 @@ struct HealthMonitor {
     private(set) var lanes: StallWatch
     private(set) var slowestLane = Lane.apply
     private(set) var apply: StallWatch
+    /// How long entries have been pending without any being committed. The cause may lie with other members, so this
+    /// does not count as a stall of this node.
+    private(set) var commit: StallWatch
+    private var lastCommit: (index: LogIndex, at: NodeInstant) = (0, .start)
     /// The time without progress, indexed by the raw value of the lane.
     private(set) var idleTime = [NodeDuration](repeating: .zero, count: Lane.allCases.count)
     private var applyLag = ApplyLag()
@@ -17,6 +21,7 @@ struct HealthMonitor {
 
     init(_ options: NodeOptions) {
         log = StallWatch(limit: options.writeStallTime, calm: options.stallCalmTime)
+        commit = StallWatch(limit: options.writeStallTime, calm: options.stallCalmTime)
         lanes = StallWatch(limit: options.laneStallTime, calm: options.stallCalmTime)
         apply = StallWatch(
             limit: max(options.requestWait, options.writeStallTime), calm: options.stallCalmTime)
@@ -29,6 +34,12 @@ struct HealthMonitor {
 
     /// Whether the node has been the bottleneck for half as long again as a write to the log may take.
     var isSlowLeader: Bool { bottleneckTime >= 3 * log.limit / 2 }
+
+    /// Call once per tick.
+    mutating func observe(committed: LogIndex, hasPendingEntries: Bool, now: NodeInstant) {
+        if committed > lastCommit.index || !hasPendingEntries { lastCommit = (committed, now) }
+        _ = commit.observe(now - lastCommit.at, at: now)
+    }
 
     /// Call once per tick.
     mutating func observe(isBottleneck: Bool) {

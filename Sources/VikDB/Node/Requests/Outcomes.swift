@@ -71,6 +71,8 @@ package enum Refusal: Equatable, Sendable {
     case overloaded
     /// Flushes and merges are so far behind that the write would wait too long; try again later.
     case engineBehind
+    /// Keys fall due faster than they expire, so a write that adds a TTL would wait too long; try again later.
+    case expiryBehind
     /// No majority is responding, so neither writes nor linearizable reads are possible.
     case noQuorum
     /// The read timed out while the engine was behind its read index. Only reads get this.

@@ -34,12 +34,13 @@ struct WriteQueue {
     var hasAdmitted: Bool { !admitted.isEmpty }
     /// The highest level needed by any write that has not been proposed yet.
     private(set) var neededLevel = Level.first
-    /// Whether a lease command or a touch has been admitted since the queue was last empty.
-    private var hadLeaseCommandOrTouch = false
-    var mayHoldRenewal: Bool { hadLeaseCommandOrTouch && hasAdmitted }
     /// False if there are only renewals and archive commands, so that a cluster without other writes logs no times.
     var mayChangeKeys: Bool {
         admitted.contains { !$0.write.proposal.renewsLeases && $0.write.proposal.kind != .archive }
+    }
+
+    func holdsRenewalOrTouch(arrivedBy tick: NodeInstant) -> Bool {
+        admitted.contains { $0.write.tick <= tick && ($0.write.cost.isRenewal || $0.write.cost.touchesKeys) }
     }
 
     /// Sets whether the entries of the admitted writes name their tokens.
@@ -52,20 +53,19 @@ struct WriteQueue {
     }
 
     mutating func admit(_ write: consuming ClientWrite, deadline: NodeInstant) {
-        hadLeaseCommandOrTouch = mayHoldRenewal || write.proposal.kind == .lease || write.cost.touchesKeys
         admittedLoad.add(write.cost)
         neededLevel = max(neededLevel, write.proposal.level)
         admitted.append(Admitted(write: write, deadline: deadline))
     }
 
     /// Proposes the admitted writes together, so that they share one allocation, one append and one sync. Those after a
-    /// command that may revoke a token stay admitted.
+    /// command that may revoke a token stay admitted, except for renewals.
     ///
     /// - Returns: the index of that command, if there was one.
     mutating func propose(to core: inout RaftCore, now: NodeInstant, deadline: NodeInstant, _ replies: inout ReplyBatch)
         -> LogIndex?
     {
-        let revocation = neededLevel < .tokens ? nil : admitted.firstIndex(where: \.write.proposal.mayRevoke)
+        let revocation = neededLevel < .tokens ? nil : moveRenewalsBeforeFirstRevocation()
         let count = revocation.map { $0 + 1 } ?? admitted.count
         guard let (first, term) = core.propose((0..<count).map { admitted[$0].write.proposal }) else {
             // Too many bytes wait to be committed.
@@ -87,6 +87,17 @@ struct WriteQueue {
         admitted.removeFirst(count)
         if admitted.isEmpty { neededLevel = .first }
         return revocation.map { first + $0 }
+    }
+
+    /// Each revocation takes a commit of its own, and a lease must not have to outlast a series of them.
+    ///
+    /// - Returns: the new position of that revocation; nil if there is none.
+    private mutating func moveRenewalsBeforeFirstRevocation() -> Int? {
+        guard let position = admitted.firstIndex(where: \.write.proposal.mayRevoke) else { return nil }
+        let renewals = admitted[position...].filter(\.write.cost.isRenewal)
+        let others = admitted[position...].filter { !$0.write.cost.isRenewal }
+        admitted.replaceSubrange(position..., with: renewals + others)
+        return position + renewals.count
     }
 
     /// Rejects the admitted writes whose authorization may no longer hold.

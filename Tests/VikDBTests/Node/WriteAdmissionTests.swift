@@ -89,6 +89,17 @@ import VikWire
         #expect(try Self.logOrder(earlier + [same, other], node) == [other] + earlier + [same])
     }
 
+    @Test func rangeDeleteOfOneKeyIsASmallWrite() throws {
+        let node = try Self.busyNode(window: 40_000)
+        let last = node.core.lastIndex
+        _ = node.propose(Proposal(Transaction(then: [.deleteRange(start: [1], end: [2], limit: nil)])))
+        node.run(.log)
+        #expect(node.core.lastIndex == last)
+        _ = node.propose(Proposal(Transaction(then: [.deleteRange(start: [5], end: [5, 0], limit: nil)])))
+        node.run(.log)
+        #expect(node.core.lastIndex > last)
+    }
+
     @Test func writeNeverOvertakesAnEarlierRangeDeleteThatIncludesItsKey() throws {
         let node = try Self.busyNode()
         let range = node.propose(Proposal(Transaction(then: [.deleteRange(start: [0x6B], end: [], limit: nil)])))

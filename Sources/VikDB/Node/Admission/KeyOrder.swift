@@ -18,8 +18,8 @@ struct KeyOrder {
             case .transaction:
                 guard let transaction = try? Transaction(from: proposal.payload) else { break }
                 for operation in transaction.then + transaction.otherwise {
-                    if case .deleteRange(let start, let end, _) = operation {
-                        ranges.append(KeyRange(start: start, end: end))
+                    if let range = operation.rangeOfManyKeys {
+                        ranges.append(range)
                     } else {
                         operation.key.withUnsafeBytes { add($0) }
                     }

@@ -56,7 +56,7 @@ struct WriteCost {
     }
 
     private static func of(_ operation: Transaction.Operation) -> Int {
-        if case .deleteRange = operation { perRangeDelete } else { perLookup }
+        operation.rangeOfManyKeys == nil ? perLookup : perRangeDelete
     }
 }
 
@@ -102,6 +102,14 @@ struct ClientWrite {
 
 extension Transaction.Operation {
     var isTouch: Bool { if case .touch = self { true } else { false } }
+
+    /// Nil unless this deletes a range that can hold more than its first key. etcd's routes delete a single key as a
+    /// range, so that a missing one causes no event.
+    var rangeOfManyKeys: KeyRange? {
+        guard case .deleteRange(let start, let end, _) = self else { return nil }
+        let holdsOneKey = end.count == start.count + 1 && end.last == 0 && end.starts(with: start)
+        return holdsOneKey ? nil : KeyRange(start: start, end: end)
+    }
 
     /// A touch only moves a deadline, and like a renewal it must not wait for expiry.
     fileprivate var mayAddDeadline: Bool {

@@ -34,6 +34,15 @@ import VikWire
         #expect(node.lines.count { $0.contains("a job makes no progress") } == 1)
     }
 
+    @Test func watchStartsWhileReadsOfTheLogAndTheTablesHang() throws {
+        let node = try ShellHarness()
+        Self.occupy(.watch, of: node)
+        let starts = [nil, node.core.lastIndex - 1].map { node.read(.changes(after: $0, maxBytes: 0)) }
+        node.tick(running: [.log, .apply, .read])
+        #expect(starts.allSatisfy { if case .served? = node.outcome(of: $0) { true } else { false } })
+        #expect(node.waitingJobs(.watch) == 1)
+    }
+
     @Test func laneWithALongQueueIsNotHung() throws {
         let node = try ShellHarness()
         for _ in 0..<30 {

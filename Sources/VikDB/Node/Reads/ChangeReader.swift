@@ -9,8 +9,7 @@ extension NodeLanes {
     ///   entry can delete a thousand keys. Either may be exceeded by one entry. With 0, no entry is read.
     /// - Returns: nil if the node no longer has the next entry or its effects, or has not reached `index`. Changes
     ///   that were forgotten count as missing only with 0, where a watch begins. One that is under way must skip them.
-    func changes(after index: LogIndex, maxBytes: Int) throws(StorageError) -> ChangeBatch? {
-        let view = engine.view()
+    func changes(after index: LogIndex, maxBytes: Int, in view: EngineView) throws(StorageError) -> ChangeBatch? {
         guard index < view.index else { return index == view.index ? ChangeBatch(through: index) : nil }
         var batch = ChangeBatch(through: index)
         if maxBytes > 0 {
@@ -45,13 +44,13 @@ extension NodeLanes {
     /// What a lookup counts towards the size of a batch.
     private static let bytesPerLookup = 1_024
 
-    /// Like ``changes(after:maxBytes:)``, but only for some keys, and with their previous versions.
+    /// Like ``changes(after:maxBytes:in:)``, but only for some keys, and with their previous versions.
     ///
     /// - Returns: nil also if those of the first entry are not available, or too large.
     func changes(after index: LogIndex, withPreviousIn ranges: [KeyRange], maxBytes: Int) throws(StorageError)
         -> ChangeBatch?
     {
-        guard var batch = try changes(after: index, maxBytes: maxBytes) else { return nil }
+        guard var batch = try changes(after: index, maxBytes: maxBytes, in: engine.view()) else { return nil }
         let (view, entries) = (engine.view(), exchange(&batch.entries, with: []))
         var work = 0
         for var entry in entries {

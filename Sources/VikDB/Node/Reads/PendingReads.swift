@@ -29,6 +29,11 @@ struct PendingReads {
             }
         }
 
+        /// The start of a watch only checks a position.
+        var readsChangesFromLog: Bool {
+            if case .query(.changes(_, maxBytes: 0), _) = request { false } else { isForChanges }
+        }
+
         /// Rejects a read that has waited for a lane until it timed out or its client left.
         ///
         /// - Returns: whether it did.

@@ -27,7 +27,7 @@ final class QueryRunner: Sendable {
 
     func run(_ batch: [PendingReads.Pending], now: NodeInstant) {
         // Changes come from the log, whose reads always wait. Each HTTP loop has only a few readers of them.
-        if batch.first?.isForChanges == true {
+        if batch.first?.readsChangesFromLog == true {
             return lanes.run(.watch) { [self] in
                 answer(batch, from: lanes.engine.view(), now: now)
                 return nil
@@ -130,7 +130,7 @@ final class QueryRunner: Sendable {
         case .listing(let query): try page(query, current: view, now: now)
         case .changes(nil, _): .served(.changes(ChangeBatch(through: view.index)), index: view.index)
         case .changes(let index?, let maxBytes):
-            .served(.changes(try lanes.changes(after: index, maxBytes: maxBytes)), index: view.index)
+            .served(.changes(try lanes.changes(after: index, maxBytes: maxBytes, in: view)), index: view.index)
         case .changesWithPrevious(let index, let ranges, let maxBytes):
             .served(
                 .changes(try lanes.changes(after: index, withPreviousIn: ranges, maxBytes: maxBytes)), index: view.index

@@ -439,8 +439,17 @@ final class ChangeFeed {
         now += .tick
         cache.evict(unusedSince: now - Self.cacheTime)
         if now.isMultiple(of: Self.retryInterval) { listings.retryDeferred() }
+        dropEndedWatchers()
         if watcherQuota.total > 0 { checkWatchers() }
         run()
+    }
+
+    /// A queue otherwise drops them only as it advances, which it does not while its reads hang.
+    private func dropEndedWatchers() {
+        guard history.count + listings.count + previousValues.count > 2 * watcherQuota.total else { return }
+        history.removeAll(where: \.isOver)
+        listings.removeAll(where: \.isOver)
+        previousValues.removeAll(where: \.isOver)
     }
 
     private func checkWatchers() {

@@ -76,11 +76,12 @@ package struct HistoryReader<Client> {
 
     package mutating func add(_ client: Client, at position: LogIndex) { waiting.append((client, position)) }
     package mutating func resume() { isBusy = false }
+    package mutating func removeAll(where hasLeft: (Client) -> Bool) { waiting.removeAll { hasLeft($0.client) } }
 
     /// - Returns: the index after which to read now, if any.
     package mutating func beginRead(skipping hasLeft: (Client) -> Bool) -> LogIndex? {
         guard !isBusy, !waiting.isEmpty else { return nil }
-        waiting.removeAll { hasLeft($0.client) }
+        removeAll(where: hasLeft)
         isBusy = !waiting.isEmpty
         return waiting.first?.position
     }
@@ -114,6 +115,11 @@ package struct ListingReader<Client> {
     package mutating func add(_ client: Client) { waiting.append(client) }
     package mutating func retryLater(_ client: Client) { deferred.append(client) }
     package mutating func endRead() { reads -= 1 }
+
+    package mutating func removeAll(where hasLeft: (Client) -> Bool) {
+        waiting = CircularBuffer(waiting.filter { !hasLeft($0) })
+        deferred.removeAll(where: hasLeft)
+    }
 
     package mutating func retryDeferred() {
         waiting.append(contentsOf: deferred)

@@ -1345,13 +1345,18 @@ paths:
       tags: [node]
       security: []
       summary: Readiness probe
+      parameters:
+        - name: allow_full_disk
+          in: query
+          description: With `true`, full disks fail no check. Any other value is ignored.
+          schema: {type: string}
       responses:
         "200":
           description: The node is ready for clients. The body has one line per check.
           content:
             text/plain:
               schema: {type: string}
-              example: "ok running\nok member\nok leader\nok disk\nok applied\n"
+              example: "ok running\nok member\nok leader\nok disk\nok applied\nok majority\n"
         "400": {$ref: "#/components/responses/BadRequest"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
@@ -1364,7 +1369,7 @@ paths:
           content:
             text/plain:
               schema: {type: string}
-              example: "ok running\nok member\nfailed leader: no leader is known\nok disk\nok applied\n"
+              example: "ok running\nok member\nfailed leader: no leader is known\nok disk\nok applied\nok majority\n"
     head:
       operationId: headReadyz
       tags: [node]

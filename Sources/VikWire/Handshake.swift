@@ -43,10 +43,12 @@ package struct HelloFeatures: OptionSet, Sendable {
     package static let healthReports = HelloFeatures(rawValue: 1 << 7)
     /// A short ``ForwardedReply`` may use the control channel.
     package static let expeditedReplies = HelloFeatures(rawValue: 1 << 8)
+    /// A heartbeat reply says how much is left of a full disk's reserve.
+    package static let spaceReports = HelloFeatures(rawValue: 1 << 9)
 
     /// The features that every node of this build has.
     package static let own: HelloFeatures = [
-        .storeRefusal, .logEnd, .diskReports, .questions, .healthReports, .expeditedReplies,
+        .storeRefusal, .logEnd, .diskReports, .questions, .healthReports, .expeditedReplies, .spaceReports,
     ]
 }
 

@@ -112,8 +112,14 @@ package struct HealthReport: Equatable, Sendable {
     package var isUnhealthy: Bool
     /// The rate of writes that it can sustain, in KiB per second; nil if it has no backlog.
     package var pace: UInt32?
+    /// How much of its disk reserve is free, at most ``maxReservePercent``; nil unless its disk is full. Only sent to a
+    /// leader that understands ``HelloFeatures/spaceReports``.
+    package var reservePercent: UInt8?
 
-    package init(isUnhealthy: Bool = false, pace: UInt32? = nil) {
+    package static let maxReservePercent: UInt8 = 99
+
+    package init(isUnhealthy: Bool = false, pace: UInt32? = nil, reservePercent: UInt8? = nil) {
+        self.reservePercent = reservePercent
         self.isUnhealthy = isUnhealthy
         self.pace = pace
     }

@@ -285,16 +285,18 @@ extension HeartbeatReply {
         static let diskFull: UInt8 = 1
         static let unhealthy: UInt8 = 2
         static let hasPace: UInt8 = 4
-        static let valid: ClosedRange<UInt8> = 1...7
+        static let hasReserve: UInt8 = 8
+        static let valid: ClosedRange<UInt8> = 1...15
     }
 
     fileprivate func writeBody(into buffer: inout ByteBuffer) {
         buffer.writeMultipleIntegers(term.rawValue, round, verified.rawValue)
         let flags =
             (isDiskFull ? Flags.diskFull : 0) | (health.isUnhealthy ? Flags.unhealthy : 0)
-            | (health.pace == nil ? 0 : Flags.hasPace)
+            | (health.pace == nil ? 0 : Flags.hasPace) | (health.reservePercent == nil ? 0 : Flags.hasReserve)
         if flags != 0 { buffer.writeInteger(flags) }
         if let pace = health.pace { buffer.writeInteger(pace) }
+        if let percent = health.reservePercent { buffer.writeInteger(percent) }
     }
 
     fileprivate init(from body: inout ByteBuffer) throws(WireError) {
@@ -310,9 +312,15 @@ extension HeartbeatReply {
         guard let flags: UInt8 = body.readInteger() else { return }
         guard Flags.valid ~= flags else { throw .unknown(field: "heartbeat reply flags", value: UInt64(flags)) }
         (isDiskFull, health.isUnhealthy) = (flags & Flags.diskFull != 0, flags & Flags.unhealthy != 0)
-        guard flags & Flags.hasPace != 0 else { return }
-        guard let pace: UInt32 = body.readInteger() else { throw .truncated("heartbeat reply") }
-        health.pace = pace
+        if flags & Flags.hasPace != 0 {
+            guard let pace: UInt32 = body.readInteger() else { throw .truncated("heartbeat reply") }
+            health.pace = pace
+        }
+        if flags & Flags.hasReserve != 0 {
+            guard let percent: UInt8 = body.readInteger() else { throw .truncated("heartbeat reply") }
+            try checkCount("reserve", UInt64(percent), limit: UInt64(HealthReport.maxReservePercent))
+            health.reservePercent = percent
+        }
     }
 }
 

@@ -59,7 +59,7 @@ import VikWire
             (.hello, 12...1_024), (.helloReply, 12...1_024), (.authenticationChallenge, 44...44),
             (.authenticationReply, 64...64), (.authenticationProof, 32...32), (.voteRequest, 25...25),
             (.voteReply, 9...9), (.append, 36...9_444_468), (.appendReply, 17...33), (.heartbeat, 24...24),
-            (.heartbeatReply, 24...29), (.readIndexRequest, 16...16), (.readIndexReply, 24...24),
+            (.heartbeatReply, 24...30), (.readIndexRequest, 16...16), (.readIndexReply, 24...24),
             (.snapshotOffer, 40...40), (.snapshotChunk, 37...2_097_188), (.snapshotReply, 25...25),
             (.snapshotEnd, 44...44), (.joinRequest, 12...1_024), (.joinReply, 1...8_192), (.timeoutNow, 8...8),
             (.storeVerdict, 25...25), (.expeditedReply, 10...256),

@@ -137,7 +137,8 @@ spec:
             failureThreshold: 6
           readinessProbe:
             httpGet:
-              path: /readyz
+              # With full disks, the Service must still have endpoints for renewals and deletes.
+              path: /readyz?allow_full_disk=true
               port: http
             periodSeconds: 2
             timeoutSeconds: 2

@@ -6,7 +6,7 @@
 
 burst: one client writes values of 1 MiB at full speed, beside an archiver with default flags and a local directory.
 start: an archiver continues an archive that has a run every 10 seconds and a full backup every day. All but the newest
-files are empty. `local` is a directory through rclone, and `bucket` an S3 server in this script's memory.
+files have one byte. `local` is a directory through rclone, and `bucket` an S3 server in this script's memory.
 
 VIKDB names another program than ./vikdb, and VIK_RCLONE another rclone than that in PATH.
 """
@@ -213,7 +213,7 @@ def start(options: argparse.Namespace) -> None:
         real = real_files(cluster)
         backup = min(path for path in real if path.endswith(".vik"))
         for layout in options.layouts:
-            files = dict.fromkeys(placeholders(backup, options.days, layout), b"") | real
+            files = dict.fromkeys(placeholders(backup, options.days, layout), b"x") | real
             for storage in options.storages:
                 with (stored(files, storage, cluster.directory) as (archive, environment),
                       archiver(cluster, archive, *flags, environment=environment) as running):

@@ -15,6 +15,8 @@ package struct SpaceBudget: Equatable, Sendable {
     package var rewriteFloor: UInt64 { reserve / 16 }
     /// Below the floor of rewrites, so that no delete is rejected while one holds its input and its output.
     package var deleteFloor: UInt64 { reserve / 32 }
+    /// The same, for a member that reports its free space in whole percent.
+    package static let deleteFloorPercent: UInt8 = 100 / 32
     /// On a full disk, the size of a new log segment, and the growth of the log between two flushes.
     package var segmentBytes: UInt64 { reserve / 64 }
 

@@ -30,10 +30,12 @@ extension NodeShell {
         // A declined transfer holds up proposals for the shortest election timeout.
         let pause = 4 * options.raft.electionTimeouts.lowerBound
         guard isStalled || health.isSlowLeader, core.isLeader, !core.isTransferringLeadership,
-            now - successors.lastAttempt >= pause,
-            transferLeadership(toOneWhere: { isStalled ? $0.isDiskFull != true || disk.isFull : reportsPace($0) })
-                != nil
+            now - successors.lastAttempt >= pause
         else { return }
+        var successor = transferLeadership { isStalled ? $0.isDiskFull != true : reportsPace($0) }
+        // A full disk still serves renewals and deletes, and one that hangs does not.
+        if successor == nil, isStalled { successor = transferLeadership { $0.isDiskFull == true } }
+        guard successor != nil else { return }
         events.transfersLeadership(isStalled: isStalled, in: core.term)
     }
 

@@ -49,6 +49,9 @@ extension NodeShell {
             status.diskStall = diskStall
             status.applyStall =
                 health.apply.isStalled ? "entries committed \(seconds(health.apply)) s ago are not applied yet" : nil
+            status.isMajorityFull = disk.followersReservePercent != nil
+            status.commitStall =
+                health.commit.isStalled ? "no pending entry has been committed for \(seconds(health.commit)) s" : nil
             status.trouble = trouble
             status.failure = failure.map { "\($0)" }
         }

@@ -129,9 +129,10 @@ extension NodeShell {
         let backlog = engine.backlog
         let needsFlush = disk.needsFlush(logBytes: lanes.log.writtenBytes)
         if !backlog.isSweeping {
-            guard disk.takeRequestForSpace(at: now) || needsFlush, engine.requestSpace(onlyIfKeysChanged: !needsFlush)
-            else { return }
+            guard disk.takeRequestForSpace(at: now) || needsFlush else { return }
+            // If no key has changed, the last sweep covers the writes since, and they must no longer slow others.
             disk.noteSweep()
+            guard engine.requestSpace(onlyIfKeysChanged: !needsFlush) else { return }
         } else if needsFlush, backlog.flush == nil, engine.pressure == .none, 2 * backlog.activeBytes < disk.freeBytes {
             // A sweep may take many minutes, and the log cannot wait for that.
             lanes.run(.apply) {
@@ -146,6 +147,7 @@ extension NodeShell {
 
     func diskChanged() {
         core.isDiskFull = disk.isReportedFull
+        core.health.reservePercent = disk.reservePercent
         limitHistory()
         events.disk(disk)
     }

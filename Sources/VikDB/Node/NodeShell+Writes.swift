@@ -47,7 +47,7 @@ extension NodeShell {
     }
 
     func isOutOfSpace(for proposal: Proposal, _ class: WriteCost.Class) -> Bool {
-        disk.isFull
+        disk.limitsWrites
             && !disk.accepts(proposal, isReserved: `class` == .reserved, isEngineStalled: lanes.engine.isStalled)
     }
 
@@ -78,6 +78,7 @@ extension NodeShell {
     /// Called once per tick. Renews the limits of admission, and rejects the writes that have waited too long.
     func tickAdmission() {
         updatePace()
+        disk.followersReservePercent = core.reachedByMajority(\.reservePercent)
         core.health.pace = pace.report(applyLag: applier.stage.lag)
         admission.tick(pace: paceLimit)
         admission.setExpiry(isOverdue: time.isOverdue && core.isLeader)
@@ -106,7 +107,7 @@ extension NodeShell {
     }
 
     /// A follower leaves the pacing of its writes to the leader.
-    private var paceLimit: Int? { core.isLeader ? pace.limit(followers: core.paceOfMajority) : nil }
+    private var paceLimit: Int? { core.isLeader ? pace.limit(followers: core.reachedByMajority(\.pace)) : nil }
 
     // MARK: Proposing
 

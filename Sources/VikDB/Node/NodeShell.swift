@@ -334,7 +334,9 @@ package final class NodeShell {
     /// closes the connection and continues with the others. The one exception is a leader that lacks an entry committed
     /// here, in which case this node stops.
     private func receive(_ message: Message, from member: MemberID, store: StoreID) {
+        var message = message
         switch message {
+        case .heartbeatReply(let reply): message = .heartbeatReply(members.completed(reply, from: member))
         case .forwardedWrite(let write): return receive(write, from: member)
         case .forwardedReply(let reply): return receive(reply, from: member)
         case .peerRequest(let request): return receive(request, from: member)

@@ -108,13 +108,13 @@ extension RaftCore {
         return voters.count { $0.id == id || canSend(to: $0.id) } >= quorum
     }
 
-    /// The highest ``HealthReport/pace`` that enough followers sustain to form a majority with this leader; nil if
-    /// they have no backlog. So a slow minority sets no limit.
-    package var paceOfMajority: UInt32? {
-        guard let peers = leadership?.peers, peers.contains(where: { $0.health.pace != nil }) else { return nil }
-        let paces = peers.filter { counts($0.member) && isResponsive($0) }.map { $0.health.pace ?? .max }
-        let slowest = paces.sorted(by: >).prefix(quorum - (isVoter(id) ? 1 : 0)).last
-        return slowest == .max ? nil : slowest
+    /// The highest value of a measurement that enough followers reach to form a majority with this leader, so a
+    /// minority sets no limit. Followers that report nothing count as unlimited, and so does the result nil.
+    package func reachedByMajority<Value: FixedWidthInteger>(_ measure: (HealthReport) -> Value?) -> Value? {
+        guard let peers = leadership?.peers, peers.contains(where: { measure($0.health) != nil }) else { return nil }
+        let values = peers.filter { counts($0.member) && isResponsive($0) }.map { measure($0.health) ?? .max }
+        let lowest = values.sorted(by: >).prefix(quorum - (isVoter(id) ? 1 : 0)).last
+        return lowest == .max ? nil : lowest
     }
 
     mutating func broadcastHeartbeat() {

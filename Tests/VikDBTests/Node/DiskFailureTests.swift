@@ -158,7 +158,7 @@ import VikWire
 
     /// Accepted writes must still fit, so writes are rejected before the disk is completely full. Deletes, which free
     /// space, are accepted down to their floor.
-    @Test func onlySingleDeletesMayUseTheReservedSpace() throws {
+    @Test func onlyDeletesMayUseTheReservedSpace() throws {
         var options = ShellHarness.impatient
         options.minFreeBytes = 4_000_000
         let node = try ShellHarness(options: options)
@@ -176,7 +176,7 @@ import VikWire
             node.tick()
             #expect(isTaken(node.put([1])) == takesPuts, "\(free) bytes")
             #expect(isTaken(node.delete("key")) == takesDeletes, "\(free) bytes")
-            #expect(isTaken(node.delete("key", "other")) == takesPuts, "a batch, \(free) bytes")
+            #expect(isTaken(node.delete("key", "other")) == takesDeletes, "a batch, \(free) bytes")
             #expect(node.status.isDiskFull == !takesPuts)
         }
     }

@@ -55,6 +55,27 @@ import VikWire
         #expect(disk.capacity - disk.usedBytes > Self.reserve / 8)
     }
 
+    @Test func anyWriteThatOnlyDeletesIsAccepted() throws {
+        let disk = MemoryFileSystem()
+        let (node, _) = try Self.fullNode(disk, seed: 1)
+        let deletes: [Transaction.Operation] = [.delete(key: [1]), .deleteRange(start: [2], end: [2, 0], limit: nil)]
+        try Self.expectWritten(node.delete("key1", "key2"), node, disk)
+        try Self.expectWritten(node.propose(Proposal(Transaction(then: deletes, otherwise: deletes))), node, disk)
+        let mixed = node.propose(Proposal(Transaction(then: deletes, otherwise: [.put(key: [1], value: [])])))
+        node.tick(running: Lane.allCases)
+        #expect(node.refusal(of: mixed) == .diskFull)
+    }
+
+    @Test func deletesThatChangeNothingDoNotSlowLaterOnes() throws {
+        let disk = MemoryFileSystem()
+        let (node, _) = try Self.fullNode(disk, seed: 1)
+        let unmet = Transaction(conditions: [.init(key: [1], .value(.equal, [1]))], then: [.delete(key: [1])])
+        for _ in 0..<100 {
+            try Self.expectWritten(node.propose(Proposal(unmet)), node, disk)
+            node.tick(20, running: Lane.allCases)
+        }
+    }
+
     @Test(arguments: 1...3 as ClosedRange<UInt64>) func deletingScatteredKeysFreesTheirSpace(seed: UInt64) throws {
         let disk = MemoryFileSystem()
         let (node, lease) = try Self.fullNode(disk, seed: seed)

@@ -72,7 +72,7 @@ import VikWire
         let node = try ShellHarness(options: NodeOptions())
         let grants = [0, 1].map { _ in node.propose(Proposal(LeaseCommand.grant(milliseconds: 1_500))) }
         node.tick()
-        let leases = try grants.map { try #require(node.version(of: $0)) }
+        let leases = try grants.map { try #require(node.lease(grantedBy: $0)) }
         func isAlive(_ renewal: UInt64) -> Bool {
             if case .written(_, .leased(.renewed(_, gone: [])))? = node.outcome(of: renewal) { true } else { false }
         }

@@ -212,6 +212,10 @@ final class ShellHarness {
         if case .written(let version, _)? = outcome(of: token) { version } else { nil }
     }
 
+    func lease(grantedBy token: UInt64) -> LogIndex? {
+        if case .written(let version, .leased(.granted(let id)))? = outcome(of: token) { id ?? version } else { nil }
+    }
+
     func outcome(of token: UInt64) -> AnyOutcome? {
         replies.outcomes[token]
     }

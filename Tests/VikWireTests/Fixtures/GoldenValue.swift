@@ -155,6 +155,7 @@ private func describe(_ message: Message) -> String {
     case .heartbeatReply(let reply):
         return type + ", round \(reply.round), verified \(reply.verified)" + (reply.isDiskFull ? ", disk full" : "")
             + (reply.health.isUnhealthy ? ", unhealthy" : "") + (reply.health.pace.map { ", pace \($0)" } ?? "")
+            + (reply.health.reservePercent.map { ", reserve \($0) %" } ?? "")
     case .readIndexRequest(let request): return type + ", context \(request.context)"
     case .readIndexReply(let reply): return type + ", context \(reply.context), index \(reply.index)"
     case .snapshotOffer(let offer):

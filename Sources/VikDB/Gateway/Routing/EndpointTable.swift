@@ -99,7 +99,13 @@ enum EndpointTable {
             Endpoint("/health", reading, .open, .probe) { _, _, _ in StatusHandler { .health($0.status) } },
             // Uses the status exactly as published, because the probe checks its age.
             Endpoint("/livez", reading, .open, .probe) { _, _, _ in StatusHandler { .live($0.service.status) } },
-            Endpoint("/readyz", reading, .open, .probe) { _, _, _ in StatusHandler { .ready($0.status) } },
+            Endpoint("/readyz", reading, .open, .probe) { _, query, _ in
+                // Probes have always ignored parameters that they do not know.
+                let allowsFullDisk = query.withUnsafeBufferPointer { query in
+                    query.split(separator: UInt8(ascii: "&")).contains { $0.elementsEqual("allow_full_disk=true".utf8) }
+                }
+                return StatusHandler { .ready($0.status, allowsFullDisk: allowsFullDisk) }
+            },
             Endpoint("/metrics", reading, .metrics, .probe) { _, _, _ in StatusHandler { .metrics(of: $0) } },
         ]
         + Document.all.map { document in

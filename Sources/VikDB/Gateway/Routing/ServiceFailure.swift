@@ -193,7 +193,8 @@ extension HTTPFailure {
         case .expiryBehind:
             .tryAgain(.overloaded, "expiry is behind, so a write with a TTL would wait too long, try again")
         case .notReady(let why): .tryAgain(.notReady, "the node is not ready: \(why)")
-        case .diskFull: HTTPFailure(.diskFull, "the node's disk is full, nothing can be written")
+        case .diskFull:
+            HTTPFailure(.diskFull, "the node's disk is full, or those of a majority; delete keys, or add space")
         case .gone: .gone
         case .beforeHistory(let extent): before(extent)
         case .ambiguousTime(let extent, let candidates): ambiguousTime(extent, candidates)

@@ -16,6 +16,8 @@ struct DiskSpace {
     /// The state reported to the other members. It is cleared only once free space is 25% above the minimum. Otherwise
     /// the node would attract leadership and immediately fill up again.
     private(set) var isReportedFull = false
+    /// At a leader, the ``reservePercent`` of the fullest follower that a majority needs; nil if it needs no full one.
+    var followersReservePercent: UInt8?
 
     let budget: SpaceBudget
     private let minFreeFiles: UInt64
@@ -42,11 +44,24 @@ struct DiskSpace {
     /// A file that the disk refused, if any.
     var refusedFile: String? { refusedSegment ?? refusedTable }
 
-    /// Whether a full disk accepts a write. It accepts reserved ones, without which leases would expire and tokens
-    /// could not be revoked, and deletes, which eventually free space.
+    /// As in ``/VikWire/HealthReport/reservePercent``.
+    var reservePercent: UInt8? {
+        guard isFull else { return nil }
+        guard refusedSegment == nil else { return 0 }
+        let percent = 100 * Double(freeBytes) / Double(max(budget.reserve, 1))
+        return UInt8(min(percent, Double(HealthReport.maxReservePercent)))
+    }
+
+    /// Every write needs room on this node and on a majority.
+    var limitsWrites: Bool { isFull || followersReservePercent != nil }
+
+    /// Whether a write is accepted while ``limitsWrites`` holds. Reserved ones are, without which leases would expire
+    /// and tokens could not be revoked, and deletes, which eventually free space.
     func accepts(_ proposal: Proposal, isReserved: Bool, isEngineStalled: Bool) -> Bool {
         guard refusedSegment == nil, refusedTable == nil || !isEngineStalled else { return false }
-        return isReserved || freeBytes >= budget.deleteFloor && proposal.isSingleDelete
+        if isReserved { return true }
+        let followersHaveRoom = followersReservePercent ?? .max >= SpaceBudget.deleteFloorPercent
+        return freeBytes >= budget.deleteFloor && followersHaveRoom && proposal.onlyDeletes
     }
 
     /// The size of new log segments; nil unless the disk is full.
@@ -134,19 +149,26 @@ struct DiskSpace {
 }
 
 extension Proposal {
-    /// Whether this deletes one key or one range, and does nothing else.
-    fileprivate var isSingleDelete: Bool {
+    /// Whether this may delete keys, and changes nothing else.
+    fileprivate var onlyDeletes: Bool {
         if kind == .command {
-            return payload.getInteger(at: payload.readerIndex, as: UInt32.self) == 1
-                && payload.getInteger(at: payload.readerIndex + Command.headerBytes, as: UInt8.self)
-                    == Command.deleteKind
+            var hasPut = false
+            let count = try? Command.forEachOperation(in: payload) { _, _, value in
+                if value != nil { hasPut = true }
+            }
+            return count != nil && !hasPut
         }
-        guard kind == .transaction, let transaction = try? Transaction(from: payload), transaction.otherwise.isEmpty,
-            transaction.then.count == 1
-        else { return false }
-        switch transaction.then[0] {
-        case .delete, .deleteRange: return true
-        case .put, .increment, .touch: return false
+        guard kind == .transaction, let transaction = try? Transaction(from: payload) else { return false }
+        let operations = transaction.then + transaction.otherwise
+        return !operations.isEmpty && operations.allSatisfy(\.isDelete)
+    }
+}
+
+extension Transaction.Operation {
+    fileprivate var isDelete: Bool {
+        switch self {
+        case .delete, .deleteRange: true
+        case .put, .increment, .touch: false
         }
     }
 }

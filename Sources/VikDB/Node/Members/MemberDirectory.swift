@@ -66,7 +66,17 @@ final class MemberDirectory {
         guard case .heartbeatReply(var reply) = message else { return message }
         if reply.isDiskFull, !understands(.diskReports, member) { reply.isDiskFull = false }
         if reply.health != HealthReport(), !understands(.healthReports, member) { reply.health = HealthReport() }
+        if reply.health.reservePercent != nil, !understands(.spaceReports, member) { reply.health.reservePercent = nil }
         return .heartbeatReply(reply)
+    }
+
+    /// A member of an earlier build says only that its disk is full, which counts as just full.
+    func completed(_ reply: HeartbeatReply, from member: MemberID) -> HeartbeatReply {
+        var reply = reply
+        if reply.isDiskFull, !understands(.spaceReports, member) {
+            reply.health.reservePercent = HealthReport.maxReservePercent
+        }
+        return reply
     }
 }
 

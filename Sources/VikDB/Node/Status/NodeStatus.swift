@@ -63,7 +63,7 @@ extension NodeStatus {
     }
 
     /// The first reason why the node cannot serve, if any.
-    package var complaint: String? { trouble ?? diskStall ?? applyStall }
+    package var complaint: String? { trouble ?? diskStall ?? applyStall ?? commitStall }
 
     /// The status as it may be reported: a stale one says nothing about who leads.
     package var reportable: NodeStatus {
@@ -148,6 +148,10 @@ package struct NodeStatus: Sendable, Equatable {
     package var incomingSnapshotPercent: Int?
     /// Writes are refused because the disk is full.
     package var isDiskFull = false
+    /// This node leads, and rejects writes because no majority has room for them.
+    package var isMajorityFull = false
+    /// Says for how long pending entries have not been committed, if that is too long.
+    package var commitStall: String?
     /// Why the node is not ready: a job hangs, or committed entries are not applied in time.
     package var diskStall: String?
     package var applyStall: String?

@@ -19,17 +19,22 @@ struct ProbeText {
     }
 
     /// Whether clients should be sent here: the node serves reads and knows where writes go.
-    static func ready(_ status: NodeStatus) -> ProbeText {
+    ///
+    /// - Parameter allowsFullDisk: whether it is enough that the node serves reads, renewals and deletes.
+    static func ready(_ status: NodeStatus, allowsFullDisk: Bool = false) -> ProbeText {
         var probe = running(status, silence: status.silence())
         probe.check("member", status.trouble == nil, status.trouble ?? "")
         probe.check("leader", status.leaderID != nil || !status.isReplicated, "no leader is known")
         let full = "the disk is full, writes are refused" + (status.refusedFile.map { ": no room for \($0)" } ?? "")
-        let disk = status.isDiskFull ? full : status.diskStall
+        let disk = status.isDiskFull && !allowsFullDisk ? full : status.diskStall
         probe.check("disk", disk == nil, disk ?? "")
         let applied =
             status.incomingSnapshotPercent.map { "receiving a snapshot: \($0) %" } ?? status.applyStall
             ?? (status.isCatchingUp ? "no leader has confirmed yet that nothing is missing here" : nil)
         probe.check("applied", applied == nil, applied ?? "")
+        let othersFull = "the disks of too many other members are full, writes are refused"
+        let majority = status.isMajorityFull && !allowsFullDisk ? othersFull : status.commitStall
+        probe.check("majority", majority == nil, majority ?? "")
         return probe
     }
 
@@ -70,8 +75,8 @@ extension Response {
         return response
     }
 
-    static func ready(_ status: NodeStatus) -> Response {
-        let probe = ProbeText.ready(status)
+    static func ready(_ status: NodeStatus, allowsFullDisk: Bool) -> Response {
+        let probe = ProbeText.ready(status, allowsFullDisk: allowsFullDisk)
         return lines(probe.text, isGood: probe.isPassed)
     }
 }

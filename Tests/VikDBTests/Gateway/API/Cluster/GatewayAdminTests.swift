@@ -337,13 +337,28 @@ import VikWire
         }
     }
 
+    @Test func readinessCanIgnoreFullDisksButNotAStall() async throws {
+        try await GatewayHarness.run { gateway in
+            func statuses(_ change: (inout NodeStatus) -> Void) -> [Int?] {
+                var status = ScriptedService.leader
+                change(&status)
+                gateway.service.status = status
+                return ["/readyz", "/readyz?allow_full_disk=true"].map { gateway.client().request("GET", $0)?.status }
+            }
+            #expect(statuses { $0.isDiskFull = true } == [503, 200])
+            #expect(statuses { $0.isMajorityFull = true } == [503, 200])
+            #expect(statuses { ($0.isDiskFull, $0.diskStall) = (true, "hangs") } == [503, 503])
+            #expect(statuses { ($0.isMajorityFull, $0.commitStall) = (true, "hangs") } == [503, 503])
+        }
+    }
+
     @Test func readinessReportsEachFailedCheckAndLivenessOnlyFatalOnes() async throws {
         try await GatewayHarness.run { gateway in
             let client = gateway.client()
             #expect(client.request("GET", "/livez")?.text == "ok running\n")
             let ready = try #require(client.request("GET", "/readyz"))
             #expect(ready.status == 200)
-            #expect(ready.text == "ok running\nok member\nok leader\nok disk\nok applied\n")
+            #expect(ready.text == "ok running\nok member\nok leader\nok disk\nok applied\nok majority\n")
             gateway.service.status = ScriptedService.follower(of: nil)
             let waiting = try #require(client.request("GET", "/readyz"))
             #expect(waiting.status == 503)
@@ -357,7 +372,8 @@ import VikWire
             #expect(slow.status == 503)
             #expect(
                 slow.text
-                    == "ok running\nok member\nok leader\nfailed disk: a write is out\nfailed applied: behind\n")
+                    == "ok running\nok member\nok leader\nfailed disk: a write is out\nfailed applied: behind\n"
+                    + "ok majority\n")
             #expect(client.request("GET", "/livez")?.status == 200)
             #expect(client.request("GET", "/health")?.json["error"] as? String == "a write is out")
             #expect(client.request("GET", "/cluster/status")?.json["trouble"] as? String == "a write is out")

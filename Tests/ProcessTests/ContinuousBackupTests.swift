@@ -193,6 +193,37 @@ extension ProcessTests {
             #expect(try shell.run("vikdb backup -verify archive").exit == .code(0))
         }
 
+        @Test func stopDuringAFullBackupLeavesNoPartialFile() throws {
+            let single = try SingleNode()
+            defer { extendLifetime(single) }
+            let shell = CommandShell(single)
+            try shell.run("for k in a b c; do head -c 900000 /dev/urandom | curl -sT - $VIKDB_ENDPOINTS/raw/$k; done")
+            let archiver = try shell.start("archiver", Self.follow + "-rate 64KiB archive")
+            defer { archiver.kill() }
+            try poll(within: 30, for: "a partial file") {
+                try shell.run("ls archive/*/*.partial").exit == .code(0) ? () : nil
+            }
+            archiver.signal(SIGTERM)
+            _ = try archiver.wait(within: 30)
+            #expect(try shell.run("find archive -name '*.partial'").output == "")
+        }
+
+        @Test func fileThatCannotBeDecryptedIsCalledDamaged() throws {
+            let single = try SingleNode()
+            defer { extendLifetime(single) }
+            let (node, shell) = (single.process, CommandShell(single))
+            let password = try shell.run("rclone obscure secret").output.dropLast()
+            let remote = "rclone::crypt,remote=archive,filename_encryption=off,password=\(password):"
+            let archiver = try shell.start("archiver", Self.follow + remote)
+            defer { archiver.kill() }
+            try Self.waitUntilArchived(1, at: node)
+            try Self.waitUntilArchived(try Self.put("k", "1", at: node), at: node)
+            archiver.signal(SIGTERM)
+            _ = try archiver.wait(within: 30)
+            let run = try shell.run("find archive -name '*.entries*' | xargs truncate -s -1; vikdb export \(remote)")
+            #expect(run.errors.contains("is damaged") && run.errors.contains("the last state before"), "\(run.errors)")
+        }
+
         @Test func keyExportedAtATimeHasTheTimeToLiveThatItHadThen() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
@@ -219,6 +250,7 @@ extension ProcessTests {
                 echo >>calls-$1
                 case $1-$(wc -l <calls-$1) in
                     lsf-1|cat-1|cat-2) echo 'status 503' >&2; exit 1 ;;
+                    cat-4) exit 0 ;;
                     cat-3) PATH=${PATH#*:} rclone "$@" | head -c 60; exit 1 ;;
                 esac
                 PATH=${PATH#*:} exec rclone "$@"

@@ -14,9 +14,17 @@ package struct ArchiveCatalog: Sendable {
         /// The earliest time that can be asked for.
         package var firstTime: UnixTime { earliestBackupTime.adding(seconds: 1) }
         /// The time of the last write, or of the backup if none follows it.
-        package var lastTime: UnixTime { runs.last { $0.labels != nil }?.labels?.upperBound ?? earliestBackupTime }
-        /// That of the first backup, unless a clock was ahead.
-        package var earliestBackupTime: UnixTime { backups.lazy.compactMap(\.backupTime).min()! }
+        package var lastTime: UnixTime { lastLabel ?? earliestBackupTime }
+        /// That of the first backup. If its name is later than every write since, a clock was ahead, and the first of
+        /// those writes stands in.
+        package var earliestBackupTime: UnixTime {
+            let named = backups[0].backupTime!
+            guard let lastLabel, lastLabel < named else { return named }
+            let firstLabel = runs.first { $0.previous >= first && $0.labels != nil }?.labels?.lowerBound
+            return min(named, firstLabel ?? named)
+        }
+
+        private var lastLabel: UnixTime? { runs.last { $0.labels != nil }?.labels?.upperBound }
     }
 
     package let cluster: ClusterID

@@ -4,6 +4,8 @@ import VikWire
 package enum ArchiveError: Error, Equatable, Sendable, CustomStringConvertible {
     /// The directory or rclone has failed.
     case storage(String)
+    /// The storage has read a file's bytes and rejected them itself, as one that decrypts does.
+    case wrongBytes(String)
     /// No node has provided what the archiver needs.
     case cluster(String)
     /// The temporary copy of the state cannot be written.
@@ -23,13 +25,13 @@ package enum ArchiveError: Error, Equatable, Sendable, CustomStringConvertible {
     var file: ArchiveFile? {
         switch self {
         case .damaged(let file, _), .missing(let file), .unreadable(let file, _): file
-        case .storage, .cluster, .scratch, .unreachable, .diverged: nil
+        case .storage, .wrongBytes, .cluster, .scratch, .unreachable, .diverged: nil
         }
     }
 
     package var description: String {
         switch self {
-        case .storage(let reason), .cluster(let reason), .unreachable(let reason): reason
+        case .storage(let reason), .wrongBytes(let reason), .cluster(let reason), .unreachable(let reason): reason
         case .scratch(let error): "cannot replay in a temporary directory: \(error); set TMPDIR to another one"
         case .damaged(let file, let reason): "\(file.path) is damaged: \(reason)"
         case .missing(let file): "\(file.path) is missing"

@@ -13,16 +13,19 @@ struct ArchiveExpiry {
     /// Whoever was writing a partial file that ends before this has had a whole backup interval to finish.
     private let abandonedBefore: LogIndex
 
-    /// Finds the backup from which every state since `cutoff` can be restored, and reads it back, because its name
+    /// Finds the backup from which every state in `retained` can be restored, and reads it back, because its name
     /// proves nothing about its bytes (invariant 50).
     ///
     /// - Parameter minBackups: this many of the newest backups stay whatever their times.
-    init(_ summary: ArchiveSummary, cutoff: UnixTime, minBackups: Int, _ inspector: ArchiveInspector)
+    init(_ summary: ArchiveSummary, retained: ClosedRange<UnixTime>, minBackups: Int, _ inspector: ArchiveInspector)
         throws(ArchiveError)
     {
         let backups = summary.backups
         var oldestNeeded: LogIndex = 0
-        for backup in backups.dropLast(minBackups - 1).reversed() where backup.backupTime! < cutoff {
+        // An old time after a recent one comes from a clock that was behind. A time in the future must not keep the
+        // files after it for ever.
+        let candidates = backups.dropLast(minBackups - 1).prefix { !retained.contains($0.backupTime!) }
+        for backup in candidates.reversed() where backup.backupTime! < retained.lowerBound {
             let index = backup.last.index
             let replacesAnyFile = summary.oldestRunEnd <= index || backups[0].last.index < index
             guard replacesAnyFile else { break }
@@ -43,7 +46,8 @@ struct ArchiveExpiry {
         for _ in 0..<Self.maxListings {
             var backups: [String] = []
             var others: [String] = []
-            try storage.forEachFile(of: summary.cluster) { file, isPartial in
+            try storage.forEachFile(of: summary.cluster) { file, condition in
+                let isPartial = condition == .partial
                 if file.backupTime != nil, !isPartial {
                     if file.last.index < oldestNeeded { backups.append(file.path) }
                 } else if others.count < Self.maxRunsPerListing {

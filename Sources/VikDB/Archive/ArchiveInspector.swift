@@ -23,11 +23,11 @@ final class ArchiveInspector: Sendable {
     func summary(of cluster: ClusterID) throws(ArchiveError) -> ArchiveSummary {
         let failures = readFailures.withLock { $0 }
         var summary = ArchiveSummary(of: cluster)
-        try storage.forEachFile(of: cluster) { file, isPartial in
-            if isPartial {
-                summary.addPartial(file)
-            } else if failures[file, default: 0] < Self.maxReadFailures {
-                summary.add(file)
+        try storage.forEachFile(of: cluster) { file, condition in
+            switch condition {
+            case .partial: summary.addPartial(file)
+            case .empty: summary.emptyFile = file
+            case .complete: if failures[file, default: 0] < Self.maxReadFailures { summary.add(file) }
             }
         }
         return summary
@@ -40,7 +40,9 @@ final class ArchiveInspector: Sendable {
     {
         for _ in 0..<Self.maxListings {
             let summary = try summary(of: cluster)
-            if try areNewestFilesUsable(in: summary, source) { return summary }
+            guard try areNewestFilesUsable(in: summary, source) else { continue }
+            if let file = summary.emptyFile { onUnusableFile(.damaged(file, "it is empty")) }
+            return summary
         }
         return ArchiveSummary(of: cluster)
     }
@@ -49,17 +51,25 @@ final class ArchiveInspector: Sendable {
         -> Bool
     {
         guard let backup = summary.backups.last else { return true }
-        // Only its header, since it may be large. The rest is read while the archiver is already at work.
-        var areUsable = try succeeds { () throws(ArchiveError) in try storage.withBackup(in: backup) { _ in } }
-        for file in summary.newestRuns {
-            let isNewest = file == summary.newestRuns.first
-            guard isNewest || file.last.index > backup.last.index else { break }
-            let isUsable = try succeeds { () throws(ArchiveError) in
-                let run = try storage.run(in: file)
-                if isNewest { try Self.compare(run, with: source) }
+        let runs =
+            summary.newestRuns.prefix(1) + summary.newestRuns.dropFirst().filter { $0.last.index > backup.last.index }
+        var areUsable = true
+        var failure: ArchiveError?
+        for file in [backup] + runs {
+            do throws(ArchiveError) {
+                let isUsable = try succeeds { () throws(ArchiveError) in
+                    // Only a backup's header, since it may be large. The rest is read while the archiver is at work.
+                    guard file != backup else { return try storage.withBackup(in: backup) { _ in } }
+                    let run = try storage.run(in: file)
+                    if file == runs.first { try Self.compare(run, with: source) }
+                }
+                areUsable = areUsable && isUsable
+            } catch .unreadable(let file, let reason) {
+                // The others are tried too, or each would need its own series of attempts.
+                failure = .unreadable(file, reason)
             }
-            areUsable = areUsable && isUsable
         }
+        if let failure { throw failure }
         return areUsable
     }
 

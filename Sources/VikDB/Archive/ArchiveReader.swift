@@ -105,7 +105,7 @@ package struct ArchiveReader {
                     }
                 case .damaged(let file, _), .unreadable(let file, _): unread.remove(file)
                 case .unreachable: break
-                case .storage, .cluster, .scratch, .diverged: throw error
+                case .storage, .wrongBytes, .cluster, .scratch, .diverged: throw error
                 }
                 verdict.problems.append("\(error)")
                 return false

@@ -19,16 +19,18 @@ struct ArchiveSchedule {
         case fetch(after: LogIndex, isLast: Bool)
         case store(EntryRun, inDailyFolder: Bool)
         /// Look up the files, and send the report if they are there.
-        case check([NeededFile], then: ArchiveReport?)
+        ///
+        /// - isRepeat: it is then sent only if another archiver has withdrawn the reports.
+        case check([NeededFile], then: ArchiveReport, isRepeat: Bool)
         /// Tell the cluster that earlier reports no longer hold.
         case withdraw(ClusterID)
         case backUp(ClusterID)
         /// Read a whole backup that was found in the listing.
         case verify(ArchiveFile)
         /// List the files, check that they reach `expected`, and delete what has expired.
-        case review(ClusterID, expected: LogIndex, cutoff: UnixTime?)
+        case review(ClusterID, expected: LogIndex, retained: ClosedRange<UnixTime>?)
         /// The first review, for which the files have just been listed.
-        case expire(ArchiveSummary, cutoff: UnixTime?)
+        case expire(ArchiveSummary, retained: ClosedRange<UnixTime>?)
     }
 
     private enum Phase {
@@ -72,6 +74,7 @@ struct ArchiveSchedule {
 
     /// A node that has the entries may just be busy, so the others must deny them this often before there is a gap.
     private static let maxDenials: Int = 4
+    private static let maxClockSkewSeconds: UInt64 = 60
     /// A loss of files that comes this long after the previous one is repaired without delay.
     private static let unrelatedLossInterval: Duration = .seconds(600)
 
@@ -181,10 +184,9 @@ struct ArchiveSchedule {
             backoffs.reporting.allowsAttempt(at: now),
             let report = stream.report(backupInterval: options.backupInterval)
         else { return nil }
-        guard report != agenda.lastReport else {
-            return now >= agenda.check ? .check(stream.filesToCheck, then: nil) : nil
-        }
-        return now >= agenda.report || isDrained ? .check(stream.filesToCheck, then: report) : nil
+        let isRepeat = report == agenda.lastReport
+        let isDue = isRepeat ? now >= agenda.check : now >= agenda.report || isDrained
+        return isDue ? .check(stream.filesToCheck, then: report, isRepeat: isRepeat) : nil
     }
 
     private mutating func nextRun(at now: Duration) -> Step? {
@@ -216,12 +218,13 @@ struct ArchiveSchedule {
         var agenda = Agenda()
         if let taken = summary.backups.last?.backupTime {
             let age = Duration.seconds(time.seconds - min(time, taken).seconds)
-            agenda.backup = now + options.backupInterval - age
+            // The age of a backup from the future is unknown, so each restart would put off the next one.
+            let isFromFuture = taken > time.adding(seconds: Self.maxClockSkewSeconds)
+            agenda.backup = isFromFuture ? now : now + options.backupInterval - age
             agenda.verification = now
             agenda.listing = summary
         } else {
             agenda.review = now + options.reviewInterval
-            misinformed = cluster
         }
         phase = .following(ArchiveStream(summary, continuing: continued, head: head), agenda)
         return continued == nil && !periods.isEmpty
@@ -232,11 +235,10 @@ struct ArchiveSchedule {
         backoffs.storing.reset()
     }
 
-    /// - Parameter report: what was sent, if anything.
-    mutating func checked(_ report: ArchiveReport?, at now: Duration) {
+    mutating func checked(_ report: ArchiveReport, at now: Duration) {
         updateStream { [options, pollInterval] stream, agenda in
             stream.noteChecked()
-            agenda.lastReport = report ?? agenda.lastReport
+            agenda.lastReport = report
             // Under load there are many files in a second, and checking after each would halve their rate.
             agenda.report = now + pollInterval
             agenda.check = now + options.checkInterval
@@ -267,9 +269,9 @@ struct ArchiveSchedule {
         // It comes first, because deleting may make the room that a backup needs.
         if now >= agenda.review {
             let clusterTime = now >= deletionDue ? stream.clusterTime : nil
-            let cutoff = clusterTime.map { oldestTimeToKeep(clusterTime: $0, ownTime: time) }
-            if let listing = agenda.listing { return .expire(listing, cutoff: cutoff) }
-            return .review(stream.cluster, expected: stream.hasBase ? stream.restorable : 0, cutoff: cutoff)
+            let retained = clusterTime.map { retainedTimes(clusterTime: $0, ownTime: time) }
+            if let listing = agenda.listing { return .expire(listing, retained: retained) }
+            return .review(stream.cluster, expected: stream.hasBase ? stream.restorable : 0, retained: retained)
         }
         let needsBackup = !stream.hasBase || now >= agenda.backup && stream.hasWritesSinceBackup
         if needsBackup, backoffs.backingUp.allowsAttempt(at: now) { return .backUp(stream.cluster) }
@@ -278,10 +280,10 @@ struct ArchiveSchedule {
     }
 
     /// By the earlier of the two clocks. One that is ahead must not empty the archive.
-    private func oldestTimeToKeep(clusterTime: UnixTime, ownTime: UnixTime) -> UnixTime {
+    private func retainedTimes(clusterTime: UnixTime, ownTime: UnixTime) -> ClosedRange<UnixTime> {
         let present = min(clusterTime, ownTime).seconds
         let kept = UInt64(options.retention.components.seconds)
-        return UnixTime(seconds: present - min(present, kept))
+        return UnixTime(seconds: present - min(present, kept))...UnixTime(seconds: present)
     }
 
     /// A backup counts even if the schedule has started over while it was taken.
@@ -320,7 +322,10 @@ struct ArchiveSchedule {
             if shutdown == .draining { shutdown = .drained(hasLastWrites: false) }
         case .list, .store: backoffs.storing.fail(at: now)
         case .check, .withdraw: backoffs.reporting.fail(at: now)
-        case .backUp: backoffs.backingUp.fail(at: now)
+        case .backUp:
+            // The archive may have been lost while no archiver ran, and will not be replaced soon.
+            if let stream, stream.restorable == 0, !backoffs.backingUp.hasFailed { misinformed = stream.cluster }
+            backoffs.backingUp.fail(at: now)
         case .verify: updateStream { [options] _, agenda in agenda.verification = now + options.reviewInterval }
         case .review, .expire: reviewed(at: now)
         }

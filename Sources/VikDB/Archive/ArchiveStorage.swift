@@ -10,8 +10,8 @@ package protocol ArchiveStorage: Sendable {
     /// The clusters that have a folder.
     func clusters() throws(ArchiveError) -> [ClusterID]
     /// Visits the paths in a cluster's folder and its daily folders, in any order and without holding them in memory.
-    /// A folder that does not exist is empty.
-    func list(_ cluster: ClusterID, visit: (String) -> Void) throws(ArchiveError)
+    /// A folder that does not exist is empty. Sizes may be left out for all but the newest files.
+    func list(_ cluster: ClusterID, visit: (_ path: String, _ size: Int?) -> Void) throws(ArchiveError)
     /// The sizes of those files that exist. It lists no folder.
     func sizes(of paths: [String]) throws(ArchiveError) -> [String: Int]
     func open(_ path: String) throws(ArchiveError) -> Bytes
@@ -26,6 +26,15 @@ package protocol ArchiveStorage: Sendable {
     func create(_ path: String, from next: Bytes) throws(ArchiveError)
     /// Files that do not exist are skipped. Daily folders that become empty are removed too.
     func remove(_ paths: [String]) throws(ArchiveError)
+}
+
+/// What a listing shows about a file.
+package enum ListedCondition {
+    /// It is being written, or was abandoned halfway.
+    case partial
+    case empty
+    /// Only reading it shows whether it is intact.
+    case complete
 }
 
 extension ArchiveStorage {
@@ -48,21 +57,22 @@ extension ArchiveStorage {
         }
     }
 
-    /// Visits a cluster's files, and says whether each is partial. Paths that are not an archiver's are ignored.
-    package func forEachFile(of cluster: ClusterID, visit: (ArchiveFile, _ isPartial: Bool) -> Void)
-        throws(ArchiveError)
+    /// Paths that are not an archiver's are ignored.
+    package func forEachFile(of cluster: ClusterID, visit: (ArchiveFile, ListedCondition) -> Void) throws(ArchiveError)
     {
-        try list(cluster) { path in
+        try list(cluster) { path, size in
             let isPartial = path.hasSuffix(ArchiveFile.partialSuffix)
             let finalPath = isPartial ? String(path.dropLast(ArchiveFile.partialSuffix.count)) : path
-            if let file = ArchiveFile(path: finalPath) { visit(file, isPartial) }
+            guard let file = ArchiveFile(path: finalPath) else { return }
+            visit(file, isPartial ? .partial : size == 0 ? .empty : .complete)
         }
     }
 
+    /// It has the empty files too, so that a restore names them instead of ending before them.
     package func catalog(of cluster: ClusterID) throws(ArchiveError) -> ArchiveCatalog {
         var files: [ArchiveFile] = []
-        try forEachFile(of: cluster) { file, isPartial in
-            if !isPartial { files.append(file) }
+        try forEachFile(of: cluster) { file, condition in
+            if condition != .partial { files.append(file) }
         }
         return ArchiveCatalog(of: cluster, files: files)
     }
@@ -73,40 +83,8 @@ extension ArchiveStorage {
         return Set(folders.map { $0.joined(separator: "/") }).sorted()
     }
 
-    /// A read fails once this many attempts in a row have brought no bytes.
-    private static var maxAttempts: Int { 5 }
-
     /// Reads a file, and resumes after errors.
-    private func open(_ file: ArchiveFile) -> Bytes {
-        var next: Bytes?
-        var offset = 0
-        return { () throws(ArchiveError) in
-            var failures = 0
-            while true {
-                do throws(ArchiveError) {
-                    if next == nil { next = offset == 0 ? try open(file.path) : try open(file.path, from: offset) }
-                    let piece = try next?() ?? ByteBuffer()
-                    offset += piece.readableBytes
-                    return piece
-                } catch {
-                    next = nil
-                    failures += 1
-                    if failures == 1, (try? sizes(of: [file.path]))?.isEmpty == true { throw .missing(file) }
-                    guard failures < Self.maxAttempts else {
-                        throw try unlessMissing(file, .unreadable(file, "\(error)"))
-                    }
-                    pause(afterFailures: failures)
-                }
-            }
-        }
-    }
-
-    /// A read does not show that a file is missing: it fails like any other, or in a bucket is empty.
-    ///
-    /// - Throws: if the lookup fails too, since then no other file can be read either.
-    private func unlessMissing(_ file: ArchiveFile, _ error: ArchiveError) throws(ArchiveError) -> ArchiveError {
-        try sizes(of: [file.path]).isEmpty ? .missing(file) : error
-    }
+    private func open(_ file: ArchiveFile) -> Bytes { ResumableRead(file, in: self).next }
 
     /// Reads and verifies a file of entries.
     func run(in file: ArchiveFile) throws(ArchiveError) -> EntryRun {
@@ -121,7 +99,7 @@ extension ArchiveStorage {
         do throws(WireError) {
             run = try EntryRun(from: bytes)
         } catch {
-            throw try unlessMissing(file, .damaged(file, error.asReasonAboutRun))
+            throw .damaged(file, error.asReasonAboutRun)
         }
         let found = ArchiveFile(run, nonce: 0)
         guard
@@ -153,8 +131,7 @@ extension ArchiveStorage {
         } catch .storage(let error) {
             throw .scratch(error)
         } catch {
-            if let readError { throw readError }
-            throw try unlessMissing(file, .damaged(file, "\(error)"))
+            throw readError ?? .damaged(file, "\(error)")
         }
     }
 

@@ -27,6 +27,8 @@ package struct ArchiveSummary: Sendable {
     private(set) var oldestRunEnd: LogIndex = .max
     /// The same for files that are being written, or were abandoned halfway.
     private(set) var oldestPartialEnd: LogIndex = .max
+    /// One of the files that were left out because they have no bytes.
+    var emptyFile: ArchiveFile?
     private var newestLabelledRun: ArchiveFile?
     private var unsortedBackups: [ArchiveFile] = []
     private var spans: [Span] = []

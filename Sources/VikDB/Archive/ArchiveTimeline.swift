@@ -70,7 +70,8 @@ struct ArchiveTimeline {
     }
 
     private mutating func add(_ period: ArchiveCatalog.Period) throws(ArchiveError) {
-        let backupTime = period.earliestBackupTime
+        // If a clock was ahead, the next label begins a new run.
+        let backupTime = period.backups[0].backupTime!
         timeline.beginRun(.unknownGap, with: TimeLabel(index: period.first + 1, time: backupTime))
         lastTerm = nil
         let files = period.runs.filter { $0.labels != nil }

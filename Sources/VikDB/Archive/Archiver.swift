@@ -10,6 +10,8 @@ package protocol ArchiveSource: Sendable {
     func entries(after index: LogIndex?) throws(ArchiveError) -> (page: EntryRun, newest: LogIndex)?
     /// Begins a backup of the current state.
     func backup() throws(ArchiveError) -> ArchiveStorage.Bytes
+    /// The highest index that the cluster has on record; nil if it has none.
+    func archivedIndex() throws(ArchiveError) -> LogIndex?
     func send(_ report: ArchiveReport) throws(ArchiveError)
     func withdrawReports(of cluster: ClusterID) throws(ArchiveError)
 }
@@ -137,9 +139,10 @@ package final class Archiver: Sendable {
         case .store(let run, let inDailyFolder):
             let stored = try store(run, inDailyFolder: inDailyFolder)
             record(in: generation) { $0.stored(stored) }
-        case .check(let files, let report):
+        case .check(let files, let report, let isRepeat):
             guard try inspector.areComplete(files) else { return startRepair(in: generation) }
-            if let report { try source.send(report) }
+            let isKnown = isRepeat ? try source.archivedIndex() ?? .max >= report.index : false
+            if !isKnown { try source.send(report) }
             record(in: generation) { $0.checked(report, at: now) }
         case .withdraw(let cluster):
             try source.withdrawReports(of: cluster)
@@ -151,12 +154,12 @@ package final class Archiver: Sendable {
         case .verify(let backup):
             guard try inspector.isIntact(backup) else { return record(in: generation) { $0.lostFiles(at: now) } }
             record(in: generation) { $0.verified() }
-        case .review(let cluster, let expected, let cutoff):
+        case .review(let cluster, let expected, let retained):
             let summary = try inspector.summary(of: cluster)
             guard summary.periods.last?.last.index ?? 0 >= expected else { return startRepair(in: generation) }
-            try take(.expire(summary, cutoff: cutoff), in: generation)
-        case .expire(let summary, let cutoff):
-            if let cutoff { try deleteExpired(in: summary, before: cutoff) }
+            try take(.expire(summary, retained: retained), in: generation)
+        case .expire(let summary, let retained):
+            if let retained { try deleteExpired(in: summary, retained: retained) }
             record(in: generation) { $0.reviewed(at: now) }
         }
     }
@@ -183,8 +186,8 @@ package final class Archiver: Sendable {
         notify(.filesMissing)
     }
 
-    private func deleteExpired(in summary: ArchiveSummary, before cutoff: UnixTime) throws(ArchiveError) {
-        let expiry = try ArchiveExpiry(summary, cutoff: cutoff, minBackups: minBackups, inspector)
+    private func deleteExpired(in summary: ArchiveSummary, retained: ClosedRange<UnixTime>) throws(ArchiveError) {
+        let expiry = try ArchiveExpiry(summary, retained: retained, minBackups: minBackups, inspector)
         do throws(ArchiveError) {
             let count = try expiry.deleteFiles(in: storage)
             if count > 0 { notify(.deleted(files: count)) }

@@ -9,6 +9,8 @@ struct Backoff {
 
     init(longest: Duration) { self.longest = longest }
 
+    var hasFailed: Bool { pause > .zero }
+
     func allowsAttempt(at now: Duration) -> Bool { now >= until }
 
     mutating func fail(at now: Duration) {

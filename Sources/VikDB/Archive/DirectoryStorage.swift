@@ -1,14 +1,23 @@
 import NIOCore
+import Synchronization
 import VikWire
 
-/// An archive in a directory, which must exist. If it vanishes, its disk is probably no longer mounted, and a new
-/// directory would put the archive on the wrong one.
-package struct DirectoryStorage: ArchiveStorage {
+/// An archive in a directory, which must exist.
+///
+/// If the directory vanishes, or a cluster's folder in it, its disk is probably no longer mounted. Creating either
+/// again would put the archive on the disk beneath, so writing and listing fail until it is back.
+package final class DirectoryStorage: ArchiveStorage {
     private static let pieceBytes: Int = 1 << 20
+    /// A listing has the sizes of this many files, since each costs a request on a network file system.
+    private static let maxListedSizes: Int = 20_000
 
     private let root: String
     private let fileSystem: any FileSystem
     private let isReadOnly: Bool
+    /// The clusters' folders that have been seen.
+    private let knownFolders: Mutex<Set<String>> = Mutex([])
+    /// The files that are being written.
+    private let partialFiles: Mutex<Set<String>> = Mutex([])
 
     package init(_ root: String, fileSystem: any FileSystem, isReadOnly: Bool = false) {
         self.root = root
@@ -16,30 +25,42 @@ package struct DirectoryStorage: ArchiveStorage {
         self.isReadOnly = isReadOnly
     }
 
-    private func requireRoot() throws(ArchiveError) {
-        guard !fileSystem.exists(root) else { return }
-        throw .storage("\(root) no longer exists; mount its disk again, or create the directory to begin a new archive")
+    private func requireMounted(_ clusterFolder: String) throws(ArchiveError) {
+        let path = "\(root)/\(clusterFolder)"
+        guard !fileSystem.exists(path) else { return knownFolders.withLock { _ = $0.insert(clusterFolder) } }
+        guard knownFolders.withLock({ $0.contains(clusterFolder) }) || !fileSystem.exists(root) else { return }
+        throw .storage("\(path) is gone; mount its disk again, or restart the archiver to begin a new archive")
+    }
+
+    /// For a program that is about to exit.
+    package func removePartialFiles() {
+        for path in partialFiles.withLock({ $0 }) { try? fileSystem.remove(path) }
     }
 
     package func clusters() throws(ArchiveError) -> [ClusterID] {
         try translatingErrors { () throws(StorageError) in try fileSystem.list(root).compactMap(ClusterID.init) }
     }
 
-    package func list(_ cluster: ClusterID, visit: (String) -> Void) throws(ArchiveError) {
+    package func list(_ cluster: ClusterID, visit: (String, Int?) -> Void) throws(ArchiveError) {
+        var remainingSizes = isReadOnly ? 0 : Self.maxListedSizes
+        func visitFile(_ path: String) {
+            remainingSizes -= 1
+            visit(path, remainingSizes < 0 ? nil : try? sizes(of: [path])[path])
+        }
         var days: [String] = []
         try list(folder: "\(cluster)") { name, isDirectory in
             if ArchiveFile.isDay(name) {
                 days.append(name)
             } else if isDirectory != true {
-                visit("\(cluster)/\(name)")
+                visitFile("\(cluster)/\(name)")
             }
         }
-        for folder in days.sorted().map({ "\(cluster)/\($0)" }) {
+        for folder in days.sorted(by: >).map({ "\(cluster)/\($0)" }) {
             try list(folder: folder) { name, isDirectory in
-                if isDirectory != true { visit("\(folder)/\(name)") }
+                if isDirectory != true { visitFile("\(folder)/\(name)") }
             }
         }
-        try requireRoot()
+        try requireMounted("\(cluster)")
     }
 
     private func list(folder: String, visit: (String, Bool?) -> Void) throws(ArchiveError) {
@@ -83,11 +104,15 @@ package struct DirectoryStorage: ArchiveStorage {
     package func create(_ path: String, from next: Bytes) throws(ArchiveError) {
         let name = "\(root)/\(path)"
         let partial = name + ArchiveFile.partialSuffix
-        try requireRoot()
+        let clusterFolder = String(path.prefix { $0 != "/" })
+        try requireMounted(clusterFolder)
+        partialFiles.withLock { _ = $0.insert(partial) }
+        defer { partialFiles.withLock { _ = $0.remove(partial) } }
         let file = try translatingErrors { () throws(StorageError) in
             try fileSystem.createDirectory(String(name[..<name.lastIndex(of: "/")!]))
             return try fileSystem.open(partial, .create)
         }
+        knownFolders.withLock { _ = $0.insert(clusterFolder) }
         do throws(ArchiveError) {
             var offset: UInt64 = 0
             while case let piece = try next(), piece.readableBytes > 0 {

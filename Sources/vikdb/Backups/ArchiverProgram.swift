@@ -22,32 +22,36 @@ enum ArchiverProgram {
         let archiver = Archiver(
             from: source, to: location.storage, options: options, seed: .random(in: .min ... .max),
             clock: { (.nanoseconds(MonotonicClock.nanoseconds), WallClock.now) }, notify: log.note)
-        try Signals.handle([SIGINT, SIGTERM, SIGHUP]) { _ in stop(archiver) }
+        try Signals.handle([SIGINT, SIGTERM, SIGHUP]) { _ in stop(archiver, at: location) }
         for worker in [Archiver.Worker.fetching, .upkeep] {
-            guard DetachedThread.run({ while true { work(worker, of: archiver) } }) else {
+            guard DetachedThread.run({ while true { work(worker, of: archiver, at: location) } }) else {
                 throw CommandFailure("cannot start a thread", status: EX_OSERR)
             }
         }
-        while !archiver.hasStopped { work(.storing, of: archiver) }
-        log.ignoreFailures()
-        RcloneProcess.terminateAll()
+        while !archiver.hasStopped { work(.storing, of: archiver, at: location) }
+        abandonWork(at: location)
         guard archiver.isComplete, let index = archiver.restorable else {
             throw CommandFailure(shortfall(of: archiver))
         }
         ArchiverLog.write("info", "stopped; the archive reaches version \(index)")
     }
 
-    private static func work(_ worker: Archiver.Worker, of archiver: Archiver) {
+    private static func work(_ worker: Archiver.Worker, of archiver: Archiver, at location: ArchiveLocation) {
         do throws(ArchiveError) {
             if try !archiver.takeStep(of: worker) { usleep(idleMicroseconds) }
         } catch {
-            fail("\(error)")
+            fail("\(error)", at: location)
         }
     }
 
-    private static func fail(_ reason: String) {
+    private static func abandonWork(at location: ArchiveLocation) {
         log.ignoreFailures()
         RcloneProcess.terminateAll()
+        (location.storage as? DirectoryStorage)?.removePartialFiles()
+    }
+
+    private static func fail(_ reason: String, at location: ArchiveLocation) {
+        abandonWork(at: location)
         StandardError.end("vikdb backup: \(reason)", status: 1)
     }
 
@@ -56,12 +60,12 @@ enum ArchiverProgram {
             + (archiver.restorable.map { "; it reaches version \($0)" } ?? "")
     }
 
-    private static func stop(_ archiver: Archiver) {
-        guard !isStopping.exchange(true, ordering: .relaxed) else { return fail(shortfall(of: archiver)) }
+    private static func stop(_ archiver: Archiver, at location: ArchiveLocation) {
+        guard !isStopping.exchange(true, ordering: .relaxed) else { return fail(shortfall(of: archiver), at: location) }
         archiver.stop()
         _ = DetachedThread.run {
             sleep(stopSeconds)
-            fail(shortfall(of: archiver))
+            fail(shortfall(of: archiver), at: location)
         }
     }
 }

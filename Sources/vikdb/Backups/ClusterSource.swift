@@ -71,6 +71,14 @@ final class ClusterSource: ArchiveSource {
         throw .cluster(reasons.joined(separator: "; "))
     }
 
+    func archivedIndex() throws(ArchiveError) -> LogIndex? {
+        do {
+            return try blockingWait { [db] in try await db.archiveStatus() }.map { LogIndex(rawValue: $0.version) }
+        } catch {
+            throw .cluster((error as? VikError)?.message ?? "\(error)")
+        }
+    }
+
     func send(_ report: ArchiveReport) throws(ArchiveError) {
         let query = "cluster=\(report.cluster)&through=\(report.index)"
         let due = report.backup.nextDue.map { "&backup_due=\($0)" } ?? ""

@@ -10,6 +10,10 @@ final class RcloneProcess {
     private static let maxErrorBytes: Int = 8 << 10
     /// After SIGTERM it has this long to abort a multipart upload, whose parts a bucket would otherwise keep.
     private static let timeToCleanUp: Duration = .seconds(5)
+    /// What a `crypt` remote says about a damaged file. Its exit status is the same as for a broken connection.
+    private static let decryptionErrors: [String] = [
+        "failed to authenticate decrypted block", "too short to be encrypted", "bad magic string",
+    ]
     /// Nil once the program is exiting.
     private static let running: Mutex<Set<pid_t>?> = Mutex([])
 
@@ -185,6 +189,8 @@ final class RcloneProcess {
         // The cause comes last, after paths and URLs.
         let text = message.joined(separator: " ")
         let quote = text.count > 600 ? "\(text.prefix(200)) … \(text.suffix(400))" : text
-        return .storage("rclone \(command) \(what)" + (quote.isEmpty ? "" : ": \(quote)"))
+        let reason = "rclone \(command) \(what)" + (quote.isEmpty ? "" : ": \(quote)")
+        let cannotDecrypt = Self.decryptionErrors.contains { error in lines.contains { $0.contains(error) } }
+        return command == "cat" && cannotDecrypt ? .wrongBytes(reason) : .storage(reason)
     }
 }

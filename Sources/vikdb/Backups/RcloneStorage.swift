@@ -72,24 +72,32 @@ final class RcloneStorage: ArchiveStorage {
         return clusters
     }
 
-    func list(_ cluster: ClusterID, visit: (String) -> Void) throws(ArchiveError) {
+    func list(_ cluster: ClusterID, visit: (String, Int?) -> Void) throws(ArchiveError) {
         // Without limits, rclone prints a bucket's pages as they arrive. Elsewhere it holds whole folders, one for each
         // checker, and would fail at a folder that is not ours and cannot be read.
         let limits = ["--max-depth", "2", "--checkers", "2", "--include", "/*", "--include", "/????-??-??/*"]
-        let flags = ["--files-only", "--recursive", "--fast-list=false"] + (try isBucket() ? [] : limits)
+        let flags = Self.sizesAndPaths + ["--fast-list=false"] + (try isBucket() ? [] : limits)
         let folder = "\(cluster)/"
         let rclone = try RcloneProcess("lsf", flags: flags, paths: [remote + folder], settings.forSmallJobs)
-        try rclone.finish(accepting: Self.notFound) { visit(folder + $0) }
+        try rclone.finish(accepting: Self.notFound) { line in
+            if let (size, path) = Self.sizeAndPath(in: line) { visit(folder + path, size) }
+        }
     }
 
     func sizes(of paths: [String]) throws(ArchiveError) -> [String: Int] {
         var sizes: [String: Int] = [:]
-        let flags = ["--files-only", "--recursive", "--format", "sp", "--separator", " "]
-        try run("lsf", flags: flags, on: paths[...], paths: [remote]) { line in
-            let fields = line.split(separator: " ")
-            if fields.count == 2 { sizes[String(fields[1])] = Int(fields[0]) }
+        try run("lsf", flags: Self.sizesAndPaths, on: paths[...], paths: [remote]) { line in
+            // A size is negative if a `crypt` remote has too few bytes for a file.
+            if let (size, path) = Self.sizeAndPath(in: line) { sizes[path] = max(size, 0) }
         }
         return sizes
+    }
+
+    private static let sizesAndPaths: [String] = ["--files-only", "--recursive", "--format", "sp", "--separator", " "]
+
+    private static func sizeAndPath(in line: String) -> (size: Int, path: String)? {
+        guard let space = line.firstIndex(of: " "), let size = Int(line[..<space]) else { return nil }
+        return (size, String(line[space...].dropFirst()))
     }
 
     // MARK: Writing

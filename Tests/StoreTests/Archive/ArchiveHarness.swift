@@ -133,6 +133,8 @@ final class ArchiveHarness: ArchiveSource, ArchiveStorage, @unchecked Sendable {
         return { bytes.readSlice(length: min(bytes.readableBytes, 500))! }
     }
 
+    func archivedIndex() -> LogIndex? { reported }
+
     func send(_ report: ArchiveReport) throws(ArchiveError) {
         if checksReports { #expect(throws: Never.self) { try restore(.index(report.index)) } }
         try attempt { [self] in
@@ -152,9 +154,10 @@ final class ArchiveHarness: ArchiveSource, ArchiveStorage, @unchecked Sendable {
 
     func clusters() throws(ArchiveError) -> [ClusterID] { try directory.clusters() }
 
-    func list(_ cluster: ClusterID, visit: (String) -> Void) throws(ArchiveError) {
+    func list(_ cluster: ClusterID, visit: (String, Int?) -> Void) throws(ArchiveError) {
         let paths = try attempt { [self] () throws(ArchiveError) in try directory.paths(of: cluster) }
-        paths.shuffled(using: &random).forEach(visit)
+        let sizes = try directory.sizes(of: paths)
+        for path in paths.shuffled(using: &random) { visit(path, sizes[path]) }
     }
 
     func sizes(of paths: [String]) throws(ArchiveError) -> [String: Int] {
@@ -163,6 +166,8 @@ final class ArchiveHarness: ArchiveSource, ArchiveStorage, @unchecked Sendable {
 
     func open(_ path: String) throws(ArchiveError) -> Bytes {
         opened.append(path)
+        // rclone 1.60 prints nothing, and succeeds, if a server rejects its first request.
+        guard draw(0...99) >= faults else { return { ByteBuffer() } }
         let next = try directory.open(path)
         return { [self] () throws(ArchiveError) in
             guard draw(0...99) >= faults else { throw .storage("an injected fault") }
@@ -249,7 +254,7 @@ func withArchive(seed: UInt64 = 1, _ body: (ArchiveHarness) throws -> Void) thro
 extension DirectoryStorage {
     func paths(of cluster: ClusterID) throws(ArchiveError) -> [String] {
         var paths: [String] = []
-        try list(cluster) { paths.append($0) }
+        try list(cluster) { path, _ in paths.append(path) }
         return paths.sorted()
     }
 }

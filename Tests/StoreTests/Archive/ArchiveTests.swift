@@ -106,6 +106,29 @@ import VikWire
         }
     }
 
+    @Test func backupUnderAClockThatIsBehindDoesNotMakeEarlierTimesRestorable() throws {
+        try withFilledArchive { harness in
+            let firstTime = try harness.catalog.periods[0].firstTime
+            harness.clockJump = -30 * 86_400
+            try harness.run(seconds: 20, writes: 1)
+            harness.clockJump = 0
+            try harness.run(seconds: 5, writes: 1)
+            #expect(try harness.catalog.periods[0].firstTime == firstTime)
+            #expect(!refusal(harness, .time(UnixTime(seconds: firstTime.seconds - 86_400))).isEmpty)
+        }
+    }
+
+    @Test func emptyDownloadOfAnIntactFileIsRepeated() throws {
+        try withFilledArchive { harness in
+            harness.start(archivers: 0)
+            harness.faults = 5
+            for _ in 0..<10 {
+                let problems = try harness.reader(of: harness).verify().problems
+                #expect(problems == [])
+            }
+        }
+    }
+
     @Test func restoreByTimeLeavesOutTheClockEntriesAfterThatTime() throws {
         try withArchive { harness in
             harness.options.backupInterval = .seconds(1_000)
@@ -362,7 +385,9 @@ private struct FailingStorage: ArchiveStorage {
     }
 
     func clusters() throws(ArchiveError) -> [ClusterID] { try directory.clusters() }
-    func list(_ id: ClusterID, visit: (String) -> Void) throws(ArchiveError) { try directory.list(id, visit: visit) }
+    func list(_ id: ClusterID, visit: (String, Int?) -> Void) throws(ArchiveError) {
+        try directory.list(id, visit: visit)
+    }
     func sizes(of paths: [String]) throws(ArchiveError) -> [String: Int] { try directory.sizes(of: paths) }
     func create(_ path: String, from next: Bytes) throws(ArchiveError) { try directory.create(path, from: next) }
     func remove(_ paths: [String]) throws(ArchiveError) { try directory.remove(paths) }

@@ -17,6 +17,77 @@ import VikWire
         }
     }
 
+    @Test func emptyMountPointGetsNoNewArchive() throws {
+        try withTemporaryDirectory { root in
+            let (storage, cluster) = (DirectoryStorage(root, fileSystem: PosixFileSystem()), ClusterID(high: 1, low: 2))
+            try storage.create("\(cluster)/first") { ByteBuffer() }
+            try PosixFileSystem().rename("\(root)/\(cluster)", to: "\(root)/hidden")
+            #expect(throws: ArchiveError.self) { try storage.create("\(cluster)/second") { ByteBuffer() } }
+            #expect(throws: ArchiveError.self) { try storage.paths(of: cluster) }
+            try PosixFileSystem().rename("\(root)/hidden", to: "\(root)/\(cluster)")
+            #expect(try storage.paths(of: cluster) == ["\(cluster)/first"])
+        }
+    }
+
+    @Test func reportThatAnotherArchiverWithdrawsIsRepeated() throws {
+        try withFilledArchive { harness in
+            try harness.run(seconds: 20)
+            let reported = harness.reported
+            try harness.withdrawReports(of: harness.cluster.id)
+            try harness.run(seconds: 6)
+            #expect(harness.reported == reported)
+        }
+    }
+
+    @Test func archiveThatWasLostWhileNoArchiverRanIsWithdrawnIfBackupsFail() throws {
+        try withFilledArchive { harness in
+            try harness.directory.remove(try harness.paths)
+            harness.refusesBackups = true
+            harness.start()
+            try harness.run(seconds: 2)
+            #expect(harness.reported == 0)
+        }
+    }
+
+    @Test func emptyRunFarBehindTheNewestIsFetchedAgain() throws {
+        try withArchive { harness in
+            harness.options.backupInterval = .seconds(1_000)
+            harness.start()
+            try harness.run(seconds: 40, writes: 2)
+            try harness.truncate(try harness.catalog.periods[0].runs[2])
+            harness.start()
+            try harness.run(seconds: 5)
+            #expect(try harness.restore(nil) >= harness.cluster.lastWrite)
+        }
+    }
+
+    @Test func backupFromTheFutureDoesNotPutOffTheNext() throws {
+        try withArchive { harness in
+            harness.clockError = 30 * 86_400
+            harness.start()
+            try harness.run(seconds: 5, writes: 1)
+            harness.clockError = 0
+            harness.start()
+            try harness.run(seconds: 5, writes: 1)
+            #expect(harness.backupCount == 2)
+        }
+    }
+
+    @Test func backupUnderAClockThatIsBehindReplacesNoRecentOne() throws {
+        try withArchive { harness in
+            (harness.options.retention, harness.options.backupInterval) = (.seconds(60), .seconds(6))
+            // Together they reach the minimum number of backups in half of the time.
+            harness.start(archivers: 2)
+            try harness.run(seconds: 5, writes: 2)
+            let first = try harness.catalog.periods[0].first
+            harness.clockJump = -30 * 86_400
+            try harness.run(seconds: 8, writes: 2)
+            harness.clockJump = 0
+            try harness.run(seconds: 40, writes: 2)
+            #expect(try harness.catalog.periods[0].first == first)
+        }
+    }
+
     @Test(arguments: [0, 2]) func lostFilesWithdrawTheReportUntilANewBackupIsStored(writes: Int) throws {
         try withFilledArchive { harness in
             harness.options.reviewInterval = .seconds(3_600)

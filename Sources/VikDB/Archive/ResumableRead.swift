@@ -1,0 +1,60 @@
+import NIOCore
+
+/// Reads one file of an archive, and continues where it was after an error. Calls block.
+///
+/// A read alone does not show that a file is missing: it fails like any other, or in a bucket is empty. And rclone 1.60
+/// prints nothing, without an error, if a server rejects its first request. So both cases are followed by a lookup.
+final class ResumableRead {
+    /// A read fails once this many attempts in a row have brought no bytes.
+    private static let maxAttempts: Int = 5
+
+    private let file: ArchiveFile
+    private let storage: any ArchiveStorage
+    private var download: ArchiveStorage.Bytes?
+    private var offset: Int = 0
+
+    init(_ file: ArchiveFile, in storage: any ArchiveStorage) {
+        self.file = file
+        self.storage = storage
+    }
+
+    /// The next bytes; empty at the end.
+    func next() throws(ArchiveError) -> ByteBuffer {
+        var failures = 0
+        while true {
+            do throws(ArchiveError) {
+                let piece = if let download { try download() } else { try begin() }
+                offset += piece.readableBytes
+                return piece
+            } catch .wrongBytes(let reason) {
+                throw .damaged(file, reason)
+            } catch .missing {
+                throw .missing(file)
+            } catch {
+                download = nil
+                failures += 1
+                if failures == 1, (try? storage.sizes(of: [file.path]))?.isEmpty == true { throw .missing(file) }
+                guard failures < Self.maxAttempts else {
+                    // If the lookup fails too, no other file can be read either.
+                    _ = try size()
+                    throw .unreadable(file, "\(error)")
+                }
+                storage.pause(afterFailures: failures)
+            }
+        }
+    }
+
+    /// Starts a download, and returns its first bytes.
+    private func begin() throws(ArchiveError) -> ByteBuffer {
+        let download = offset == 0 ? try storage.open(file.path) : try storage.open(file.path, from: offset)
+        let piece = try download()
+        if piece.readableBytes == 0, try size() > offset { throw .storage("the download was empty") }
+        self.download = download
+        return piece
+    }
+
+    private func size() throws(ArchiveError) -> Int {
+        guard let size = try storage.sizes(of: [file.path])[file.path] else { throw .missing(file) }
+        return size
+    }
+}

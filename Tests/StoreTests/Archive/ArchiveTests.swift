@@ -112,6 +112,7 @@ import VikWire
             harness.clockJump = -30 * 86_400
             try harness.run(seconds: 20, writes: 1)
             harness.clockJump = 0
+            try harness.cluster.append(Proposal(HistoryCommand.runLabel(harness.time, limit: 20, .clockStep)))
             try harness.run(seconds: 5, writes: 1)
             #expect(try harness.catalog.periods[0].firstTime == firstTime)
             #expect(!refusal(harness, .time(UnixTime(seconds: firstTime.seconds - 86_400))).isEmpty)

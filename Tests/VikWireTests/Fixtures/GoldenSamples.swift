@@ -161,6 +161,8 @@ enum GoldenSamples {
             index: 900, time: UnixTime(seconds: 1_800_000_000), nextDue: UnixTime(seconds: 1_800_086_400))
         return [
             ("entry-archived-with-backup", entry(Proposal(.archived(through: 1_002, backup: backup)))),
+            ("entry-withdrawn", entry(Proposal(.withdrawn))),
+            ("configuration-level-12", .configuration(configuration.raising(to: .backupReports))),
             (
                 "heartbeat-reply-reserve",
                 .message(
@@ -169,8 +171,6 @@ enum GoldenSamples {
                             term: 7, round: 42, verified: 1002, isDiskFull: true,
                             health: HealthReport(pace: 2_048, reservePercent: 25))))
             ),
-            ("entry-withdrawn", entry(Proposal(.withdrawn))),
-            ("configuration-level-12", .configuration(configuration.raising(to: .backupReports))),
         ]
     }()
 

@@ -78,7 +78,7 @@ extension NodeShell {
     /// Called once per tick. Renews the limits of admission, and rejects the writes that have waited too long.
     func tickAdmission() {
         updatePace()
-        disk.followersReservePercent = core.reachedByMajority(\.reservePercent)
+        disk.followersReservePercent = core.reservePercentOfMajority
         core.health.pace = pace.report(applyLag: applier.stage.lag)
         admission.tick(pace: paceLimit)
         admission.setExpiry(isOverdue: time.isOverdue && core.isLeader)
@@ -107,7 +107,7 @@ extension NodeShell {
     }
 
     /// A follower leaves the pacing of its writes to the leader.
-    private var paceLimit: Int? { core.isLeader ? pace.limit(followers: core.reachedByMajority(\.pace)) : nil }
+    private var paceLimit: Int? { core.isLeader ? pace.limit(followers: core.paceOfMajority) : nil }
 
     // MARK: Proposing
 
@@ -147,7 +147,9 @@ extension NodeShell {
         guard knowsNewestTokens() else {
             // These writes would have waited for the same entries after being proposed, so they get more time.
             let expiry = now - options.requestWait / 2
-            return writes.refuseAdmitted(.notReady("earlier entries are not applied yet"), expiredAt: expiry, &replies)
+            let refusal = Refusal.notReady("earlier entries are not applied yet")
+            if writes.refuseAdmitted(refusal, expiredAt: expiry, &replies) { time.awaitRetry() }
+            return
         }
         // Since these writes were admitted, the entry that raised the level may have been lost in a leader change.
         if writes.neededLevel > level { writes.lower(to: level, &replies) }

@@ -108,11 +108,26 @@ extension RaftCore {
         return voters.count { $0.id == id || canSend(to: $0.id) } >= quorum
     }
 
-    /// The highest value of a measurement that enough followers reach to form a majority with this leader, so a
+    /// The highest ``HealthReport/pace`` that enough followers sustain; nil if they have no backlog.
+    package var paceOfMajority: UInt32? { reachedByMajority(\.pace) { _ in true } }
+
+    /// The highest ``HealthReport/reservePercent`` that enough followers have; nil if their disks are not full. The
+    /// room of a follower that cannot keep up is of no use, since commits then rest on the others.
+    package var reservePercentOfMajority: UInt8? {
+        reachedByMajority(\.reservePercent) { peer in
+            let isInTrouble = peer.health.isUnhealthy || peer.mode == .installing
+            return !isInTrouble || peer.match >= commit
+        }
+    }
+
+    /// The highest value of a measurement that enough of some followers reach to form a majority with this leader, so a
     /// minority sets no limit. Followers that report nothing count as unlimited, and so does the result nil.
-    package func reachedByMajority<Value: FixedWidthInteger>(_ measure: (HealthReport) -> Value?) -> Value? {
+    private func reachedByMajority<Value: FixedWidthInteger>(
+        _ measure: (HealthReport) -> Value?, among isIncluded: (Progress) -> Bool
+    ) -> Value? {
         guard let peers = leadership?.peers, peers.contains(where: { measure($0.health) != nil }) else { return nil }
-        let values = peers.filter { counts($0.member) && isResponsive($0) }.map { measure($0.health) ?? .max }
+        let included = peers.filter { counts($0.member) && isResponsive($0) && isIncluded($0) }
+        let values = included.map { measure($0.health) ?? .max }
         let lowest = values.sorted(by: >).prefix(quorum - (isVoter(id) ? 1 : 0)).last
         return lowest == .max ? nil : lowest
     }

@@ -58,6 +58,21 @@ import VikWire
         #expect(node.refusal(of: write) == .diskFull)
     }
 
+    @Test func memberWhoseLogHangsDoesNotCountAsHavingRoom() throws {
+        let node = try Self.leader()
+        let hung = HeartbeatReply(
+            term: node.core.term, round: 0, verified: node.core.lastIndex, health: HealthReport(isUnhealthy: true))
+        node.step(.heartbeatReply(hung), from: 3)
+        Self.report(node, from: 2, reservePercent: 50)
+        for isAccepted in [true, false] {
+            node.tick()
+            let write = node.put([1])
+            node.run(.log)
+            node.acknowledge(from: 2)
+            #expect(node.isWritten(write) == isAccepted)
+        }
+    }
+
     @Test func fullMembersOfAnEarlierBuildStopPuts() throws {
         let node = try Self.leader(othersUnderstand: HelloFeatures.own.subtracting(.spaceReports))
         for number in 2...3 { Self.report(node, from: number, reservePercent: nil, isFull: true) }

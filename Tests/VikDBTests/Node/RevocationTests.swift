@@ -93,6 +93,23 @@ import VikWire
         #expect(isAlive(renewal) && node.isWritten(late) && !isAlive(late))
     }
 
+    @Test func expiryWaitsForTheRetryOfARenewalThatARevocationHeldTooLong() throws {
+        let node = try ShellHarness(options: NodeOptions())
+        let grant = node.propose(Proposal(LeaseCommand.grant(milliseconds: 1_500)))
+        node.tick(100)
+        let renew = Proposal(LeaseCommand.renew([try #require(node.lease(grantedBy: grant))]))
+        _ = node.propose(Proposal(.delete(name: "any")))
+        let first = node.propose(renew)
+        node.tick(450, running: [.log, .fetch])
+        #expect(node.refusal(of: first) == .notReady("earlier entries are not applied yet"))
+        let retry = node.propose(renew)
+        node.tick(50)
+        guard case .written(_, .leased(.renewed(_, gone: [])))? = node.outcome(of: retry) else {
+            Issue.record("\(String(describing: node.outcome(of: retry)))")
+            return
+        }
+    }
+
     @Test func aRevocationIsAdmittedWhileOtherWritesAreRejected() throws {
         let node = try ShellHarness()
         _ = node.propose(Self.put(.none))

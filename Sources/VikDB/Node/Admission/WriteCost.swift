@@ -27,6 +27,8 @@ struct WriteCost {
     /// Whether it touches keys, so that their expiry must not overtake it.
     private(set) var touchesKeys = false
 
+    var extendsLifetimes: Bool { isRenewal || touchesKeys }
+
     init(_ proposal: Proposal) {
         var (work, isReserved) = (Self.perLookup, false)
         switch proposal.kind {

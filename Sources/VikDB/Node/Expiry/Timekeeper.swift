@@ -24,6 +24,8 @@ package struct Timekeeper {
     private static let batching: UInt64 = 100
     /// A backlog counts as overdue once its oldest deadline passed this many milliseconds ago.
     private static let overdueAfter: UInt64 = 500
+    /// The milliseconds of serving time that a client gets to repeat a renewal.
+    private static let retryTime: UInt64 = 1_000
 
     private var term: Term = 0
     /// Nanoseconds.
@@ -41,6 +43,8 @@ package struct Timekeeper {
     private var isScanning = false
     /// The earliest value of ``served`` at which to scan again.
     private var scanAt: UInt64 = 0
+    /// The earliest value of ``served`` at which anything may expire.
+    private var expireAt: UInt64 = 0
     /// The clock entry that is expiring the due deadlines; 0 if there is none.
     private(set) var pendingEntry: LogIndex = 0
     /// Whether deadlines fall due faster than they are expired.
@@ -85,6 +89,7 @@ package struct Timekeeper {
         self.firstNew = min(self.firstNew, firstNew)
         guard applied >= pendingEntry, !isScanning else { return nil }
         pendingEntry = 0
+        guard served >= expireAt else { return nil }
         if let due = scan?.due, !due.isEmpty { return .propose(due) }
         guard served >= scanAt else { return nil }
         guard let scan, !scan.isCut, self.firstNew >= scan.nextExpiry else { return beginScan() }
@@ -109,6 +114,9 @@ package struct Timekeeper {
 
     /// Called when a renewal is rejected: the time since the last turn does not count.
     mutating func interrupt() { isServing = false }
+
+    /// Called when a renewal is rejected after a long wait, a part of which has counted. Its retry must come first.
+    mutating func awaitRetry() { expireAt = served + Self.retryTime }
 
     /// - Returns: false if the scan is from an earlier term.
     mutating func finish(_ scan: DeadlineScan, in term: Term) -> Bool {

@@ -40,7 +40,7 @@ struct WriteQueue {
     }
 
     func holdsRenewalOrTouch(arrivedBy tick: NodeInstant) -> Bool {
-        admitted.contains { $0.write.tick <= tick && ($0.write.cost.isRenewal || $0.write.cost.touchesKeys) }
+        admitted.contains { $0.write.tick <= tick && $0.write.cost.extendsLifetimes }
     }
 
     /// Sets whether the entries of the admitted writes name their tokens.
@@ -120,13 +120,20 @@ struct WriteQueue {
     /// Refuses admitted writes that have waited for a leader until their deadline.
     ///
     /// - Parameter now: the current tick; nil to refuse all of them.
-    mutating func refuseAdmitted(_ refusal: Refusal, expiredAt now: NodeInstant? = nil, _ replies: inout ReplyBatch) {
+    /// - Returns: whether one of them was a renewal or a touch.
+    @discardableResult
+    mutating func refuseAdmitted(_ refusal: Refusal, expiredAt now: NodeInstant? = nil, _ replies: inout ReplyBatch)
+        -> Bool
+    {
+        var wasRenewal = false
         let count = now.map { now in admitted.prefix { $0.deadline <= now }.count } ?? admitted.count
         for held in admitted.prefix(count) {
             admittedLoad.remove(held.write.cost)
             replies.append(.notApplied(refusal), to: held.write.caller)
+            if held.write.cost.extendsLifetimes { wasRenewal = true }
         }
         admitted.removeFirst(count)
+        return wasRenewal
     }
 
     /// Adapts the admitted writes to `level`, and rejects those that need a higher one.

@@ -56,6 +56,8 @@ struct ArchiveSchedule {
         var review: Duration = .zero
         /// Nil if this archiver has verified or written the newest backup.
         var verification: Duration?
+        /// When the cluster learns that the archive was found empty, unless it has a backup by then.
+        var withdrawal: Duration?
         /// The listing with which the stream began, until the first review.
         var listing: ArchiveSummary?
         var lastReport: ArchiveReport?
@@ -74,6 +76,9 @@ struct ArchiveSchedule {
 
     /// A node that has the entries may just be busy, so the others must deny them this often before there is a gap.
     private static let maxDenials: Int = 4
+    /// An empty archive may have been lost while no archiver ran. But it may also be a new one beside a healthy one,
+    /// whose reports should not be withdrawn for a moment's sake.
+    private static let firstBackupGrace: Duration = .seconds(5)
     private static let maxClockSkewSeconds: UInt64 = 60
     /// A loss of files that comes this long after the previous one is repaired without delay.
     private static let unrelatedLossInterval: Duration = .seconds(600)
@@ -170,6 +175,10 @@ struct ArchiveSchedule {
 
     /// Nil if there is nothing to do now.
     mutating func nextStoreStep(at now: Duration) -> Step? {
+        if case .following(let stream, let agenda) = phase, let due = agenda.withdrawal, now >= due {
+            if stream.restorable == 0 { misinformed = stream.cluster }
+            updateStream { _, agenda in agenda.withdrawal = nil }
+        }
         if let misinformed, backoffs.reporting.allowsAttempt(at: now) { return .withdraw(misinformed) }
         if let stream, stream.link == .ended, !stream.hasUnstoredWrites, !isDrained { startOver() }
         switch phase {
@@ -225,6 +234,7 @@ struct ArchiveSchedule {
             agenda.listing = summary
         } else {
             agenda.review = now + options.reviewInterval
+            agenda.withdrawal = now + Self.firstBackupGrace
         }
         phase = .following(ArchiveStream(summary, continuing: continued, head: head), agenda)
         return continued == nil && !periods.isEmpty
@@ -322,10 +332,7 @@ struct ArchiveSchedule {
             if shutdown == .draining { shutdown = .drained(hasLastWrites: false) }
         case .list, .store: backoffs.storing.fail(at: now)
         case .check, .withdraw: backoffs.reporting.fail(at: now)
-        case .backUp:
-            // The archive may have been lost while no archiver ran, and will not be replaced soon.
-            if let stream, stream.restorable == 0, !backoffs.backingUp.hasFailed { misinformed = stream.cluster }
-            backoffs.backingUp.fail(at: now)
+        case .backUp: backoffs.backingUp.fail(at: now)
         case .verify: updateStream { [options] _, agenda in agenda.verification = now + options.reviewInterval }
         case .review, .expire: reviewed(at: now)
         }

@@ -9,8 +9,6 @@ struct Backoff {
 
     init(longest: Duration) { self.longest = longest }
 
-    var hasFailed: Bool { pause > .zero }
-
     func allowsAttempt(at now: Duration) -> Bool { now >= until }
 
     mutating func fail(at now: Duration) {

@@ -21,19 +21,24 @@ final class ResumableRead {
     /// The next bytes; empty at the end.
     func next() throws(ArchiveError) -> ByteBuffer {
         var failures = 0
+        var rejections = 0
         while true {
             do throws(ArchiveError) {
                 let piece = if let download { try download() } else { try begin() }
                 offset += piece.readableBytes
                 return piece
-            } catch .wrongBytes(let reason) {
-                throw .damaged(file, reason)
             } catch .missing {
                 throw .missing(file)
             } catch {
                 download = nil
                 failures += 1
-                if failures == 1, (try? storage.sizes(of: [file.path]))?.isEmpty == true { throw .missing(file) }
+                if case .wrongBytes = error { rejections += 1 }
+                if failures == 1, let sizes = try? storage.sizes(of: [file.path]) {
+                    guard let size = sizes[file.path] else { throw .missing(file) }
+                    guard size > 0 else { throw .damaged(file, "it is empty") }
+                }
+                // A download that breaks off can look like damage, but hardly every time.
+                guard rejections < Self.maxAttempts else { throw .damaged(file, "\(error)") }
                 guard failures < Self.maxAttempts else {
                     // If the lookup fails too, no other file can be read either.
                     _ = try size()

@@ -10,10 +10,9 @@ final class RcloneProcess {
     private static let maxErrorBytes: Int = 8 << 10
     /// After SIGTERM it has this long to abort a multipart upload, whose parts a bucket would otherwise keep.
     private static let timeToCleanUp: Duration = .seconds(5)
-    /// What a `crypt` remote says about a damaged file. Its exit status is the same as for a broken connection.
-    private static let decryptionErrors: [String] = [
-        "failed to authenticate decrypted block", "too short to be encrypted", "bad magic string",
-    ]
+    /// What a `crypt` remote says about a damaged file. Its exit status is the same as for a broken connection. It
+    /// also calls a file too short, but says that of a broken download too.
+    private static let decryptionErrors: [String] = ["failed to authenticate decrypted block", "bad magic string"]
     /// Nil once the program is exiting.
     private static let running: Mutex<Set<pid_t>?> = Mutex([])
 
@@ -191,6 +190,7 @@ final class RcloneProcess {
         let quote = text.count > 600 ? "\(text.prefix(200)) … \(text.suffix(400))" : text
         let reason = "rclone \(command) \(what)" + (quote.isEmpty ? "" : ": \(quote)")
         let cannotDecrypt = Self.decryptionErrors.contains { error in lines.contains { $0.contains(error) } }
-        return command == "cat" && cannotDecrypt ? .wrongBytes(reason) : .storage(reason)
+        return command == "cat" && cannotDecrypt
+            ? .wrongBytes("\(reason); if all files fail like this, check the password") : .storage(reason)
     }
 }

@@ -39,12 +39,14 @@ import VikWire
         }
     }
 
-    @Test func archiveThatWasLostWhileNoArchiverRanIsWithdrawnIfBackupsFail() throws {
+    @Test func archiveThatWasLostWhileNoArchiverRanIsWithdrawnAfterAMoment() throws {
         try withFilledArchive { harness in
             try harness.directory.remove(try harness.paths)
             harness.refusesBackups = true
             harness.start()
             try harness.run(seconds: 2)
+            #expect(harness.reported > 0)
+            try harness.run(seconds: 4)
             #expect(harness.reported == 0)
         }
     }

@@ -65,13 +65,13 @@ struct ArchiveSchedule {
         var denials: Int = 0
     }
 
-    private struct Backoffs {
-        var fetching: Backoff = Backoff(longest: .seconds(2))
-        var storing: Backoff = Backoff(longest: .seconds(30))
-        var reporting: Backoff = Backoff(longest: .seconds(30))
-        var backingUp: Backoff = Backoff(longest: .seconds(120))
+    private struct Pauses {
+        var fetching: RetryPause = RetryPause(longest: .seconds(2))
+        var storing: RetryPause = RetryPause(longest: .seconds(30))
+        var reporting: RetryPause = RetryPause(longest: .seconds(30))
+        var backingUp: RetryPause = RetryPause(longest: .seconds(120))
         /// Storage that loses whatever it is given must not get one full backup after another.
-        var repairing: Backoff = Backoff(longest: .seconds(60))
+        var repairing: RetryPause = RetryPause(longest: .seconds(60))
     }
 
     /// A node that has the entries may just be busy, so the others must deny them this often before there is a gap.
@@ -86,7 +86,7 @@ struct ArchiveSchedule {
     private let options: ArchiveOptions
     private var phase: Phase = .locating
     private var shutdown: Shutdown = .notRequested
-    private var backoffs: Backoffs = Backoffs()
+    private var pauses: Pauses = Pauses()
     /// Grows whenever the schedule starts over.
     private(set) var generation: Int = 0
     /// No node has the entry after this one any more.
@@ -138,7 +138,7 @@ struct ArchiveSchedule {
     }
 
     private func mayFetch(at now: Duration) -> Bool {
-        !isDrained && now >= fetchDue && backoffs.fetching.allowsAttempt(at: now)
+        !isDrained && now >= fetchDue && pauses.fetching.allowsAttempt(at: now)
     }
 
     /// - Parameters:
@@ -147,7 +147,7 @@ struct ArchiveSchedule {
     /// - Throws: ``ArchiveError/diverged(_:_:)``, after which the archiver must stop.
     mutating func fetched(_ page: EntryRun?, newest: LogIndex, isLast: Bool, at now: Duration) throws(ArchiveError) {
         guard let page else { return denied(at: now) }
-        backoffs.fetching.reset()
+        pauses.fetching.reset()
         guard page.clusterID == stream?.cluster else {
             fetchDue = now + pollInterval
             return updateStream { stream, _ in stream.end() }
@@ -166,9 +166,9 @@ struct ArchiveSchedule {
             agenda.denials += 1
             if agenda.denials >= Self.maxDenials { stream.end() }
         }
-        guard let stream, stream.link == .ended else { return backoffs.fetching.fail(at: now) }
+        guard let stream, stream.link == .ended else { return pauses.fetching.fail(at: now) }
         discarded = (stream.cluster, stream.buffer.last.index)
-        backoffs.fetching.reset()
+        pauses.fetching.reset()
     }
 
     // MARK: Storing
@@ -179,18 +179,18 @@ struct ArchiveSchedule {
             if stream.restorable == 0 { misinformed = stream.cluster }
             updateStream { _, agenda in agenda.withdrawal = nil }
         }
-        if let misinformed, backoffs.reporting.allowsAttempt(at: now) { return .withdraw(misinformed) }
+        if let misinformed, pauses.reporting.allowsAttempt(at: now) { return .withdraw(misinformed) }
         if let stream, stream.link == .ended, !stream.hasUnstoredWrites, !isDrained { startOver() }
         switch phase {
-        case .locating: return mayFetch(at: now) && backoffs.repairing.allowsAttempt(at: now) ? .locate : nil
-        case .listing(let cluster, _): return backoffs.storing.allowsAttempt(at: now) ? .list(cluster) : nil
+        case .locating: return mayFetch(at: now) && pauses.repairing.allowsAttempt(at: now) ? .locate : nil
+        case .listing(let cluster, _): return pauses.storing.allowsAttempt(at: now) ? .list(cluster) : nil
         case .following: return nextCheck(at: now) ?? nextRun(at: now)
         }
     }
 
     private func nextCheck(at now: Duration) -> Step? {
         guard case .following(let stream, let agenda) = phase, stream.link == .confirmed,
-            backoffs.reporting.allowsAttempt(at: now),
+            pauses.reporting.allowsAttempt(at: now),
             let report = stream.report(backupInterval: options.backupInterval)
         else { return nil }
         let isRepeat = report == agenda.lastReport
@@ -206,20 +206,20 @@ struct ArchiveSchedule {
             stream.seal()
             agenda.store = now + options.interval
         }
-        guard let stream, let run = stream.sealed, backoffs.storing.allowsAttempt(at: now) else { return nil }
+        guard let stream, let run = stream.sealed, pauses.storing.allowsAttempt(at: now) else { return nil }
         return .store(run, inDailyFolder: stream.usesDailyFolders)
     }
 
     mutating func located(_ head: EntryRun) {
         phase = .listing(head.clusterID, head: head.last)
         if misinformed != head.clusterID { misinformed = nil }
-        backoffs.fetching.reset()
+        pauses.fetching.reset()
     }
 
     /// - Returns: whether the log cannot be followed from where the archive ends.
     mutating func listed(_ summary: ArchiveSummary, at now: Duration, time: UnixTime) -> Bool {
         guard case .listing(let cluster, let head) = phase else { return false }
-        backoffs.storing.reset()
+        pauses.storing.reset()
         let periods = summary.periods
         let floor = discarded?.cluster == cluster ? discarded?.index : nil
         // The older period comes first: the log may still close the gap, as after a crash just behind a backup.
@@ -242,7 +242,7 @@ struct ArchiveSchedule {
 
     mutating func stored(_ run: NeededFile) {
         updateStream { stream, _ in stream.noteStored(run) }
-        backoffs.storing.reset()
+        pauses.storing.reset()
     }
 
     mutating func checked(_ report: ArchiveReport, at now: Duration) {
@@ -253,21 +253,21 @@ struct ArchiveSchedule {
             agenda.report = now + pollInterval
             agenda.check = now + options.checkInterval
         }
-        backoffs.reporting.reset()
+        pauses.reporting.reset()
     }
 
     /// The archive lacks a file that the newest state needs. The next listing shows what is left: if the log reaches
     /// back that far, the entries are fetched again, and otherwise a full backup is taken.
     mutating func lostFiles(at now: Duration) {
         misinformed = stream?.cluster ?? misinformed
-        if now > backoffs.repairing.until + Self.unrelatedLossInterval { backoffs.repairing.reset() }
-        backoffs.repairing.fail(at: now)
+        if now > pauses.repairing.until + Self.unrelatedLossInterval { pauses.repairing.reset() }
+        pauses.repairing.fail(at: now)
         startOver()
     }
 
     mutating func withdrew() {
         misinformed = nil
-        backoffs.reporting.reset()
+        pauses.reporting.reset()
     }
 
     // MARK: Upkeep
@@ -284,7 +284,7 @@ struct ArchiveSchedule {
             return .review(stream.cluster, expected: stream.hasBase ? stream.restorable : 0, retained: retained)
         }
         let needsBackup = !stream.hasBase || now >= agenda.backup && stream.hasWritesSinceBackup
-        if needsBackup, backoffs.backingUp.allowsAttempt(at: now) { return .backUp(stream.cluster) }
+        if needsBackup, pauses.backingUp.allowsAttempt(at: now) { return .backUp(stream.cluster) }
         guard stream.hasBase, let due = agenda.verification, now >= due else { return nil }
         return stream.backup.map { .verify($0.file) }
     }
@@ -300,7 +300,7 @@ struct ArchiveSchedule {
     ///
     /// - Parameter time: when the backup began, by the node's clock.
     mutating func backedUp(_ backup: NeededFile, time: UnixTime, at now: Duration) {
-        backoffs.backingUp.reset()
+        pauses.backingUp.reset()
         updateStream { [options] stream, agenda in
             guard stream.cluster == backup.file.cluster else { return }
             // Not after a backup that replaced missing files, or a listing that lags would cause one after another.
@@ -328,11 +328,11 @@ struct ArchiveSchedule {
     mutating func failed(_ step: Step, at now: Duration) {
         switch step {
         case .locate, .fetch:
-            backoffs.fetching.fail(at: now)
+            pauses.fetching.fail(at: now)
             if shutdown == .draining { shutdown = .drained(hasLastWrites: false) }
-        case .list, .store: backoffs.storing.fail(at: now)
-        case .check, .withdraw: backoffs.reporting.fail(at: now)
-        case .backUp: backoffs.backingUp.fail(at: now)
+        case .list, .store: pauses.storing.fail(at: now)
+        case .check, .withdraw: pauses.reporting.fail(at: now)
+        case .backUp: pauses.backingUp.fail(at: now)
         case .verify: updateStream { [options] _, agenda in agenda.verification = now + options.reviewInterval }
         case .review, .expire: reviewed(at: now)
         }
@@ -342,7 +342,7 @@ struct ArchiveSchedule {
     mutating func stop() {
         shutdown = .draining
         fetchDue = .zero
-        backoffs = Backoffs()
+        pauses = Pauses()
     }
 
     /// Ask only between two steps of storing.

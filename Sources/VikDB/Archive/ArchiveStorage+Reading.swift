@@ -1,10 +1,81 @@
 import NIOCore
+import VikWire
+
+/// Reads and verifies the files of an archive.
+extension ArchiveStorage {
+    /// Reads a file, and resumes after errors.
+    private func open(_ file: ArchiveFile) -> Bytes { ResumableRead(file, in: self).next }
+
+    /// Reads and verifies a file of entries.
+    func run(in file: ArchiveFile) throws(ArchiveError) -> EntryRun {
+        let next = open(file)
+        var bytes = ByteBuffer()
+        while bytes.readableBytes <= EntryRun.headerBytes + EntryRun.maxBytes, case var piece = try next(),
+            piece.readableBytes > 0
+        {
+            bytes.writeBuffer(&piece)
+        }
+        let run: EntryRun
+        do throws(WireError) {
+            run = try EntryRun(from: bytes)
+        } catch {
+            throw .damaged(file, error.asReasonAboutRun)
+        }
+        let found = ArchiveFile(run, nonce: 0)
+        guard
+            (found.cluster, found.content, found.previous, found.last) == (
+                file.cluster, file.content, file.previous, file.last
+            )
+        else { throw .damaged(file, "it holds other entries than its name says") }
+        return run
+    }
+
+    /// Passes a backup to `body`, which must read it to its end to verify it.
+    func withBackup(in file: ArchiveFile, _ body: (inout BackupReader) throws(BackupError) -> Void) throws(ArchiveError)
+    {
+        let next = open(file)
+        var readError: ArchiveError?
+        do throws(BackupError) {
+            var reader = try BackupReader {
+                do throws(ArchiveError) {
+                    return try next()
+                } catch {
+                    readError = error
+                    return ByteBuffer()
+                }
+            }
+            guard reader.header.clusterID == file.cluster, reader.offer.index == file.last.index else {
+                throw .damaged(offset: 0, "it holds another state than its name says")
+            }
+            try body(&reader)
+        } catch .storage(let error) {
+            throw .scratch(error)
+        } catch {
+            throw readError ?? .damaged(file, "\(error)")
+        }
+    }
+
+    /// Reads a backup to its end.
+    func verifyBackup(in file: ArchiveFile) throws(ArchiveError) {
+        try withBackup(in: file) { reader throws(BackupError) in
+            while try reader.next() != nil {}
+        }
+    }
+}
+
+extension WireError {
+    /// For an error of ``/VikWire/EntryRun/init(from:)``.
+    package var asReasonAboutRun: String {
+        guard case .unknown(let field, _) = self, field != "kind of file" else { return "\(self)" }
+        return "\(self); it needs a newer vikdb"
+    }
+}
 
 /// Reads one file of an archive, and continues where it was after an error. Calls block.
 ///
 /// A read alone does not show that a file is missing: it fails like any other, or in a bucket is empty. And rclone 1.60
 /// prints nothing, without an error, if a server rejects its first request. So both cases are followed by a lookup.
-final class ResumableRead {
+private final class ResumableRead {
     /// A read fails once this many attempts in a row have brought no bytes.
     private static let maxAttempts: Int = 5
 

@@ -1,5 +1,5 @@
 /// Spaces out the attempts at one kind of step: the pause doubles with each failure in a row.
-struct Backoff {
+struct RetryPause {
     private static let shortest: Duration = .milliseconds(250)
 
     private let longest: Duration

@@ -220,7 +220,8 @@ extension ProcessTests {
             try Self.waitUntilArchived(try Self.put("k", "1", at: node), at: node)
             archiver.signal(SIGTERM)
             _ = try archiver.wait(within: 30)
-            let run = try shell.run("find archive -name '*.entries*' | xargs truncate -s -1; vikdb export \(remote)")
+            try shell.run("for f in archive/*/*.entries*; do echo 12345678 | dd of=$f bs=1 seek=60 conv=notrunc; done")
+            let run = try shell.run("vikdb export \(remote)")
             #expect(run.errors.contains("is damaged") && run.errors.contains("the last state before"), "\(run.errors)")
         }
 

@@ -124,11 +124,12 @@ extension ScenarioTests {
         #expect(!isWritten(write), "one disk of three took it")
         #expect(simulation.core(of: other)?.isLeader == true && simulation.core(of: full)?.role == .follower)
         simulation.makeRoom(on: full)
-        let serves = simulation.run(within: 5_000_000) {
-            simulation.core(of: other)?.commit == simulation.core(of: other)?.lastIndex
+        // The leader rejects puts until the follower has measured its space again.
+        let serves = (0..<50).contains { _ in
+            simulation.run(for: 100_000)
+            return isWritten(simulation.awaitOutcome(of: simulation.put("k", at: other)))
         }
         #expect(serves && simulation.core(of: other)?.isLeader == true)
-        #expect(isWritten(simulation.awaitOutcome(of: simulation.put("k", at: other))))
         finish(simulation, seed: seed)
     }
 

@@ -60,6 +60,7 @@ import VikWire
 
     @Test func memberWhoseLogHangsDoesNotCountAsHavingRoom() throws {
         let node = try Self.leader()
+        node.acknowledge(from: 2, 3)
         let hung = HeartbeatReply(
             term: node.core.term, round: 0, verified: node.core.lastIndex, health: HealthReport(isUnhealthy: true))
         node.step(.heartbeatReply(hung), from: 3)

@@ -99,6 +99,7 @@ import VikWire
         node.tick(100)
         let renew = Proposal(LeaseCommand.renew([try #require(node.lease(grantedBy: grant))]))
         _ = node.propose(Proposal(.delete(name: "any")))
+        node.run()
         let first = node.propose(renew)
         node.tick(450, running: [.log, .fetch])
         #expect(node.refusal(of: first) == .notReady("earlier entries are not applied yet"))

@@ -150,6 +150,11 @@ checks.positive_data_acceptance.enabled = false
 include-operation-id = ["getKey", "headKey"]
 checks.positive_data_acceptance.expected-statuses = ["2xx", "304", "400", "404", "410", "412", "413"]
 
+# Likewise: the parameters about a backup belong together, and "lost" excludes them.
+[[operations]]
+include-operation-id = "reportArchive"
+checks.positive_data_acceptance.expected-statuses = ["200", "400", "409"]
+
 # Likewise: ports are below 65536, and names are limited to 128 bytes, not characters.
 [[operations]]
 include-path = ["/cluster/members", "/cluster/members/{id}", "/cluster/members/{id}/promote", "/cluster/leader"]

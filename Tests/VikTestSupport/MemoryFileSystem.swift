@@ -17,6 +17,7 @@ package final class MemoryFileSystem: FileSystem {
     }
 
     private let disk: Mutex<Disk>
+    fileprivate let reads = Atomic<UInt64>(0)
 
     /// - Parameter capacity: the size in bytes; writes beyond it fail as on a full device.
     package init(capacity: Int = .max) {
@@ -148,6 +149,8 @@ extension MemoryFileSystem {
 
     /// File system calls so far, failed ones included; `exists` is not counted, because it cannot fail.
     package var callCount: Int { disk.withLock { $0.callCount } }
+    /// The reads so far that would have waited for a real disk.
+    package var readCount: UInt64 { reads.load(ordering: .relaxed) }
 
     /// Lets `count` more calls succeed; those after it fail until the crash.
     package func crashAfter(calls count: Int) {
@@ -233,7 +236,8 @@ private final class MemoryFile: File {
     }
 
     func read(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(StorageError) -> Int {
-        try call("read") { node throws(StorageError) in node.current.read(at: Int(offset), into: buffer) }
+        fileSystem.reads.add(1, ordering: .relaxed)
+        return try call("read") { node throws(StorageError) in node.current.read(at: Int(offset), into: buffer) }
     }
 
     /// A fixed half of the blocks counts as cached, so that reads take both paths and runs stay reproducible.

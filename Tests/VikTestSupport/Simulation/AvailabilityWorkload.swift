@@ -25,41 +25,52 @@ extension SimulationProfile {
         (engineOptions.maxTableBytes, engineOptions.level1Bytes) = (256 << 10, 1 << 20)
         (engineOptions.mergeSliceBytes, engineOptions.level0MergeTables) = (64 << 10, 4)
         (engineOptions.level0SlowdownTables, engineOptions.level0StallTables) = (12, 20)
+        switch AvailabilityWorkload.Load(seed: seed) {
+        case .largeValues, .touches, .mixedSizes: break
+        case .coldBatches:
+            (readTime, engineOptions.blockCacheBytes) = (pick(2_000, 4_000), 512 << 10)
+            nanosecondsPerByte = [.log: 20, .apply: 20, .background: 100]
+        case .tokenChanges: syncTime = 5_000...10_000
+        }
     }
 }
 
-/// A run that checks availability while the faults last (invariants 45 and 46). Bulk writers overload the cluster, and
-/// other clients give up early. From time to time one lane of one node hangs or is slow. Bound to its simulation.
+/// A run that checks availability while the faults last (invariants 45 and 46). A ``Load`` overloads the cluster, and
+/// other clients give up early. Then one lane of one node hangs or is slow, or the logs of any set of nodes. Bound to
+/// its simulation.
 ///
 /// Without a fault, no renewal, small write or read may be rejected or take longer than ``healthyBound``, no node may
-/// report a stall, and the leader must stay. With one, each must succeed at the other nodes within ``faultyBound``.
+/// report a stall, and the leader must stay. With one in a minority, each must succeed at the other nodes within
+/// ``faultyBound``. No node may stay ready for that long unless a renewal is committed.
 final class AvailabilityWorkload {
     /// In microseconds, like the rest.
     private static let healthyBound: UInt64 = 400_000
     /// A majority sets the pace, so a read at another follower may have to wait for a whole flush there.
     private static let healthyReadBound: UInt64 = 900_000
-    private static let faultyBound: UInt64 = 3_000_000
+    static let faultyBound: UInt64 = 3_000_000
     /// How long a fault may still have effects after it has ended.
     private static let recovery: UInt64 = 4_000_000
-    private static let bulkBytes = 40_000
+    static let bulkBytes = 40_000
 
-    private unowned let simulation: Simulation
-    private var faulty: SimulatedNode?
+    unowned let simulation: Simulation
+    private var faulty: [SimulatedNode] = []
+    /// Until then a majority is faulty or recovering, so that nothing has to succeed.
+    private var outageEnd: UInt64 = 0
     /// The cluster is healthy from then on, until the next fault.
-    private var healthySince: UInt64 = 0
+    private(set) var healthySince: UInt64 = 0
     private var nextClient = 1_000
 
     init(in simulation: Simulation) {
         self.simulation = simulation
     }
 
-    private var now: UInt64 { simulation.now }
+    var now: UInt64 { simulation.now }
 
     func run() {
         guard simulation.startCluster() != nil else { return simulation.fail("the cluster does not start") }
         simulation.run(for: 500_000)
         simulation.startClients()
-        for _ in 0..<pick(4, 24) { writeBulk(at: simulation.nodes.randomElement(using: &simulation.random)!) }
+        start(Load(seed: simulation.profile.seed))
         for _ in 0..<4 { probe("a write to a popular key") { [self] in put("hot", bytes: 10) } }
         // Other clients delete ranges from "k" on, behind which a write would have to wait.
         probe("a small write") { [self] in put("flag", bytes: 100) }
@@ -67,6 +78,7 @@ final class AvailabilityWorkload {
         for _ in 0..<4 { giveUpEarly() }
         holdLease()
         abandonLease()
+        checkReadiness(notReadyAt: simulation.nodes.map { _ in now })
 
         checkHealthy(for: 3_000_000)
         injectFault()
@@ -91,6 +103,7 @@ final class AvailabilityWorkload {
 
     private func injectFault() {
         guard let leader = simulation.leaderPosition else { return simulation.fail("a busy cluster has no leader") }
+        if simulation.chance(30) { return delayLogs(leader: leader) }
         let position =
             simulation.chance(75) ? leader : Int.random(in: simulation.nodes.indices, using: &simulation.random)
         let (lane, time) = (Lane.allCases.randomElement(using: &simulation.random)!, 2 * Self.faultyBound)
@@ -99,22 +112,57 @@ final class AvailabilityWorkload {
         } else {
             simulation.slowDown(lane, of: position, by: pick(5, 30, 200), for: time)
         }
-        (faulty, healthySince) = (simulation.nodes[position], now + time + Self.recovery)
+        (faulty, healthySince) = ([simulation.nodes[position]], now + time + Self.recovery)
         simulation.run(for: time)
         if position == leader, simulation.leaderPosition != leader { simulation.coverage[.stalledLeaders] += 1 }
     }
 
-    // MARK: Clients
-
-    private typealias Request = (kind: SimulatedRequest.Kind, token: UInt64?)
-
-    private func pick<Value>(_ values: Value...) -> Value { values.randomElement(using: &simulation.random)! }
-
-    private func healthyNode() -> SimulatedNode {
-        simulation.nodes.filter { $0 !== faulty }.randomElement(using: &simulation.random)!
+    /// The leader's log is slow, or every log, or those of a random set of nodes are slow or hang.
+    private func delayLogs(leader: Int) {
+        let (nodes, time) = (simulation.nodes, 2 * Self.faultyBound)
+        faulty = pick([nodes[leader]], nodes, nodes.filter { _ in simulation.chance(60) })
+        healthySince = now + time + Self.recovery
+        if 2 * faulty.count > nodes.count { outageEnd = healthySince }
+        let (hangs, term) = (simulation.chance(25), simulation.oracle.committed.last?.term)
+        for node in faulty where hangs { simulation.hang(.log, of: node.position, for: time) }
+        for node in faulty where !hangs { simulation.delaySyncs(of: node.position, by: 250_000, for: time) }
+        simulation.run(for: time)
+        simulation.coverage[.slowLogs] += 1
+        if faulty.map(\.position) == [leader], simulation.leaderPosition == leader {
+            simulation.fail("the only node with a slow log still leads")
+        }
+        if faulty.count == nodes.count, !hangs, simulation.oracle.committed.last?.term != term {
+            simulation.fail("the leader was replaced although all logs are equally slow")
+        }
     }
 
-    private func put(_ key: String, bytes: Int) -> Request {
+    /// - Parameter notReadyAt: when each node was last seen not to be ready.
+    private func checkReadiness(notReadyAt: [UInt64], renewal: (index: LogIndex, at: UInt64)? = nil) {
+        guard simulation.clients.isIssuing else { return }
+        let index = simulation.oracle.committed.last { $0.kind == .lease }?.index ?? 0
+        let renewedAt = renewal.flatMap { $0.index == index ? $0.at : nil } ?? now
+        var notReadyAt = notReadyAt
+        for node in simulation.nodes {
+            let status = node.process!.board.status
+            if status.leaderID == nil || status.complaint != nil { notReadyAt[node.position] = now }
+            guard now - max(renewedAt, notReadyAt[node.position]) > Self.faultyBound else { continue }
+            return simulation.fail("\(node.nodeName) is ready, but no renewal is committed")
+        }
+        after(50_000...50_000) { [self] in checkReadiness(notReadyAt: notReadyAt, renewal: (index, renewedAt)) }
+    }
+
+    // MARK: Clients
+
+    typealias Request = (kind: SimulatedRequest.Kind, token: UInt64?)
+
+    func pick<Value>(_ values: Value...) -> Value { values.randomElement(using: &simulation.random)! }
+
+    func healthyNode() -> SimulatedNode {
+        let healthy = simulation.nodes.filter { node in !faulty.contains { $0 === node } }
+        return (healthy.isEmpty ? simulation.nodes : healthy).randomElement(using: &simulation.random)!
+    }
+
+    func put(_ key: String, bytes: Int) -> Request {
         let token = simulation.clients.makeToken()
         var command = ByteBuffer()
         Command.writeHeader(operationCount: 1, into: &command)
@@ -122,7 +170,7 @@ final class AvailabilityWorkload {
         return (.write(command: command, items: [(key, "\(token)")]), token)
     }
 
-    private func send(
+    func send(
         _ request: Request, to node: SimulatedNode, timeout: UInt64? = nil, then: @escaping (AnyOutcome?) -> Void
     ) {
         guard simulation.clients.isIssuing else { return }
@@ -132,16 +180,8 @@ final class AvailabilityWorkload {
         simulation.clients.continuations[token] = then
     }
 
-    private func after(_ pause: ClosedRange<UInt64>, _ action: @escaping () -> Void) {
+    func after(_ pause: ClosedRange<UInt64>, _ action: @escaping () -> Void) {
         simulation.schedule(after: simulation.draw(pause), action)
-    }
-
-    private func writeBulk(at node: SimulatedNode) {
-        send(put("bulk\(simulation.draw(0...39))", bytes: Self.bulkBytes), to: node) { [self] outcome in
-            guard case .written = outcome else { return after(20_000...40_000) { [self] in writeBulk(at: node) } }
-            simulation.coverage[.bulkWrites] += 1
-            writeBulk(at: node)
-        }
     }
 
     /// Abandons a large write and at once sends a small one to the same key, which must not be overwritten by it; or
@@ -166,9 +206,10 @@ final class AvailabilityWorkload {
         let (start, node, sent) = (since ?? now, healthyNode(), request())
         send(sent, to: node, timeout: Self.faultyBound / 3) { [self] outcome in
             let isHealthy = start >= healthySince
+            let waited = now - min(now, max(start, outageEnd))
             let isAtFollower = simulation.leaderPosition != node.position
             let bound = if case .get = sent.kind, isAtFollower { Self.healthyReadBound } else { Self.healthyBound }
-            if now - start > (isHealthy ? bound : Self.faultyBound) {
+            if waited > (isHealthy ? bound : Self.faultyBound) {
                 return simulation.fail("\(what) at \(node.nodeName) has waited for \(now - start) us")
             }
             switch outcome {
@@ -211,6 +252,7 @@ final class AvailabilityWorkload {
         grantLease(for: lifetime) { [self] lease in
             after(300_000...600_000, abandonLease)
             simulation.schedule(after: lifetime + Self.faultyBound) { [self] in
+                guard now > outageEnd + lifetime + Self.faultyBound || outageEnd == 0 else { return }
                 guard simulation.oracle.model.newest.leases[lease] == nil else {
                     return simulation.fail("lease \(lease) of a dead holder has not expired")
                 }

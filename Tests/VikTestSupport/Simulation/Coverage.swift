@@ -28,6 +28,8 @@ package struct Coverage: Sendable {
         case probesBesideBulk = "renewals, small writes and reads checked beside bulk writes"
         case probesBesideFault = "of them, while a lane hung or was slow"
         case leasesOfDeadHolders = "leases of dead holders that expired in time"
+        case slowLogs = "periods in which the logs of some nodes were slow or hung"
+        case tokenChangesBesideLeases = "token changes beside leases"
         case stalledLeaders = "stalled leaders that handed over"
         case partitions
         case oneWayLinks = "one-way links"

@@ -12,6 +12,8 @@ final class SimulatedLane {
     var hangsUntil: UInt64 = 0
     /// Until then jobs take this many times as long.
     var slowdown: (factor: UInt64, until: UInt64) = (1, 0)
+    /// Until then each job takes this much longer.
+    var delay: (time: UInt64, until: UInt64) = (0, 0)
     /// When the last job that has a thread will finish, and when the last result reaches the node.
     var busyUntil: UInt64 = 0
     var lastPost: UInt64 = 0
@@ -48,6 +50,12 @@ extension Simulation {
         nodes[position].process?.lanes[lane.rawValue].slowdown = (factor, now + time)
     }
 
+    /// Each sync of the log takes `delay` longer for a while.
+    func delaySyncs(of position: Int, by delay: UInt64, for time: UInt64) {
+        trace.note(24, UInt64(position), delay, text: "\(nodes[position].nodeName)'s syncs take \(delay) us longer")
+        nodes[position].process?.lanes[Lane.log.rawValue].delay = (delay, now + time)
+    }
+
     func queueJobs(of process: SimulatedProcess) {
         for job in process.executor.submitted.takeAll() {
             let lane = process.lanes[job.lane.rawValue]
@@ -70,7 +78,8 @@ extension Simulation {
                 case .disk, .snapshot, .compress: draw(10...5_000)
                 }
             let longer = isFaulty && profile.hasSlowJobs && chance(1) ? draw(10_000...200_000) : 0
-            occupy(lane, of: process, for: lane.duration(of: duration, at: now) + longer) { [unowned self] in
+            let delay = now < lane.delay.until ? lane.delay.time : 0
+            occupy(lane, of: process, for: lane.duration(of: duration, at: now) + longer + delay) { [unowned self] in
                 runJob(on: lane, of: process)
             }
         }
@@ -95,16 +104,18 @@ extension Simulation {
             4, UInt64(process.node.position), UInt64(lane.lane.rawValue),
             text: "\(process.node.nodeName) \(lane.lane) job")
         if now < lane.slowdown.until { coverage[.jobsSlowed] += 1 }
-        let before = writtenBytes(of: process)
+        let (before, readsBefore) = (writtenBytes(of: process), process.node.disk.readCount)
         lane.running.remove(at: Int.random(in: lane.running.indices, using: &random)).run()
+        let readsInOrder = [.log, .background, .snapshot, .watch].contains(lane.lane)
+        let reads = readsInOrder ? 0 : process.node.disk.readCount - readsBefore
         noteEngine(process)
         // A job may have submitted a follow-up job.
         queueJobs(of: process)
         takeReplies(fromDisk: lane.lane == .disk)
         process.gateway?.wake()
         let (inputs, bytes) = (process.inbox.posted.takeAll(), max(before, writtenBytes(of: process)) - before)
-        // Only now is it known how much the job has written.
-        let work = bytes * profile.nanosecondsPerByte[lane.lane, default: 0] / 1_000
+        // Only now is it known how much the job has read and written.
+        let work = bytes * profile.nanosecondsPerByte[lane.lane, default: 0] / 1_000 + reads * profile.readTime
         occupy(lane, of: process, for: lane.duration(of: work, at: now)) { [unowned self] in
             for input in inputs { post(input, from: lane, of: process) }
             lane.freeThreads += 1

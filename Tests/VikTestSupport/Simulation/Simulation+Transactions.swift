@@ -195,7 +195,8 @@ extension Simulation {
             switch operation {
             case .put(let key, let value, _): [(String(decoding: key, as: UTF8.self), SimulatedValue.name(value))]
             case .delete(let key): [(String(decoding: key, as: UTF8.self), nil)]
-            case .increment, .touch: preconditionFailure("only HTTP clients send these")
+            case .touch: []
+            case .increment: preconditionFailure("only HTTP clients send these")
             case .deleteRange(let start, _, _):
                 clients.keys.filter { !$0.utf8.lexicographicallyPrecedes(start) }.map { ($0, nil) }
             }

@@ -54,6 +54,8 @@ package struct SimulationProfile: Sendable {
     package var syncTime: ClosedRange<UInt64> = 100...2_000
     /// How much longer a lane's job takes for each byte that it writes.
     var nanosecondsPerByte: [Lane: UInt64] = [:]
+    /// The same for each read that waits for the disk, except in lanes that read files in order.
+    var readTime: UInt64 = 0
 
     /// The possible faults, injected in seeded order.
     package enum Fault: CaseIterable, Sendable {

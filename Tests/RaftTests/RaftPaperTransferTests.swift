@@ -190,9 +190,11 @@ extension RaftPaperTests {
         subject.propose()
         subject.tick(200, answeredBy: [2, 3])
         #expect(subject.core.isLeader)
-        // It hands over as soon as another member's disk has the entry.
+        // A disk that is only a little faster does not help.
         subject.match(6, from: 3)
-        #expect(subject.tick(1, answeredBy: [2]).timeoutNows == [3])
+        let limit = RaftOptions().electionTimeouts.upperBound.ticks
+        #expect(subject.tick(limit - 1, answeredBy: [2, 3]).timeoutNows.isEmpty)
+        #expect(subject.tick(1, answeredBy: [2, 3]).timeoutNows == [3])
     }
 
     @Test(

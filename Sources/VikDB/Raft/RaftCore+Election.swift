@@ -163,8 +163,11 @@ extension RaftCore {
         leadership?.endDepartures(
             commit: commit, patience: 2 * options.electionTimeouts.upperBound, at: now)
         abandonLateTransfer()
-        if isDiskStalled, hasPeer(where: { isResponsive($0) && $0.match > log.stable }) {
-            // Nothing that is proposed here can be acknowledged, while another member's disk still works (invariant
+        let isBehindVoter = hasPeer { isResponsive($0) && $0.match > log.stable && $0.match >= log.emitted }
+        let timeBehind = isBehindVoter ? (leadership?.timeBehindVoter ?? .zero) + .tick : .zero
+        leadership?.timeBehindVoter = timeBehind
+        if isDiskStalled, timeBehind >= options.electionTimeouts.upperBound {
+            // Nothing that is proposed here can be acknowledged, and another member's disk is much faster (invariant
             // 28).
             resign()
             return

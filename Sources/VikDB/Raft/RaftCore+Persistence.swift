@@ -59,6 +59,9 @@ extension RaftCore {
     /// The time since the group that is being written was handed out; nil if there is none.
     package var ageOfPendingWrite: NodeDuration? { durability.writingSince.map { now - $0 } }
 
+    /// Whether all entries that are being written here are committed already, because other logs were faster.
+    package var isPendingWriteCommitted: Bool { log.stable < log.emitted && log.emitted <= commit }
+
     /// Whether a write to this node's own disk has taken longer than the longest election timeout, or has found no room
     /// for that long (invariant 28).
     package var isDiskStalled: Bool {

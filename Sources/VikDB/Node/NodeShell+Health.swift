@@ -21,22 +21,29 @@ extension NodeShell {
         events.applyStall(turns.apply, delay: health.apply.delay, applied: applied, committed: committed)
     }
 
-    /// Called once per tick. Every write and every expiry depends on the leader's disks, so one job that hangs or
-    /// crawls there can stop the cluster.
-    func transferLeadershipIfUnhealthy() {
-        health.observe(isBottleneck: isBottleneck)
-        // The engine of a full disk stalls although nothing hangs, and has its own rule.
+    /// Called once per tick. Every write and every expiry depends on the leader's disks, so it hands over to the
+    /// voters with the best ``Fitness``, if that is better than its own.
+    func transferLeadershipToFitterVoter() {
+        weaknesses.observe(core, isDiskFull: disk.isFull, isEngineBottleneck: isBottleneck)
+        // The engine of a full disk stalls although nothing hangs.
         let isStalled = disk.isFull ? health.log.isStalled || health.lanes.isStalled : health.isStalled
-        // A declined transfer holds up proposals for the shortest election timeout.
-        let pause = 4 * options.raft.electionTimeouts.lowerBound
-        guard isStalled || health.isSlowLeader, core.isLeader, !core.isTransferringLeadership,
-            now - successors.lastAttempt >= pause
+        guard let weakness = isStalled ? .stalled : weaknesses.lasting, core.isLeader, !core.isTransferringLeadership
         else { return }
-        var successor = transferLeadership { isStalled ? $0.isDiskFull != true : reportsPace($0) }
-        // A full disk still serves renewals and deletes, and one that hangs does not.
-        if successor == nil, isStalled { successor = transferLeadership { $0.isDiskFull == true } }
-        guard successor != nil else { return }
-        events.transfersLeadership(isStalled: isStalled, in: core.term)
+        // A declined transfer holds up proposals for the shortest election timeout.
+        let pause = weakness == .fullDisk ? options.sweepInterval : 4 * options.raft.electionTimeouts.lowerBound
+        guard successors.lastAttempt.map({ now - $0 >= pause }) ?? true else { return }
+        let peers = core.progressOfPeers
+        guard let best = peers.map(fitness).max(), best > weakness.fitness else { return }
+        let candidates = successors.beginAttempt(
+            among: peers.filter { fitness(of: $0) == best }, in: core.term, at: now)
+        guard let successor = candidates.first(where: { beginTransfer(to: $0) }) else { return }
+        events.transfersLeadership(to: successor, because: weakness, in: core.term)
+    }
+
+    private func fitness(of peer: RaftCore.PeerProgress) -> Fitness {
+        guard isResponsiveVoter(peer), !peer.health.isUnhealthy, !peer.isInstalling else { return .stalled }
+        guard peer.isDiskFull == false, members.understands(.diskReports, peer.member) else { return .mayBeFull }
+        return members.understands(.healthReports, peer.member) ? .healthy : .unknown
     }
 
     /// Whether this leader's engine delays expiry or even small writes, although no healthy voter's would. Under
@@ -45,43 +52,9 @@ extension NodeShell {
         guard core.isLeader, !disk.isFull,
             applier.stage.lag >= options.successorLag || pace.isVeryLow(options)
         else { return false }
-        let peers = core.progressOfPeers.filter { canLead($0) && reportsPace($0) }
+        let peers = core.progressOfPeers.filter { fitness(of: $0) == .healthy }
         let unhealthy = core.progressOfPeers.count { isResponsiveVoter($0) && $0.health.isUnhealthy }
         return peers.count > unhealthy && peers.allSatisfy { WritePace.isAmple(reported: $0.health.pace, options) }
-    }
-
-    private func reportsPace(_ peer: RaftCore.PeerProgress) -> Bool {
-        members.understands(.healthReports, peer.member) && peer.isDiskFull != true
-    }
-
-    /// Transfers leadership to a member that reports free space, if this node leads with a full disk.
-    func transferLeadershipIfDiskIsFull() {
-        let patience = options.raft.electionTimeouts.upperBound
-        guard disk.wantsTransfer(isLeader: core.isLeader, patience: patience, at: now), !core.isTransferringLeadership
-        else {
-            return
-        }
-        guard
-            let target = transferLeadership(toOneWhere: {
-                $0.isDiskFull == false && members.understands(.diskReports, $0.member)
-            })
-        else { return }
-        disk.transferred(at: now)
-        events.leavesLeadership(to: target)
-    }
-
-    /// Begins a transfer to a responsive voter that satisfies `condition` and has not reported that it is unhealthy,
-    /// and returns it; nil if there is none.
-    private func transferLeadership(toOneWhere condition: (RaftCore.PeerProgress) -> Bool) -> MemberID? {
-        var candidates = core.progressOfPeers.filter { canLead($0) && condition($0) }
-        let knownHealthy = candidates.filter { members.understands(.healthReports, $0.member) }
-        if !knownHealthy.isEmpty { candidates = knownHealthy }
-        guard !candidates.isEmpty else { return nil }
-        return successors.beginAttempt(among: candidates, in: core.term, at: now).first { beginTransfer(to: $0) }
-    }
-
-    private func canLead(_ peer: RaftCore.PeerProgress) -> Bool {
-        !peer.health.isUnhealthy && !peer.isInstalling && isResponsiveVoter(peer)
     }
 
     private func isResponsiveVoter(_ peer: RaftCore.PeerProgress) -> Bool {

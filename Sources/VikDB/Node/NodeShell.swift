@@ -74,6 +74,7 @@ package final class NodeShell {
     var upkeep: LogUpkeep
     var background = BackgroundWork()
     var health: HealthMonitor
+    var weaknesses: LeaderWeaknesses
     var successors = SuccessorRotation()
 
     var status: StatusReporter
@@ -130,6 +131,7 @@ package final class NodeShell {
         disk = DiskSpace(options)
         upkeep = LogUpkeep(recovered)
         health = HealthMonitor(options)
+        weaknesses = LeaderWeaknesses(options)
         status = StatusReporter(board)
         if identity.isReplicated { elections = ElectionLog(logger, members: members, options: options) }
         backups = BackupService(options: options, lanes: lanes, events: events, seed: random.next())
@@ -302,7 +304,6 @@ package final class NodeShell {
         status.metrics.pressure.tick(pressure, milliseconds: milliseconds(.tick))
         outgoing.tick(&core, now: now)
         installation.tick(now: now)
-        transferLeadershipIfDiskIsFull()
         tickAdmission()
         reclaimSpace()
         writes.expire(at: now, &replies)
@@ -310,7 +311,7 @@ package final class NodeShell {
         forwarded.follow(core.leader, at: now, options.raft)
         forwarded.expire(at: now, &replies)
         peerRequests.expire(at: now, &replies)
-        transferLeadershipIfUnhealthy()
+        transferLeadershipToFitterVoter()
         hasTicked = true
         // No job may follow the one that closes the log.
         if now.isMultiple(of: options.housekeepingInterval), phase == .running || phase == .draining {

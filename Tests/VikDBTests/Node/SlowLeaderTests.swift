@@ -14,7 +14,7 @@ import VikWire
         var engineOptions = EngineOptions()
         engineOptions.memtableMaxBytes = 4 << 20
         let node = try ShellHarness(members: 3, options: NodeOptions(), engineOptions: engineOptions)
-        for number in [2, 3] { node.connect(number, features: .healthReports) }
+        for number in [2, 3] { node.connect(number, features: [.diskReports, .healthReports]) }
         node.elect()
         node.tick(400, answeredBy: [2, 3])
         return node
@@ -48,6 +48,33 @@ import VikWire
         }
         #expect(hasMoved == moves)
         #expect(node.lines.contains { $0.contains("much slower than another voter") } == moves)
+    }
+
+    /// Writes one key after another. The leader's log takes `own` ticks for each, and its followers' take `others`.
+    ///
+    /// - Returns: whether the leader has begun a transfer or stepped down.
+    private static func givesUp(own: Int, others: Int, _ node: ShellHarness) -> Bool {
+        (0..<1_200).contains { tick in
+            let phase = tick % max(own, others)
+            if phase == 0 { _ = node.put("key", bytes: 1) }
+            node.tick(running: phase == own - 1 ? [.log, .apply, .fetch] : [.apply, .fetch])
+            for number in [2, 3] {
+                let (term, last) = (node.core.term, node.core.lastIndex)
+                if phase == others - 1 {
+                    node.step(.appendReply(AppendReply(term: term, outcome: .matched(last))), from: number)
+                }
+                node.step(.heartbeatReply(HeartbeatReply(term: term, round: 0, verified: 0)), from: number)
+            }
+            return node.core.isTransferringLeadership || !node.core.isLeader
+        }
+    }
+
+    @Test(arguments: [(30, 1, true), (8, 1, false), (30, 25, false), (70, 62, false), (1, 30, false)])
+    func slowLogCausesATransferOnlyIfAMajorityIsMuchFaster(own: Int, others: Int, moves: Bool) throws {
+        let node = try Self.leader()
+        #expect(Self.givesUp(own: own, others: others, node) == moves)
+        #expect(node.core.isLeader)
+        #expect(node.lines.contains { $0.contains("the log is much slower") } == moves)
     }
 
     @Test(arguments: reports) func applyLagCausesATransferToAFastVoterOnly(health: HealthReport, moves: Bool) throws {

@@ -21,12 +21,9 @@ struct DiskSpace {
 
     let budget: SpaceBudget
     private let minFreeFiles: UInt64
-    /// The minimum time between two requests for space, and between two leadership transfers.
+    /// The minimum time between two requests for space.
     private let pause: NodeDuration
     private var askForSpaceAt: NodeInstant = .start
-    private var transferAt: NodeInstant = .start
-    /// The tick since which this node has led with a full disk.
-    private var leaderSince: NodeInstant?
     /// The cost of clients' writes: in all, before the last sweep that was requested, and before the last one that has
     /// finished. All three are equal while the disk is not full.
     private var written: (total: UInt64, requested: UInt64, swept: UInt64) = (0, 0, 0)
@@ -130,22 +127,6 @@ struct DiskSpace {
 
     /// A sweep was requested that covers everything written so far.
     mutating func noteSweep() { written.requested = written.total }
-
-    /// Whether this leader should transfer leadership to a member with more space: once its disk has been full for
-    /// `patience`.
-    mutating func wantsTransfer(isLeader: Bool, patience: NodeDuration, at now: NodeInstant) -> Bool {
-        guard isFull, isLeader else {
-            leaderSince = nil
-            return false
-        }
-        let since = leaderSince ?? now
-        leaderSince = since
-        return now - since >= patience && now >= transferAt
-    }
-
-    mutating func transferred(at now: NodeInstant) {
-        transferAt = now + pause
-    }
 }
 
 extension Proposal {

@@ -16,8 +16,6 @@ struct HealthMonitor {
     private(set) var idleTime = [NodeDuration](repeating: .zero, count: Lane.allCases.count)
     private var applyLag = ApplyLag()
     private var writeStallTime: NodeDuration = .zero
-    /// Counts up while this node is its cluster's bottleneck and down otherwise, so that a short relief resets nothing.
-    private var bottleneckTime: NodeDuration = .zero
 
     init(_ options: NodeOptions) {
         log = StallWatch(limit: options.writeStallTime, calm: options.stallCalmTime)
@@ -32,19 +30,10 @@ struct HealthMonitor {
     /// A disk that stalls again and again does not look healthy in between.
     var wasRecentlyStalled: Bool { log.isInEpisode || lanes.isInEpisode || apply.isInEpisode }
 
-    /// Whether the node has been the bottleneck for half as long again as a write to the log may take.
-    var isSlowLeader: Bool { bottleneckTime >= 3 * log.limit / 2 }
-
     /// Call once per tick.
     mutating func observe(committed: LogIndex, hasPendingEntries: Bool, now: NodeInstant) {
         if committed > lastCommit.index || !hasPendingEntries { lastCommit = (committed, now) }
         _ = commit.observe(now - lastCommit.at, at: now)
-    }
-
-    /// Call once per tick.
-    mutating func observe(isBottleneck: Bool) {
-        bottleneckTime =
-            isBottleneck ? min(bottleneckTime + .tick, 3 * log.limit / 2) : max(bottleneckTime - .tick, .zero)
     }
 
     /// Call once per tick.

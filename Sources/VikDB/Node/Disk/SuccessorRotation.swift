@@ -1,14 +1,14 @@
 import VikWire
 
-/// Decides whom a leader that is stalled or has a full disk asks to take over. A member on an older build reports
-/// nothing about its health, and declines without saying so if its own engine lags. So the candidates take turns, or
-/// one such member could block every attempt.
+/// Decides whom a leader with a ``Weakness`` asks to take over. A member on an older build reports nothing about its
+/// health, and declines without saying so if its own engine lags. So the candidates take turns, or one such member
+/// could block every attempt.
 struct SuccessorRotation {
     private var term: Term = 0
     /// The members that have had their turn, the earliest first.
     private var asked: [MemberID] = []
     /// The tick at which the last attempt began.
-    private(set) var lastAttempt: NodeInstant = .start
+    private(set) var lastAttempt: NodeInstant?
 
     /// The order in which to try `candidates` now. Those not yet asked in this term come first, by how complete their
     /// logs are.

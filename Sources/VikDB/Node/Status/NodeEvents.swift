@@ -265,20 +265,18 @@ final class NodeEvents {
         return metadata
     }
 
-    func leavesLeadership(to member: MemberID) {
-        logger.notice(
-            "this disk is full: transferring leadership to a member with free space",
-            metadata: ["to": "\(members.nodeName(of: member))"])
-    }
-
     /// Logged once per term, however many attempts it takes.
-    func transfersLeadership(isStalled: Bool, in term: Term) {
+    func transfersLeadership(to member: MemberID, because weakness: Weakness, in term: Term) {
         guard term != notedStalledTerm else { return }
         notedStalledTerm = term
-        logger.notice(
-            isStalled
-                ? "the engine is stalled: transferring leadership"
-                : "the engine is much slower than another voter's: transferring leadership")
+        let message: Logger.Message =
+            switch weakness {
+            case .stalled: "the engine is stalled: transferring leadership"
+            case .fullDisk: "this disk is full: transferring leadership to a member with free space"
+            case .slowLog: "the log is much slower than a majority's: transferring leadership"
+            case .slowEngine: "the engine is much slower than another voter's: transferring leadership"
+            }
+        logger.notice(message, metadata: ["to": "\(members.nodeName(of: member))"])
     }
 
     func logStall(_ turn: StallWatch.Turn?, delay: NodeDuration) {

@@ -80,11 +80,6 @@ package struct EngineView: Sendable {
         try effects(of: entry, valueBytes: TransactionEffects.trimmed.count + 1)?.bytes == TransactionEffects.trimmed
     }
 
-    /// Loads the cache with the blocks needed to look up `key` and read the first `valueBytes` bytes of its value.
-    func warm(_ key: [UInt8], valueBytes: Int) throws(StorageError) {
-        _ = try state.find(SearchKey(.user, key, bound: index, valueBytes: valueBytes))
-    }
-
     /// Hashes the whole state at once; see ``StateHasher``.
     package func stateHash() throws(StorageError) -> UInt64 {
         try stateHasher().next(targetBytes: .max)!

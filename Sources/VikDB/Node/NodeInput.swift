@@ -38,6 +38,10 @@ package enum NodeInput: Sendable {
     case logHasRoom
     /// The apply lane applied a run of entries.
     case applied(AppliedRun)
+    /// The prefetch lane read the keys of a group of entries.
+    case entriesPrefetched(PrefetchCause)
+    /// The prefetch lane read the keys of a waiting write, and measured it.
+    indirect case writePrefetched(PrefetchTicket, MeasuredWork)
     /// The fetch lane looked up the next expiry deadlines for the leader of this term.
     indirect case deadlines(DeadlineScan, in: Term)
     /// The fetch lane looked for stale records.
@@ -108,6 +112,12 @@ package protocol PeerSender: AnyObject {
     func refuse(_ member: MemberID, reason: String)
     /// Writes everything sent since the last call to the network.
     func flush()
+}
+
+/// Why the keys of some entries were read ahead.
+package enum PrefetchCause: Sendable {
+    case logged
+    case slowRun
 }
 
 /// How a job of the background lane ended.

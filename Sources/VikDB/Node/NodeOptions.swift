@@ -14,6 +14,8 @@ package struct NodeOptions: Sendable {
     package var maxWaitingReads = 65_536
     /// How long a write may wait for admission. The same apply lag closes admission to all but reserved writes.
     package var maxQueueTime: NodeDuration { requestWait / 2 }
+    /// A flow of the ``FairQueue`` that has had no turn for this long goes first.
+    var starvationTime: NodeDuration { requestWait / 5 }
     /// The bounds of the ``WriteWindow``. The smallest has room for one large value while another is applied.
     package var windowBytes = 3 << 19...16 << 20
     /// A node with this much apply lag, or a write to the log pending for this long, stands for election later

@@ -32,9 +32,10 @@ extension NodeShell {
         switch time.step(applied: applied, firstNew: lanes.engine.takeFirstNewDeadline()) {
         case .scan(let start):
             let (served, term, limit) = (time.served, core.term, options.maxRecordsPerEntry)
-            lanes.run(.fetch) { [engine = lanes.engine] () throws(StorageError) in
-                .deadlines(
-                    try DeadlineScan(engine.view(), from: start, after: served, in: term, limit: limit), in: term)
+            lanes.run(.fetch) { [lanes] () throws(StorageError) in
+                let view = lanes.engine.view()
+                let scan = try DeadlineScan(view, from: start, after: served, in: term, limit: limit)
+                return try ParallelRead.run(try view.lookups(of: scan.due), on: lanes) { .deadlines(scan, in: term) }
             }
         case .propose(let due): proposeClockEntry(expiring: due)
         case nil: break

@@ -56,7 +56,7 @@ extension NodeShell {
             status.failure = failure.map { "\($0)" }
         }
         status.metrics.note(engine)
-        applier.prefetch.note(misses: engine.blockCache.misses)
+        applier.note(cacheMisses: engine.blockCache.misses, &core, now: now)
         status.metrics.pinnedStates = reads.pinnedViews
         status.metrics.waitingWrites = admission.count + writes.count
         status.metrics.queuedWrites = admission.count

@@ -8,7 +8,7 @@ extension NodeShell {
     private var inFlight: WriteLoad { writes.load + forwarded.load }
 
     func admitWrite(_ proposal: Proposal, _ caller: Caller<WriteOutcome>) {
-        let write = ClientWrite(proposal: proposal, caller: caller, cost: WriteCost(proposal), tick: now)
+        let write = ClientWrite(proposal: proposal, caller: caller, cost: cost(of: proposal), tick: now)
         // A forwarded write needs no room in this node's log or engine.
         let isForwarded = phase == .running && leader(for: proposal) != nil
         if !isForwarded, let refusal = refusalOfWrite(proposal, write.cost.class) {
@@ -22,6 +22,14 @@ extension NodeShell {
         for write in admission.enqueue(write, released: (released, writes.admittedLoad.ordinary)) {
             reject(write, admission.overload(write.cost))
         }
+    }
+
+    /// Only the leader measures writes, since only its engine holds up the replies.
+    private func cost(of proposal: Proposal) -> WriteCost {
+        var cost = WriteCost(proposal)
+        if cost.touchesKeys, !lanes.engine.touchesAreSmall { cost.needsPrefetch = true }
+        if cost.needsPrefetch, !core.isLeader { cost.needsPrefetch = false }
+        return cost
     }
 
     /// Time in which a lease could not be renewed does not count against it (invariant 42).
@@ -63,13 +71,14 @@ extension NodeShell {
     private func releaseWrites() -> Bool {
         guard !admission.isEmpty, core.isLeader || leaderHello != nil else { return false }
         var hasReleased = false
-        while let write = admission.release(inFlight: inFlight, now: now, &replies) {
+        while let turn = admission.takeTurn(inFlight: inFlight, now: now, &replies) {
             hasReleased = true
+            switch turn {
+            case .prefetch(let proposal, let ticket): applier.prefetch.begin(proposal, ticket)
             // The disk may have filled up while the write was waiting.
-            if core.isLeader, isOutOfSpace(for: write.proposal, write.cost.class) {
+            case .release(let write) where core.isLeader && isOutOfSpace(for: write.proposal, write.cost.class):
                 reject(write, .diskFull)
-            } else {
-                writes.admit(write, deadline: now + options.leaderWait)
+            case .release(let write): writes.admit(write, deadline: now + options.leaderWait)
             }
         }
         return hasReleased
@@ -80,7 +89,7 @@ extension NodeShell {
         updatePace()
         disk.followersReservePercent = core.reservePercentOfMajority
         core.health.pace = pace.report(applyLag: applier.stage.lag)
-        admission.tick(pace: paceLimit)
+        admission.tick(pace: paceLimit, now: now)
         admission.setExpiry(isOverdue: time.isOverdue && core.isLeader)
         guard !admission.isEmpty else { return }
         for write in admission.removeDeadlocked(with: time.dueDeadlines, arrivedBy: scannedAt) {
@@ -171,19 +180,21 @@ extension NodeShell {
         if core.isLeader { applier.stages.noteCommitted(through: core.commit) }
         guard !installation.isReplacing else { return }
         do throws(StorageError) {
-            guard let run = try applier.begin(&core, &writes) else { return }
-            finishApplying(run)
+            guard let run = try applier.begin(&core, &writes, clock: clock) else { return }
+            finishApplying(run, nanoseconds: 0)
             serveReads()
         } catch {
             fail(error)
         }
     }
 
-    func finishApplying(_ run: AppliedRun) {
+    func finishApplying(_ run: AppliedRun, nanoseconds: UInt64) {
         let entries = applied + 1...run.through
         // A backlog is worked off without waiting for ticks.
         if entries ~= time.pendingEntry || entries ~= cleanup.pendingEntry { isTimeDue = true }
         applier.finish(run, &core, &writes, &status.metrics, &replies)
-        writes.complete(through: run.through, now: now, &admission.window)
+        let cost = writes.complete(through: run.through, now: now, &admission.window)
+        // A follower's engine does not delay the writes that it forwards.
+        admission.window.noteRun(cost: cost, nanoseconds: core.isLeader ? nanoseconds : 0)
     }
 }

@@ -157,6 +157,9 @@ package final class NodeShell {
         return min(core.ticksUntilTimeout, options.maxIdleTime.ticks)
     }
 
+    /// The first invariant of admission that does not hold, for tests; nil if all do.
+    package func violatedAdmissionInvariant() -> String? { admission.violatedInvariant() }
+
     /// What the membership allows this node to do for clients.
     var standing: (isRemoved: Bool, mayServeReads: Bool) {
         if let knownStanding { return knownStanding }
@@ -223,7 +226,9 @@ package final class NodeShell {
             disk.setRefusedSegment(nil)
             core.logHasRoom()
             diskChanged()
-        case .applied(let run): finishApplying(run)
+        case .applied(let run): finishApplying(run, nanoseconds: clock() - applier.runStart)
+        case .entriesPrefetched(let cause): applier.prefetch.finish(cause)
+        case .writePrefetched(let ticket, let work): admission.finishPrefetch(ticket, work)
         case .deadlines(let scan, let term): finish(scan, in: term)
         case .staleRecords(let scan): finish(scan)
         case .historyExtent(let extent): (history.extent, history.isLookingUp) = (extent, false)
@@ -400,7 +405,7 @@ package final class NodeShell {
 
     private func persist(_ group: PersistGroup) {
         status.noteGroup(entries: group.entries.count)
-        applier.prefetch.begin(group.entries, on: lanes)
+        applier.prefetch.begin(logged: group.entries)
         lanes.run(.log) { [log = lanes.log] () throws(StorageError) in
             let start = MonotonicClock.nanoseconds
             // The hard state goes first: no entry on disk may be of a later term.

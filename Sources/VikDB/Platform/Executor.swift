@@ -22,12 +22,14 @@ package enum Lane: Int, Sendable, CaseIterable {
     case compress
     /// Reads the log for watchers.
     case watch
+    /// Reads the keys of writes before they are applied.
+    case prefetch
 
     /// Whether jobs run one at a time, in the order of submission. Those of other lanes run in any order.
     package var isOrdered: Bool {
         switch self {
         case .log, .apply, .background, .snapshot: true
-        case .read, .disk, .fetch, .compress, .watch: false
+        case .read, .disk, .fetch, .compress, .watch, .prefetch: false
         }
     }
 
@@ -37,15 +39,15 @@ package enum Lane: Int, Sendable, CaseIterable {
         case .log, .apply, .background, .snapshot: 1
         // With at least two, a get need not wait for a long range.
         case .read: min(max(2, cores / 2), 8)
-        case .disk: Self.maxClientDiskJobs + Self.maxPrefetchJobs
+        case .disk: Self.maxClientDiskJobs
+        case .prefetch: 16
         case .fetch, .watch: 8
         case .compress: min(cores, 4)
         }
     }
 
-    /// The disk lane has a thread for each of these, so prefetching never waits behind clients' reads.
+    /// The disk lane has a thread for each of these.
     package static let maxClientDiskJobs = 64
-    package static let maxPrefetchJobs = 8
 }
 
 /// The port to the threads behind the lanes.

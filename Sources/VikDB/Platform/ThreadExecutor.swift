@@ -155,7 +155,7 @@ extension Lane {
     /// Merges and snapshots run for milliseconds at a time; on a machine with few cores, writes must not wait for them.
     fileprivate var niceness: Int32 {
         switch self {
-        case .log, .apply, .read, .disk, .fetch, .watch: 0
+        case .log, .apply, .read, .disk, .fetch, .watch, .prefetch: 0
         case .background, .snapshot, .compress: 10
         }
     }

@@ -189,7 +189,7 @@ import VikWire
         let transaction = Transaction(
             conditions: [.init(key: Self.key, .value(.equal, value))], then: [.put(key: Self.key, value: [1])])
         try log.append(transaction.encoded(), kind: .transaction)
-        try engine.warm([log.entries[1]])
+        try engine.view().prefetch(try engine.view().lookups(of: .transaction, transaction.encoded()))
         let misses = engine.statistics.blockCache.misses
         #expect(try engine.apply([log.entries[1]]) == [.decided(Decision(.then), [])])
         #expect(engine.statistics.blockCache.misses == misses)

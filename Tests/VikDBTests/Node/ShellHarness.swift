@@ -11,6 +11,8 @@ import VikWire
 final class ShellHarness {
     let engine: Engine
     let peers = RecordedPeers()
+    /// Unless this is set, the prefetch lane runs whenever the node does.
+    var holdsPrefetch = false
     private let shell: NodeShell
     private let executor = HeldExecutor()
     private let inbox = HeldInbox()
@@ -111,7 +113,8 @@ final class ShellHarness {
     /// Runs the jobs of `lanes` and their follow-up jobs until none are left.
     func run(_ lanes: Lane...) { run(lanes) }
 
-    private func run(_ lanes: [Lane]) {
+    private func run(_ named: [Lane]) {
+        let lanes = holdsPrefetch ? named : named + [.prefetch]
         for _ in 0..<1_000 {
             for input in inbox.takeAll() { shell.handle(input) }
             shell.pump()

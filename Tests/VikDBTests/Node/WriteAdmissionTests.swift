@@ -58,6 +58,37 @@ import VikWire
         #expect((15...30).contains(position))
     }
 
+    @Test func largeWriteIsAdmittedAlthoughItsShareIsTooSmall() throws {
+        let node = try Self.busyNode()
+        _ = (0..<200).map { node.put("small\($0)", bytes: 2_000) }
+        let large = node.put("large", bytes: 500_000)
+        // One write is applied per tick.
+        for _ in 0..<ShellHarness.impatient.maxQueueTime.ticks - 5 {
+            node.tick(running: [.log])
+            node.runOnce(.apply)
+        }
+        #expect(node.isWritten(large))
+    }
+
+    @Test func windowShrinksToOneWriteWhileApplyingIsSlow() throws {
+        let node = try ShellHarness(options: NodeOptions())
+        /// How many of five writes are proposed at once.
+        func proposedAtOnce() -> Int {
+            let last = node.core.lastIndex
+            _ = (0..<5).map { node.put("key\($0)", bytes: Self.bulk) }
+            node.run(.log)
+            defer { node.run(.log, .apply) }
+            return Int(node.core.lastIndex - last)
+        }
+        #expect(proposedAtOnce() == 5)
+        _ = node.put("slow", bytes: Self.bulk)
+        node.tick(100, running: [.log])
+        node.run(.apply)
+        #expect(proposedAtOnce() == 1)
+        for _ in 0..<3 { _ = proposedAtOnce() }
+        #expect(proposedAtOnce() == 5)
+    }
+
     @Test func tokensGetEqualSharesWhateverTheirNumberOfConnections() throws {
         let node = try Self.busyNode()
         let many = (0..<40).map { node.put("a\($0)", bytes: Self.bulk, token: 1) }
@@ -92,7 +123,7 @@ import VikWire
     @Test func rangeDeleteOfOneKeyIsASmallWrite() throws {
         let node = try Self.busyNode(window: 40_000)
         let last = node.core.lastIndex
-        _ = node.propose(Proposal(Transaction(then: [.deleteRange(start: [1], end: [2], limit: nil)])))
+        _ = node.propose(Proposal(Transaction(then: [.deleteRange(start: [1], end: [2], limit: 5)])))
         node.run(.log)
         #expect(node.core.lastIndex == last)
         _ = node.propose(Proposal(Transaction(then: [.deleteRange(start: [5], end: [5, 0], limit: nil)])))

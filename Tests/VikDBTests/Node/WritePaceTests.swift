@@ -47,8 +47,8 @@ import VikWire
         #expect(Self.writeBulk(to: node, ticks: 100) { node.tick(running: Lane.allCases) } == 400)
     }
 
-    /// The followers allow 10 KiB per tick, so each large write must save up for a second.
-    @Test func smallWritesDoNotWaitForALargeOneThatLacksCredit() throws {
+    /// The followers allow 10 KiB per tick, so each large write leaves a debt for a second.
+    @Test func smallWritesDoNotWaitForTheDebtOfALargeOne() throws {
         let node = try ShellHarness(members: 3, options: NodeOptions())
         node.elect()
         func tick() {

@@ -41,7 +41,7 @@ extension AvailabilityWorkload {
                 return batch(Set(numbers).sorted(), .limited(pick(1_000, 9_000)))
             }
         case .mixedSizes:
-            repeatOn(60) { [self] in put("file\(simulation.draw(0...999))", bytes: 2_000) }
+            repeatOn(120) { [self] in put("file\(simulation.draw(0...999))", bytes: 2_000) }
             writeLargest(since: now)
         case .tokenChanges:
             for _ in 0..<4 { changeToken(SimulatedSink()) }

@@ -26,7 +26,8 @@ extension SimulationProfile {
         (engineOptions.mergeSliceBytes, engineOptions.level0MergeTables) = (64 << 10, 4)
         (engineOptions.level0SlowdownTables, engineOptions.level0StallTables) = (12, 20)
         switch AvailabilityWorkload.Load(seed: seed) {
-        case .largeValues, .touches, .mixedSizes: break
+        case .largeValues, .touches: break
+        case .mixedSizes: nanosecondsPerByte[.log] = 400
         case .coldBatches:
             (readTime, engineOptions.blockCacheBytes) = (pick(2_000, 4_000), 512 << 10)
             nanosecondsPerByte = [.log: 20, .apply: 20, .background: 100]
@@ -209,7 +210,9 @@ final class AvailabilityWorkload {
             let waited = now - min(now, max(start, outageEnd))
             let isAtFollower = simulation.leaderPosition != node.position
             let bound = if case .get = sent.kind, isAtFollower { Self.healthyReadBound } else { Self.healthyBound }
-            if waited > (isHealthy ? bound : Self.faultyBound) {
+            // Beside 120 small writers, a small write has only a 120th of their share.
+            let slack = Load(seed: simulation.profile.seed) == .mixedSizes ? Self.healthyBound : 0
+            if waited > (isHealthy ? bound + slack : Self.faultyBound) {
                 return simulation.fail("\(what) at \(node.nodeName) has waited for \(now - start) us")
             }
             switch outcome {

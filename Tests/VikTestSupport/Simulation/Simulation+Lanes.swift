@@ -17,6 +17,7 @@ final class SimulatedLane {
     /// When the last job that has a thread will finish, and when the last result reaches the node.
     var busyUntil: UInt64 = 0
     var lastPost: UInt64 = 0
+    var lastJob: UInt64 = 0
 
     init(_ lane: Lane) {
         self.lane = lane
@@ -56,8 +57,10 @@ extension Simulation {
         nodes[position].process?.lanes[Lane.log.rawValue].delay = (delay, now + time)
     }
 
-    func queueJobs(of process: SimulatedProcess) {
-        for job in process.executor.submitted.takeAll() {
+    func queueJobs(of process: SimulatedProcess) { queue(process.executor.submitted.takeAll(), of: process) }
+
+    private func queue(_ jobs: [SimulatedExecutor.Job], of process: SimulatedProcess) {
+        for job in jobs {
             let lane = process.lanes[job.lane.rawValue]
             if lane.freeThreads == 0, !lane.lane.isOrdered { coverage[.jobsQueued] += 1 }
             lane.queued.append(job)
@@ -74,7 +77,7 @@ extension Simulation {
                 case .log: draw(hostility.syncTime) * process.node.slowness
                 case .apply: draw(20...1_000)
                 case .background: draw(500...10_000) * process.node.slowness
-                case .read, .fetch, .watch: draw(10...1_000)
+                case .read, .fetch, .watch, .prefetch: draw(10...1_000)
                 case .disk, .snapshot, .compress: draw(10...5_000)
                 }
             let longer = isFaulty && profile.hasSlowJobs && chance(1) ? draw(10_000...200_000) : 0
@@ -93,6 +96,24 @@ extension Simulation {
         at(process, after: time, action)
     }
 
+    /// A job runs at once, so the apply lane makes all the reads that a concurrent prefetch would have spared it. They
+    /// count as parallel from the moment that one runs.
+    private func occupy(
+        _ lane: SimulatedLane, of process: SimulatedProcess, for time: UInt64, reads: UInt64,
+        then action: @escaping () -> Void
+    ) {
+        let (start, serial) = (now, lane.lane == .apply ? min(reads, 8) : reads)
+        occupy(lane, of: process, for: time + serial * profile.readTime) { [unowned self] in
+            guard reads > serial, profile.readTime > 0 else { return action() }
+            let prefetch = process.lanes[Lane.prefetch.rawValue]
+            guard prefetch.lastJob >= start else {
+                return occupy(lane, of: process, for: 0, reads: reads - serial, then: action)
+            }
+            let threads = UInt64(Lane.prefetch.maxThreads(cores: 2))
+            occupy(lane, of: process, for: (reads - serial) * profile.readTime / threads, then: action)
+        }
+    }
+
     private func runJob(on lane: SimulatedLane, of process: SimulatedProcess, hasHung: Bool = false) {
         guard now >= lane.hangsUntil else {
             if !hasHung { coverage[.jobsHung] += 1 }
@@ -109,14 +130,15 @@ extension Simulation {
         let readsInOrder = [.log, .background, .snapshot, .watch].contains(lane.lane)
         let reads = readsInOrder ? 0 : process.node.disk.readCount - readsBefore
         noteEngine(process)
-        // A job may have submitted a follow-up job.
-        queueJobs(of: process)
+        let followUps = process.executor.submitted.takeAll()
         takeReplies(fromDisk: lane.lane == .disk)
         process.gateway?.wake()
         let (inputs, bytes) = (process.inbox.posted.takeAll(), max(before, writtenBytes(of: process)) - before)
         // Only now is it known how much the job has read and written.
-        let work = bytes * profile.nanosecondsPerByte[lane.lane, default: 0] / 1_000 + reads * profile.readTime
-        occupy(lane, of: process, for: lane.duration(of: work, at: now)) { [unowned self] in
+        let work = bytes * profile.nanosecondsPerByte[lane.lane, default: 0] / 1_000
+        lane.lastJob = now
+        occupy(lane, of: process, for: lane.duration(of: work, at: now), reads: reads) { [unowned self] in
+            queue(followUps, of: process)
             for input in inputs { post(input, from: lane, of: process) }
             lane.freeThreads += 1
             startJobs(on: lane, of: process)

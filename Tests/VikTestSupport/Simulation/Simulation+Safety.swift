@@ -55,7 +55,8 @@ extension Simulation {
         let core = process.shell.core
         defer { process.seenConfiguration = core.configuration }
         check { () throws(Violation) in
-            if let formula = core.violatedInvariant() ?? process.engine.violatedHistoryInvariant() {
+            let violated = core.violatedInvariant() ?? process.shell.violatedAdmissionInvariant()
+            if let formula = violated ?? process.engine.violatedHistoryInvariant() {
                 throw Violation("\(process.node.nodeName): \(formula) does not hold")
             }
             try observeProgress(process, core)

@@ -8,25 +8,35 @@ import VikWire
 /// A connection has one request at a time, so each write stands for a connection. A token's writes of similar cost form
 /// a *flow*, which is served in order of arrival, and whose weight is its part of the token's writes. The next write is
 /// the one that would finish first if all flows were served at once, so a small one overtakes large ones unless
-/// ``KeyOrder`` blocks it.
+/// ``KeyOrder`` blocks it. A share may be too small for one large write, so a flow that is starved goes first.
 struct FairQueue {
     /// Flows that the caller can hold back together.
     struct Group: Hashable {
-        let isBulk: Bool
-        let addsDeadlines: Bool
+        fileprivate static let count: Int = 8
 
-        static let all = [false, true].flatMap { isBulk in
-            [false, true].map { Group(isBulk: isBulk, addsDeadlines: $0) }
+        /// One bit for each of the properties below.
+        fileprivate let position: Int
+
+        var addsDeadlines: Bool { position & 1 != 0 }
+        var isBulk: Bool { position & 2 != 0 }
+        var needsPrefetch: Bool { position & 4 != 0 }
+
+        fileprivate init(position: Int) { self.position = position }
+
+        init(_ cost: WriteCost) {
+            position = (cost.deadlines > 0 ? 1 : 0) | (cost.class == .bulk ? 2 : 0) | (cost.needsPrefetch ? 4 : 0)
+        }
+    }
+
+    /// A set of groups.
+    struct Groups {
+        private var bits: UInt8 = 0
+
+        init(where isIncluded: (Group) -> Bool) {
+            for position in 0..<Group.count where isIncluded(Group(position: position)) { bits |= 1 << position }
         }
 
-        init(isBulk: Bool, addsDeadlines: Bool) {
-            self.isBulk = isBulk
-            self.addsDeadlines = addsDeadlines
-        }
-
-        init(_ cost: WriteCost) { self.init(isBulk: cost.class == .bulk, addsDeadlines: cost.deadlines > 0) }
-
-        fileprivate var position: Int { (isBulk ? 2 : 0) + (addsDeadlines ? 1 : 0) }
+        func contains(_ group: Group) -> Bool { bits & 1 << group.position != 0 }
     }
 
     private struct FlowKey: Hashable {
@@ -45,7 +55,7 @@ struct FairQueue {
         let key: FlowKey
         /// Orders flows that are otherwise equal, so that simulations are deterministic.
         let serial: UInt64
-        /// The numbers of its writes, and of those that are not blocked. Both are ascending, and may include writes
+        /// The numbers of its writes, and of those that wait for their turn. Both are ascending, and may include writes
         /// that have left, though not at the front.
         var members = Deque<UInt64>()
         var ready = Deque<UInt64>()
@@ -54,6 +64,7 @@ struct FairQueue {
         var start = 0.0
         /// Whether it has a ``Turn``.
         var isScheduled = false
+        var lastTurn: NodeInstant = .start
 
         init(key: FlowKey, serial: UInt64) {
             self.key = key
@@ -88,8 +99,12 @@ struct FairQueue {
     private var renewals = Deque<UInt64>()
     private var touches = QueuedTouches()
     private var flows: [FlowKey: Flow] = [:]
+    private var lastSerial: UInt64 = 0
     private var tokens: [TokenID: Share] = [:]
-    private var turns = [Heap<Turn>](repeating: Heap(), count: Group.all.count)
+    /// By the position of the group.
+    private var turns = [Heap<Turn>](repeating: Heap(), count: Group.count)
+    /// The flows that go first, at most one of each group, beginning with the one that has waited longest.
+    private var starved: [Flow] = []
     private var order = KeyOrder()
     private var virtualTime = 0.0
     private(set) var count = 0
@@ -110,39 +125,76 @@ struct FairQueue {
         !touches.last(for: deadlines, arrivedBy: tick).isEmpty
     }
 
+    /// - Parameter number: of a write that is still in the queue.
+    subscript(number: UInt64) -> ClientWrite { writes[number]!.write }
+
     mutating func append(_ write: ClientWrite) {
-        let (key, number) = (FlowKey(write), nextNumber)
+        let number = nextNumber
         nextNumber += 1
-        // Idle flows are kept for their virtual time, but not without limit.
-        if flows.count > 2 * count + 64 { flows = flows.filter { $0.value.share.count > 0 } }
-        let flow = flows[key] ?? Flow(key: key, serial: number)
-        flows[key] = flow
         let isBlocked = order.add(number, write.proposal)
-        writes[number] = (write, flow, isBlocked)
-        flow.members.append(number)
         if write.cost.isRenewal { renewals.append(number) }
         touches.add(number, write)
-        account(write, in: flow, sign: 1)
+        join(number, write, wasBlocked: isBlocked)
         if !isBlocked { makeReady(number) }
     }
 
-    /// The cost of the next write among the groups that satisfy `isOpen`, which ``removeNext(in:)`` removes.
-    mutating func next(where isOpen: (Group) -> Bool) -> WriteCost? {
-        var first: Turn?
-        for group in Group.all where isOpen(group) {
-            while let turn = turns[group.position].min, turn.flow.ready.isEmpty {
-                turns[group.position].removeMin().flow.isScheduled = false
-            }
-            if let turn = turns[group.position].min, first.map({ turn < $0 }) ?? true { first = turn }
-        }
-        return first.flatMap { writes[$0.flow.ready[0]]?.write.cost }
+    /// Chooses the next write of the `open` groups. It keeps blocking later writes to its keys until the caller
+    /// removes it, and gets another turn only through ``requeue(_:measured:)``.
+    mutating func takeTurn(among open: Groups, at now: NodeInstant) -> UInt64? {
+        guard let flow = takeStarvedFlow(among: open) ?? takeFairTurn(among: open) else { return nil }
+        flow.lastTurn = now
+        let number = flow.ready.removeFirst()
+        trim(flow)
+        schedule(flow)
+        return number
     }
 
-    mutating func removeNext(in group: Group) -> ClientWrite {
-        let turn = turns[group.position].removeMin()
-        virtualTime = max(virtualTime, turn.flow.start)
-        (turn.flow.start, turn.flow.isScheduled) = (turn.finish, false)
-        return remove(turn.flow.ready[0])
+    private mutating func takeStarvedFlow(among open: Groups) -> Flow? {
+        starved.firstIndex { !$0.ready.isEmpty && open.contains($0.key.group) }.map { starved.remove(at: $0) }
+    }
+
+    private mutating func takeFairTurn(among open: Groups) -> Flow? {
+        var first: Turn?
+        for position in turns.indices {
+            while let turn = turns[position].min, turn.flow.ready.isEmpty {
+                turns[position].removeMin().flow.isScheduled = false
+            }
+            guard let turn = turns[position].min, open.contains(turn.flow.key.group) else { continue }
+            first = min(first ?? turn, turn)
+        }
+        guard let flow = first?.flow else { return nil }
+        let turn = turns[flow.key.group.position].removeMin()
+        virtualTime = max(virtualTime, flow.start)
+        (flow.start, flow.isScheduled) = (turn.finish, false)
+        return flow
+    }
+
+    /// Lets flows go first that have waited for a turn since `tick` or earlier. Scans all flows if a write is that old.
+    mutating func promoteFlows(waitingSince tick: NodeInstant) {
+        starved = []
+        guard let oldest, oldest.tick <= tick else { return }
+        var waiting: [(since: NodeInstant, flow: Flow)] = []
+        for flow in flows.values {
+            guard let first = flow.ready.first else { continue }
+            let since = max(flow.lastTurn, self[first].tick)
+            if since <= tick { waiting.append((since, flow)) }
+        }
+        waiting.sort { ($0.since, $0.flow.serial) < ($1.since, $1.flow.serial) }
+        for (_, flow) in waiting where !starved.contains(where: { $0.key.group == flow.key.group }) {
+            starved.append(flow)
+        }
+    }
+
+    /// Gives a write that was prefetched a turn at its real cost, unless it has been removed.
+    mutating func requeue(_ number: UInt64, measured work: MeasuredWork) {
+        guard let (estimated, flow, _) = writes.removeValue(forKey: number) else { return }
+        var write = estimated
+        account(write, in: flow, sign: -1)
+        flow.members.remove(at: flow.members.partitioningIndex { $0 >= number })
+        trim(flow)
+        write.cost = write.cost.corrected(by: work)
+        join(number, write, wasBlocked: true)
+        makeReady(number)
     }
 
     mutating func removeOldest() -> ClientWrite { remove(oldestNumber) }
@@ -170,18 +222,40 @@ struct FairQueue {
         return remove(largest.members.last!)
     }
 
-    private mutating func remove(_ number: UInt64) -> ClientWrite {
+    mutating func remove(_ number: UInt64) -> ClientWrite {
         let (write, flow, _) = writes.removeValue(forKey: number)!
         account(write, in: flow, sign: -1)
         touches.remove(number, write)
-        while let first = flow.members.first, writes[first] == nil { flow.members.removeFirst() }
-        while let first = flow.ready.first, writes[first] == nil { flow.ready.removeFirst() }
+        trim(flow)
         while let first = renewals.first, writes[first] == nil { renewals.removeFirst() }
         while oldestNumber < nextNumber, writes[oldestNumber] == nil { oldestNumber += 1 }
         for unblocked in order.remove(number) { makeReady(unblocked) }
-        schedule(flow)
-        if isEmpty { self = FairQueue() }
+        if isEmpty { startAfresh() }
         return write
+    }
+
+    /// Numbers are not reused, because a prefetch may outlast its write.
+    private mutating func startAfresh() {
+        let number = nextNumber
+        self = FairQueue()
+        (oldestNumber, nextNumber) = (number, number)
+    }
+
+    private mutating func join(_ number: UInt64, _ write: ClientWrite, wasBlocked: Bool) {
+        // Idle flows are kept for their virtual time, but not without limit.
+        if flows.count > 2 * count + 64 { flows = flows.filter { $0.value.share.count > 0 } }
+        let key = FlowKey(write)
+        lastSerial += 1
+        let flow = flows[key] ?? Flow(key: key, serial: lastSerial)
+        flows[key] = flow
+        writes[number] = (write, flow, wasBlocked)
+        flow.members.insert(number, at: flow.members.partitioningIndex { $0 >= number })
+        account(write, in: flow, sign: 1)
+    }
+
+    private func trim(_ flow: Flow) {
+        while let first = flow.members.first, writes[first] == nil { flow.members.removeFirst() }
+        while let first = flow.ready.first, writes[first] == nil { flow.ready.removeFirst() }
     }
 
     private mutating func account(_ write: ClientWrite, in flow: Flow, sign: Int) {
@@ -204,5 +278,22 @@ struct FairQueue {
         (flow.start, flow.isScheduled) = (max(flow.start, virtualTime), true)
         let finish = flow.start + Double(writes[first]!.write.cost.amount) / weight
         turns[flow.key.group.position].insert(Turn(finish: finish, flow: flow))
+    }
+
+    /// The first invariant that does not hold, as a formula; nil if all do.
+    func violatedInvariant() -> String? {
+        guard !isEmpty || !writes.isEmpty else { return nil }
+        let shares = [flows.values.map(\.share), Array(tokens.values)]
+        return firstViolated([
+            ("count is the number of writes", count == writes.count),
+            ("cost is that of the writes", cost == writes.values.reduce(0) { $0 + $1.write.cost.amount }),
+            ("the shares of flows, and of tokens, add up", shares.allSatisfy { $0.reduce(0) { $0 + $1.cost } == cost }),
+            ("the oldest write is in the queue", writes[oldestNumber] != nil),
+            ("a flow with a ready write has a turn", flows.values.allSatisfy { $0.ready.isEmpty || $0.isScheduled }),
+            (
+                "a flow's first ready write is its own",
+                flows.values.allSatisfy { flow in flow.ready.first.map { writes[$0]?.flow === flow } ?? true }
+            ),
+        ])
     }
 }

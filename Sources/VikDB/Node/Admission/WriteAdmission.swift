@@ -2,26 +2,31 @@ import VikWire
 
 /// Decides when each write may go on to the log or to the leader, and rejects those that would wait too long.
 ///
-/// The log is applied in order, so this is the only place where one write can overtake another. A write is *released*
-/// once the ``WriteWindow`` has room for it and, unless it is reserved, the ``WritePace`` allows its cost. Until then
-/// it waits in a ``FairQueue``.
+/// The log is applied in order, so this is the only place where one write can overtake another. A write waits in a
+/// ``FairQueue`` until the limits allow it: the ``WriteWindow`` and, unless it is reserved, the ``WritePace``. Then it
+/// is *released*, or first prefetched and measured.
 struct WriteAdmission {
+    enum Turn {
+        case release(ClientWrite)
+        case prefetch(Proposal, PrefetchTicket)
+    }
+
     /// An idle queue saves up the credit of this much time.
     private static let burstTicks = 10
+    /// For each class. Fewer are prefetched at once if their cost reaches the smallest window.
+    private static let maxPrefetches: Int = 32
 
     private var reserved = FairQueue()
     private var ordinary = FairQueue()
     var window: WriteWindow
-    /// The cost that the pace allows now; nil for no limit.
+    /// What the pace allows; nil for no limit. A write may take more than is left, and later ones wait for the debt.
     private var credit: Int?
-    /// The cost of the write that is waiting for credit. It pays in advance, so that no debt holds up small writes.
-    private var awaitedCredit = 0
-    /// How much of the credit small writes may take from that write. They get up to a quarter of the pace, or they
-    /// would wait for seconds whenever it is the turn of a large write and the pace is low.
-    private var overtakingCredit = 0
+    /// A quarter of the pace, with which small writes continue during that debt.
+    private var smallCredit: Int = 0
     /// How many keys may be given a TTL now; nil unless expiry is overdue. They are limited to half as many as expire,
     /// so the backlog shrinks however fast clients write. Below 0 after a large write.
     private var deadlineCredit: Int?
+    private var prefetching = WriteLoad()
     /// The last arrival tick that was checked for deadlocks. Once is enough, because later writes block no earlier one.
     private var checkedThrough: NodeInstant?
     /// The total cost of the writes released so far, except reserved ones.
@@ -37,15 +42,43 @@ struct WriteAdmission {
     var count: Int { reserved.count + ordinary.count }
     var isEmpty: Bool { reserved.isEmpty && ordinary.isEmpty }
     /// Whether writes are waiting for flushes and merges, rather than for each other.
-    var isPaced: Bool { awaitedCredit > 0 && !ordinary.isEmpty }
+    var isPaced: Bool { !hasCredit && !ordinary.isEmpty }
+
+    /// The first invariant that does not hold, as a formula; nil if all do.
+    func violatedInvariant() -> String? {
+        let isPrefetchCounted = min(prefetching.reserved, prefetching.small, prefetching.bulk) >= 0
+        return reserved.violatedInvariant() ?? ordinary.violatedInvariant()
+            ?? firstViolated([
+                ("no queue exceeds maxWaitingWrites", max(reserved.count, ordinary.count) <= options.maxWaitingWrites),
+                ("prefetching >= 0", isPrefetchCounted),
+            ])
+    }
 
     // MARK: Limits
 
+    private var hasCredit: Bool { credit ?? 1 > 0 }
+    private var acceptsDeadlines: Bool { deadlineCredit ?? 1 > 0 }
+
+    /// Whether the limits allow one more write of this class and group.
+    private func allows(_ class: WriteCost.Class, _ group: FairQueue.Group, inFlight: WriteLoad) -> Bool {
+        guard window.admits(`class`, inFlight: inFlight) else { return false }
+        if group.needsPrefetch, prefetching[`class`] >= options.windowBytes.lowerBound { return false }
+        if group.addsDeadlines, !acceptsDeadlines { return false }
+        return switch `class` {
+        case .reserved: true
+        case .small: hasCredit || smallCredit > 0
+        case .bulk: hasCredit
+        }
+    }
+
     /// Call once per tick.
-    mutating func tick(pace: Int?) {
+    mutating func tick(pace: Int?, now: NodeInstant) {
         window.tick()
-        credit = pace.map { min((credit ?? Self.burstTicks * $0) + $0, max(Self.burstTicks * $0, awaitedCredit)) }
-        overtakingCredit = pace.map { min(overtakingCredit + $0 / 4, Self.burstTicks * $0) } ?? 0
+        credit = pace.map { min((credit ?? Self.burstTicks * $0) + $0, Self.burstTicks * $0) }
+        smallCredit = pace.map { min(smallCredit + $0 / 4, Self.burstTicks * $0) } ?? 0
+        guard now >= .start + options.starvationTime else { return }
+        reserved.promoteFlows(waitingSince: now - options.starvationTime)
+        ordinary.promoteFlows(waitingSince: now - options.starvationTime)
     }
 
     /// The backlog has been worked off since the last tick.
@@ -67,11 +100,9 @@ struct WriteAdmission {
 
     /// Releases a write without queueing it, if no other is waiting and the limits allow it.
     mutating func releaseAtOnce(_ cost: WriteCost, inFlight: WriteLoad) -> Bool {
-        guard window.admits(cost.class, inFlight: inFlight) else { return false }
-        if cost.class == .reserved { return reserved.isEmpty }
-        guard ordinary.isEmpty, cost.amount <= credit ?? .max, cost.deadlines == 0 || deadlineCredit ?? 1 > 0 else {
-            return false
-        }
+        guard cost.class == .reserved ? reserved.isEmpty : ordinary.isEmpty, !cost.needsPrefetch,
+            allows(cost.class, FairQueue.Group(cost), inFlight: inFlight)
+        else { return false }
         charge(cost)
         return true
     }
@@ -105,53 +136,59 @@ struct WriteAdmission {
 
     /// Why a write is rejected that would have to wait too long.
     func overload(_ cost: WriteCost) -> Refusal {
-        if cost.deadlines > 0, let deadlineCredit, deadlineCredit <= 0 { return .expiryBehind }
-        return awaitedCredit > 0 && cost.class != .reserved ? .engineBehind : .overloaded
+        if cost.deadlines > 0, !acceptsDeadlines { return .expiryBehind }
+        return !hasCredit && cost.class != .reserved ? .engineBehind : .overloaded
     }
 
     // MARK: Departures
 
-    /// Removes and returns the next write that the limits allow. Those whose clients have left are rejected instead.
-    mutating func release(inFlight: WriteLoad, now: NodeInstant, _ replies: inout ReplyBatch) -> ClientWrite? {
-        while let write = nextReserved(inFlight) ?? nextOrdinary(inFlight) {
-            guard write.tick == now || !write.caller.hasLeft else {
-                replies.append(.notApplied(.overloaded), to: write.caller)
-                continue
+    /// What to do with the next write that the limits allow. Those whose clients have left are rejected instead.
+    mutating func takeTurn(inFlight: WriteLoad, now: NodeInstant, _ replies: inout ReplyBatch) -> Turn? {
+        while let (number, write) = next(inFlight: inFlight, now: now) {
+            let hasLeft = write.tick < now && write.caller.hasLeft
+            if write.cost.needsPrefetch, !hasLeft {
+                return .prefetch(write.proposal, beginPrefetch(number, write.cost))
             }
-            if write.cost.class != .reserved { charge(write.cost) }
-            return write
+            _ = write.cost.class == .reserved ? reserved.remove(number) : ordinary.remove(number)
+            guard hasLeft else {
+                charge(write.cost)
+                return .release(write)
+            }
+            replies.append(.notApplied(.overloaded), to: write.caller)
         }
         return nil
     }
 
-    private mutating func nextReserved(_ inFlight: WriteLoad) -> ClientWrite? {
-        guard !reserved.isEmpty, window.admits(.reserved, inFlight: inFlight),
-            let cost = reserved.next(where: { _ in true })
-        else { return nil }
-        return reserved.removeNext(in: FairQueue.Group(cost))
-    }
-
-    private mutating func nextOrdinary(_ inFlight: WriteLoad) -> ClientWrite? {
-        awaitedCredit = 0
-        let (window, acceptsDeadlines) = (window, deadlineCredit ?? 1 > 0)
-        func isOpen(_ group: FairQueue.Group) -> Bool {
-            window.admits(group.isBulk ? .bulk : .small, inFlight: inFlight)
-                && (acceptsDeadlines || !group.addsDeadlines)
+    private mutating func next(inFlight: WriteLoad, now: NodeInstant) -> (UInt64, ClientWrite)? {
+        if !reserved.isEmpty {
+            let open = FairQueue.Groups { allows(.reserved, $0, inFlight: inFlight) }
+            if let number = reserved.takeTurn(among: open, at: now) { return (number, reserved[number]) }
         }
-        guard let cost = ordinary.next(where: isOpen) else { return nil }
-        guard let credit, cost.amount > credit else { return ordinary.removeNext(in: FairQueue.Group(cost)) }
-        awaitedCredit = cost.amount
-        guard let small = ordinary.next(where: { !$0.isBulk && isOpen($0) }),
-            small.amount <= min(credit, overtakingCredit)
-        else { return nil }
-        overtakingCredit -= small.amount
-        return ordinary.removeNext(in: FairQueue.Group(small))
+        let open = FairQueue.Groups { allows($0.isBulk ? .bulk : .small, $0, inFlight: inFlight) }
+        return ordinary.takeTurn(among: open, at: now).map { ($0, ordinary[$0]) }
     }
 
     private mutating func charge(_ cost: WriteCost) {
+        guard cost.class != .reserved else { return }
         releasedCost += UInt64(cost.amount)
+        if !hasCredit { smallCredit -= cost.amount }
         credit? -= cost.amount
         deadlineCredit? -= cost.deadlines
+    }
+
+    private mutating func beginPrefetch(_ number: UInt64, _ cost: WriteCost) -> PrefetchTicket {
+        let amount = max(cost.amount, options.windowBytes.lowerBound / Self.maxPrefetches)
+        prefetching[cost.class] += amount
+        return PrefetchTicket(number: number, class: cost.class, amount: amount)
+    }
+
+    mutating func finishPrefetch(_ ticket: PrefetchTicket, _ work: MeasuredWork) {
+        prefetching[ticket.class] -= ticket.amount
+        if ticket.class == .reserved {
+            reserved.requeue(ticket.number, measured: work)
+        } else {
+            ordinary.requeue(ticket.number, measured: work)
+        }
     }
 
     /// Removes and returns the writes that wait for expiry, while the expiry of `due` waits for them because of a
@@ -159,7 +196,7 @@ struct WriteAdmission {
     ///
     /// - Parameter tick: when `due` was found; before the current tick.
     mutating func removeDeadlocked(with due: [Deadline], arrivedBy tick: NodeInstant) -> [ClientWrite] {
-        guard let deadlineCredit, deadlineCredit <= 0, checkedThrough != tick else { return [] }
+        guard !acceptsDeadlines, checkedThrough != tick else { return [] }
         checkedThrough = tick
         return ordinary.removeTTLWrites(delayingTouchesOf: due, arrivedBy: tick)
     }

@@ -1,7 +1,8 @@
 import NIOCore
 import VikWire
 
-/// An estimate of the work that a write causes, in bytes of a large value that take as long.
+/// The work that a write causes, in bytes of a large value that take as long. It is estimated from the request, and
+/// measured before the write is proposed wherever the request does not bound it.
 struct WriteCost {
     enum Class {
         /// Renewals, revocations, and token, history and archive commands, which never wait for other writes.
@@ -14,51 +15,72 @@ struct WriteCost {
     /// For an operation or condition of a transaction, which reads its key.
     private static let perLookup = 1_024
     private static let perRevocation = 4 << 10
-    /// Also bounds the number of waiting range deletes, with each of which ``KeyOrder`` compares a new write.
+    /// Bounds the number of waiting range deletes, with each of which ``KeyOrder`` compares a new write.
     private static let perRangeDelete = 64 << 10
     private static let maxSmall = 32 << 10
+    /// This many keys hold up other writes only briefly, even if none is in memory.
+    private static let fewKeys: Int = 32
 
-    let amount: Int
-    let `class`: Class
+    private(set) var amount: Int
+    private(set) var `class`: Class
     /// The maximum number of keys that it gives a TTL.
     private(set) var deadlines = 0
     /// Whether it renews leases, so that expiry must not overtake it.
     private(set) var isRenewal = false
     /// Whether it touches keys, so that their expiry must not overtake it.
     private(set) var touchesKeys = false
+    /// Whether it may read or rewrite so much that ``KeyPrefetch`` must go first.
+    var needsPrefetch: Bool = false
 
     var extendsLifetimes: Bool { isRenewal || touchesKeys }
 
     init(_ proposal: Proposal) {
-        var (work, isReserved) = (Self.perLookup, false)
+        (amount, self.class) = (proposal.bytes, .small)
         switch proposal.kind {
         case .command:
             let operations: UInt32 = proposal.payload.getInteger(at: proposal.payload.readerIndex) ?? 1
-            work = Int(operations) * Self.perOperation
+            amount += Int(operations) * Self.perOperation
         case .transaction:
-            guard let transaction = try? Transaction(from: proposal.payload) else { break }
-            let branches = [transaction.then, transaction.otherwise]
-            work += transaction.conditions.count * Self.perLookup + branches.joined().reduce(0) { $0 + Self.of($1) }
-            let reads = proposal.reads.map { $0.then + $0.otherwise } ?? []
-            work +=
-                (transaction.conditions.count { $0.end != nil } + reads.count { $0.end != nil }) * Self.perRangeDelete
-            deadlines = branches.reduce(0) { max($0, $1.count(where: \.mayAddDeadline)) }
-            touchesKeys = branches.joined().contains(where: \.isTouch)
+            amount += Self.perLookup
+            if let transaction = try? Transaction(from: proposal.payload) { add(transaction, proposal.reads) }
         case .lease:
             switch try? LeaseCommand(from: proposal.payload) {
-            case .renew(let leases): (work, isReserved, isRenewal) = (leases.count * Self.perLookup, true, true)
-            case .end: (work, isReserved) = (Self.perRevocation, true)
-            case .grant, .grantChosen, nil: break
+            case .renew(let leases):
+                amount += leases.count * Self.perLookup
+                (self.class, isRenewal) = (.reserved, true)
+            case .end:
+                amount += Self.perRevocation
+                (self.class, needsPrefetch) = (.reserved, true)
+            case .grant, .grantChosen, nil: amount += Self.perLookup
             }
-        case .token, .history, .archive: isReserved = true
-        case .noOp, .configuration, .clock, .cleanup: break
+        case .token, .history, .archive: (amount, self.class) = (amount + Self.perLookup, .reserved)
+        case .noOp, .configuration, .clock, .cleanup: amount += Self.perLookup
         }
-        amount = proposal.bytes + work
-        self.class = isReserved ? .reserved : amount <= Self.maxSmall ? .small : .bulk
+        classify()
     }
 
-    private static func of(_ operation: Transaction.Operation) -> Int {
-        operation.rangeOfManyKeys == nil ? perLookup : perRangeDelete
+    private mutating func add(_ transaction: Transaction, _ reads: TransactionReads?) {
+        let branches = [transaction.then, transaction.otherwise]
+        amount += transaction.conditions.count * Self.perLookup
+        for operation in branches.joined() {
+            amount += operation.rangeOfManyKeys == nil ? Self.perLookup : Self.perRangeDelete
+        }
+        deadlines = branches.reduce(0) { max($0, $1.count(where: \.mayAddDeadline)) }
+        touchesKeys = branches.joined().contains(where: \.isTouch)
+        needsPrefetch = transaction.maxKeysRead(with: reads) > Self.fewKeys
+    }
+
+    private mutating func classify() {
+        if self.class != .reserved { self.class = amount <= Self.maxSmall ? .small : .bulk }
+    }
+
+    /// This cost, raised to what a trial run of the write has measured.
+    func corrected(by work: MeasuredWork) -> WriteCost {
+        var cost = self
+        cost.amount = max(amount, work.bytes + work.keys * Self.perOperation)
+        cost.needsPrefetch = false
+        cost.classify()
+        return cost
     }
 }
 
@@ -72,14 +94,23 @@ struct WriteLoad {
     var ordinary: Int { small + bulk }
     var total: Int { reserved + ordinary }
 
-    mutating func add(_ cost: WriteCost) { change(cost.class, by: cost.amount) }
-    mutating func remove(_ cost: WriteCost) { change(cost.class, by: -cost.amount) }
+    mutating func add(_ cost: WriteCost) { self[cost.class] += cost.amount }
+    mutating func remove(_ cost: WriteCost) { self[cost.class] -= cost.amount }
 
-    private mutating func change(_ class: WriteCost.Class, by amount: Int) {
-        switch `class` {
-        case .reserved: reserved += amount
-        case .small: small += amount
-        case .bulk: bulk += amount
+    subscript(class: WriteCost.Class) -> Int {
+        get {
+            switch `class` {
+            case .reserved: reserved
+            case .small: small
+            case .bulk: bulk
+            }
+        }
+        set {
+            switch `class` {
+            case .reserved: reserved = newValue
+            case .small: small = newValue
+            case .bulk: bulk = newValue
+            }
         }
     }
 
@@ -96,23 +127,13 @@ struct WriteLoad {
 struct ClientWrite {
     var proposal: Proposal
     let caller: Caller<WriteOutcome>
-    let cost: WriteCost
+    var cost: WriteCost
     /// When it arrived: the tick and, for metrics, the time on ``MonotonicClock``.
     let tick: NodeInstant
     let since = MonotonicClock.nanoseconds
 }
 
 extension Transaction.Operation {
-    var isTouch: Bool { if case .touch = self { true } else { false } }
-
-    /// Nil unless this deletes a range that can hold more than its first key. etcd's routes delete a single key as a
-    /// range, so that a missing one causes no event.
-    var rangeOfManyKeys: KeyRange? {
-        guard case .deleteRange(let start, let end, _) = self else { return nil }
-        let holdsOneKey = end.count == start.count + 1 && end.last == 0 && end.starts(with: start)
-        return holdsOneKey ? nil : KeyRange(start: start, end: end)
-    }
-
     /// A touch only moves a deadline, and like a renewal it must not wait for expiry.
     fileprivate var mayAddDeadline: Bool {
         switch self {

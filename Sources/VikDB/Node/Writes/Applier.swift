@@ -7,20 +7,25 @@ import VikWire
 struct Applier {
     var stage: ApplyStage
     var stages = StageMarks()
-    let prefetch = KeyPrefetch()
+    var prefetch: KeyPrefetch
+    /// When the run on the apply lane began, in nanoseconds.
+    private(set) var runStart: UInt64 = 0
     private let options: NodeOptions
     private let lanes: NodeLanes
 
     init(options: NodeOptions, lanes: NodeLanes) {
         self.options = options
         self.lanes = lanes
+        prefetch = KeyPrefetch(lanes: lanes)
         stage = ApplyStage(applied: lanes.engine.appliedIndex)
     }
 
     /// Begins to apply the next run of entries, if there is one and the engine can take it.
     ///
     /// - Returns: the run if it was applied at once. Otherwise it arrives as an input.
-    mutating func begin(_ core: inout RaftCore, _ writes: inout WriteQueue) throws(StorageError) -> AppliedRun? {
+    mutating func begin(_ core: inout RaftCore, _ writes: inout WriteQueue, clock: () -> UInt64) throws(StorageError)
+        -> AppliedRun?
+    {
         guard stage.applied < core.applicable, !lanes.engine.isStalled,
             let run = stage.begin(applicable: core.applicable, maxEntries: options.maxApplyEntries)
         else { return nil }
@@ -33,6 +38,7 @@ struct Applier {
         {
             return AppliedRun(cached, results)
         }
+        runStart = clock()
         let reads = writes.reads(through: run.upperBound)
         lanes.run(.apply) { [log = lanes.log, engine = lanes.engine] () throws(StorageError) in
             let entries =
@@ -42,6 +48,16 @@ struct Applier {
             return .applied(AppliedRun(entries, try engine.apply(entries, reading: reads)))
         }
         return nil
+    }
+
+    /// Call once per tick. Prefetches the current run if it seems to be waiting for the disk.
+    mutating func note(cacheMisses: UInt64, _ core: inout RaftCore, now: NodeInstant) {
+        prefetch.note(misses: cacheMisses, now: now)
+        guard prefetch.acceptsRun, stage.isRunning, stage.lag >= 2 * .tick else { return }
+        let entries = core.cachedEntries(
+            from: stage.applied + 1, through: core.applicable, maxBytes: options.maxApplyBytes,
+            maxCount: options.maxApplyEntries)
+        if let entries, entries.contains(where: \.kind.readsState) { prefetch.begin(run: entries) }
     }
 
     /// Returns nil if there are too many operations or bytes, or if any entry reads state.

@@ -1,47 +1,81 @@
-import Synchronization
 import VikWire
 
-/// Prefetches the keys that transactions will read into the block cache, while their entries are still being written to
-/// the log. Otherwise a series of cold keys would stall the apply lane, and with it all writes.
+/// Reads the keys of writes into the block cache, many at a time. The apply lane reads them one after another, and all
+/// later writes wait for it.
 ///
-/// Confined to the node's loop, except for the job count.
-final class KeyPrefetch {
-    private let jobs = JobCount()
+/// A leader does this before it proposes a write that may read much. While lookups miss the cache, every node also does
+/// it for the entries that it logs, and again for those that are slow to apply: a flush or merge may have moved their
+/// keys since. Confined to the node's loop.
+struct KeyPrefetch {
+    private static let maxLoggedGroups: Int = 32
+    /// A run of the engine ends after about this many, and reading further ahead would only delay its own.
+    private static let maxLookupsOfRun: Int = 1_000
+    /// How long after a miss prefetching is worth its time.
+    private static let missMemory: NodeDuration = .milliseconds(100)
+
+    private let lanes: NodeLanes
+    /// What is being read.
+    private var loggedGroups: Int = 0
+    private var isReadingRun: Bool = false
     private var misses: UInt64 = 0
-    /// Whether lookups have missed the cache recently. Without misses, warming would only cost time.
+    private var lastMiss: NodeInstant?
     private var isWorthwhile = false
+
+    init(lanes: NodeLanes) {
+        self.lanes = lanes
+    }
+
+    /// Whether the engine's current run may be prefetched now.
+    var acceptsRun: Bool { isWorthwhile && !isReadingRun }
 
     /// Call once per tick.
     ///
     /// - Parameter misses: lookups since the start that did not find their block in the cache.
-    func note(misses: UInt64) {
-        isWorthwhile = misses > self.misses
-        self.misses = misses
+    mutating func note(misses: UInt64, now: NodeInstant) {
+        if misses > self.misses { (self.misses, lastMiss) = (misses, now) }
+        isWorthwhile = lastMiss.map { now - $0 < Self.missMemory } ?? false
     }
 
-    func begin(_ entries: [Entry], on lanes: NodeLanes) {
-        guard isWorthwhile, entries.contains(where: \.kind.readsState), jobs.take(below: Lane.maxPrefetchJobs) else {
+    mutating func begin(logged entries: [Entry]) {
+        guard isWorthwhile, loggedGroups < Self.maxLoggedGroups, entries.contains(where: \.kind.readsState) else {
             return
         }
-        lanes.run(.disk) { [jobs, engine = lanes.engine] () throws(StorageError) in
-            defer { jobs.release() }
-            try engine.warm(entries)
-            return nil
+        loggedGroups += 1
+        read(entries, maxLookups: .max, .logged)
+    }
+
+    /// - Parameter entries: those that the engine is applying.
+    mutating func begin(run entries: [Entry]) {
+        isReadingRun = true
+        read(entries, maxLookups: Self.maxLookupsOfRun, .slowRun)
+    }
+
+    mutating func finish(_ cause: PrefetchCause) {
+        switch cause {
+        case .logged: loggedGroups -= 1
+        case .slowRun: isReadingRun = false
         }
     }
-}
 
-/// Thread-safe.
-private final class JobCount: Sendable {
-    private let count = Atomic<Int>(0)
-
-    func take(below limit: Int) -> Bool {
-        guard count.load(ordering: .relaxed) < limit else { return false }
-        count.wrappingAdd(1, ordering: .relaxed)
-        return true
+    private func read(_ entries: [Entry], maxLookups: Int, _ cause: PrefetchCause) {
+        lanes.run(.prefetch) { [lanes] () throws(StorageError) in
+            let view = lanes.engine.view()
+            var lookups: [KeyLookup] = []
+            for entry in entries where entry.index > view.index && lookups.count < maxLookups {
+                lookups += try view.lookups(of: entry.kind, entry.payload)
+            }
+            return try ParallelRead.run(lookups, on: lanes) { .entriesPrefetched(cause) }
+        }
     }
 
-    func release() {
-        count.wrappingSubtract(1, ordering: .relaxed)
+    /// Ends with ``NodeInput/writePrefetched(_:_:)``.
+    func begin(_ proposal: Proposal, _ ticket: PrefetchTicket) {
+        lanes.run(.prefetch) { [lanes] () throws(StorageError) in
+            let lookups = try lanes.engine.view().lookups(of: proposal.kind, proposal.payload)
+            return try ParallelRead.run(lookups, on: lanes) { () throws(StorageError) in
+                let work = try lanes.engine.view().trialRun(of: proposal)
+                return .writePrefetched(ticket, work ?? MeasuredWork(keys: lookups.count))
+            }
+        }
     }
 }

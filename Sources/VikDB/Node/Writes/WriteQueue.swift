@@ -155,12 +155,17 @@ struct WriteQueue {
     }
 
     /// Takes the entries up to `index` out of the ``load``, and tells the window how long they took.
-    mutating func complete(through index: LogIndex, now: NodeInstant, _ window: inout WriteWindow) {
+    ///
+    /// - Returns: their cost.
+    mutating func complete(through index: LogIndex, now: NodeInstant, _ window: inout WriteWindow) -> Int {
+        var cost = 0
         while let group = unapplied.first, group.last <= index {
             unapplied.removeFirst()
             unappliedLoad = unappliedLoad - group.load
             window.complete(cost: group.load.total, latency: now - group.tick)
+            cost += group.load.total
         }
+        return cost
     }
 
     /// This node no longer leads, so its entries may never be applied.

@@ -214,23 +214,29 @@ extension TransactionEvaluation {
     ///
     /// - Returns: how many there were.
     mutating func clean(_ entry: CleanupEntry) throws(StorageError) -> Int {
-        var (left, removed) = (CleanupEntry.maxRecords, 0)
-        for range in entry.ranges where left > 0 {
-            let stored = try storedRecords(from: range.first, atMost: left) { key in
-                range.last.withUnsafeBytes { InternalKey.compareUserKeys(key, $0) <= 0 }
-            }
-            left -= stored.count
-            // Ranges may overlap.
-            for record in stored where records[record.key] == nil {
-                guard let known = ClusterRecord(record.key), let (key, expiration) = known.attachment,
-                    try !(find(key, bytes: 0)?.expiration).matches(expiration)
-                else { continue }
-                // The lease's count stays an upper bound: a recount may have subtracted this key already.
-                set(known, nil)
-                removed += 1
-            }
+        var removed = 0
+        // Ranges may overlap.
+        for record in try storedRecords(in: entry) where records[record.key] == nil {
+            guard let (key, expiration) = record.attachment,
+                try !(find(key, bytes: 0)?.expiration).matches(expiration)
+            else { continue }
+            // The lease's count stays an upper bound: a recount may have subtracted this key already.
+            set(record, nil)
+            removed += 1
         }
         return removed
+    }
+
+    /// The stored records that a cleanup entry examines.
+    mutating func storedRecords(in entry: CleanupEntry) throws(StorageError) -> [ClusterRecord] {
+        var keys: [[UInt8]] = []
+        for range in entry.ranges where keys.count < CleanupEntry.maxRecords {
+            let stored = try storedRecords(from: range.first, atMost: CleanupEntry.maxRecords - keys.count) { key in
+                range.last.withUnsafeBytes { InternalKey.compareUserKeys(key, $0) <= 0 }
+            }
+            keys += stored.map(\.key)
+        }
+        return keys.compactMap { ClusterRecord($0) }
     }
 
     // MARK: Time

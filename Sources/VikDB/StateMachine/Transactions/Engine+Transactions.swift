@@ -167,6 +167,7 @@ extension Engine {
             }
             // A touch keeps the version, and is not the value's author.
             let isTouch = value.version != index
+            if isTouch { countTouch(of: value.bytes.count) }
             let head = ValueHead(
                 created: value.created, writes: value.writes, expiration: value.expiration,
                 version: isTouch ? value.version : nil, author: isTouch ? nil : author)
@@ -178,32 +179,15 @@ extension Engine {
         }
     }
 
-    /// Looks up the keys of unapplied entries, so that their blocks are cached when they are applied. May block.
-    package func warm(_ entries: [Entry]) throws(StorageError) {
-        let view = view()
-        for entry in entries where entry.kind.readsState {
-            if entry.kind == .clock, let clock = try? ClockEntry(from: entry.payload) { try warm(clock.due, view) }
-            guard entry.kind == .transaction, let transaction = try? Transaction(from: entry.payload) else { continue }
-            for condition in transaction.conditions {
-                try view.warm(condition.key, valueBytes: condition.test.neededBytes)
-            }
-            for operation in transaction.then {
-                switch operation {
-                case .put, .increment, .touch: try view.warm(operation.key, valueBytes: 0)
-                case .delete, .deleteRange: break
-                }
-            }
-        }
-    }
+    /// Whether recent touches have rewritten so little that measuring each one would cost more than it saves.
+    /// Thread-safe.
+    var touchesAreSmall: Bool { smallTouches.load(ordering: .relaxed) >= 1_000 }
 
-    /// Keys that expire together were often written together, and share their blocks. A second lookup of each would
-    /// then cost more than it saves, so this stops once a sample is mostly cached.
-    private func warm(_ due: [Deadline], _ view: EngineView) throws(StorageError) {
-        let sample = 32
-        for start in stride(from: 0, to: due.count, by: sample) {
-            let misses = storage.blockCache.usage.misses
-            for case .key(let key) in due[start...].prefix(sample).map(\.subject) { try view.warm(key, valueBytes: 0) }
-            guard storage.blockCache.usage.misses - misses >= sample / 8 else { return }
+    private func countTouch(of bytes: Int) {
+        if bytes <= 4 << 10 {
+            smallTouches.wrappingAdd(1, ordering: .relaxed)
+        } else {
+            smallTouches.store(0, ordering: .relaxed)
         }
     }
 

@@ -1,0 +1,133 @@
+import Testing
+import VikDB
+import VikTestSupport
+import VikWire
+
+/// A write whose request does not bound its work is read ahead and measured before it is proposed.
+@Suite struct PrefetchTests {
+    private static let keys = (0..<400).map { Array("key\($0)".utf8) }
+    private static let batch = Transaction(then: keys.map { .put(key: $0, value: [1], .limited(1_000)) })
+
+    private static func touch(_ key: String) -> Proposal {
+        Proposal(Transaction(then: [.touch(key: Array(key.utf8), milliseconds: 60_000, version: nil)]))
+    }
+
+    /// A standalone node that has ``keys`` in a table, each in a block of its own, and none in the cache.
+    private static func coldNode(_ lifetime: (ShellHarness) -> Lifetime = { _ in .unlimited }) throws -> ShellHarness {
+        let node = try ShellHarness(options: NodeOptions())
+        let (value, lifetime) = ([UInt8](repeating: 7, count: 5_000), lifetime(node))
+        _ = node.propose(Proposal(Transaction(then: keys.map { .put(key: $0, value: value, lifetime) })))
+        // The search for stale records would warm the cache if it came later.
+        node.tick(150)
+        node.engine.requestFlush()
+        node.run(.background)
+        return node
+    }
+
+    /// How many blocks the apply lane reads itself for the entries that are proposed by now.
+    private static func missesOfApplying(_ node: ShellHarness) -> UInt64 {
+        node.holdsPrefetch = true
+        let (misses, applied) = (node.engine.statistics.blockCache.misses, node.engine.appliedIndex)
+        node.run(.log, .apply)
+        #expect(node.engine.appliedIndex > applied)
+        return node.engine.statistics.blockCache.misses - misses
+    }
+
+    @Test func otherWritesPassALargeTransactionWhileItsKeysAreRead() throws {
+        let node = try Self.coldNode()
+        node.holdsPrefetch = true
+        let batch = node.propose(Proposal(Self.batch))
+        let (other, same) = (node.put("other", bytes: 1), node.put("key7", bytes: 1))
+        node.run(.log, .apply)
+        #expect(node.isWritten(other) && node.outcome(of: batch) == nil && node.outcome(of: same) == nil)
+        node.runOnce(.prefetch)
+        #expect(node.waitingJobs(.prefetch) > 8)
+        node.run(.prefetch)
+        #expect(Self.missesOfApplying(node) < 5)
+        #expect(try #require(node.version(of: batch)) < #require(node.version(of: same)))
+    }
+
+    @Test func keysOfARangeDeleteAreReadBeforeItIsProposed() throws {
+        let node = try Self.coldNode()
+        _ = node.propose(Proposal(Transaction(then: [.deleteRange(start: [0], end: [], limit: nil)])))
+        node.run(.prefetch)
+        #expect(Self.missesOfApplying(node) < 5)
+    }
+
+    @Test func keysOfALeaseAreReadBeforeItIsRevoked() throws {
+        var lease: LogIndex = 0
+        let node = try Self.coldNode { node in
+            let grant = node.propose(Proposal(LeaseCommand.grant(milliseconds: 60_000)))
+            node.run(.log, .apply)
+            lease = node.lease(grantedBy: grant) ?? 0
+            return .leased(lease)
+        }
+        _ = node.propose(Proposal(LeaseCommand.end(lease)))
+        node.run(.prefetch)
+        #expect(Self.missesOfApplying(node) < 5)
+        #expect(try node.engine.view().execute(.get(key: Self.keys[0])) == .value(nil))
+    }
+
+    @Test func keysAreReadBeforeTheirExpiryIsProposed() throws {
+        let node = try Self.coldNode { _ in .limited(3_000) }
+        for _ in 0..<300 where node.engine.statistics.blockCache.misses < 100 {
+            node.run(.log, .apply)
+            node.tick(running: [.fetch])
+        }
+        #expect(node.engine.statistics.counters.endedKeys == 0)
+        #expect(Self.missesOfApplying(node) < 5)
+        #expect(node.engine.statistics.counters.endedKeys == 400)
+    }
+
+    @Test func keysThatHaveMovedSinceTheirPrefetchAreReadAgainWhileTheirEntryWaits() throws {
+        let node = try Self.coldNode()
+        _ = node.propose(
+            Proposal(Transaction(then: Self.keys.map { .put(key: $0, value: .init(repeating: 1, count: 5_000)) })))
+        node.run(.log, .apply)
+        _ = node.propose(Proposal(Self.batch))
+        node.tick(running: [.log])
+        node.engine.requestFlush()
+        node.run(.background)
+        node.tick(5, running: [.log])
+        #expect(Self.missesOfApplying(node) < 5)
+    }
+
+    @Test func touchesOfLargeValuesTakeTheirSizeOfTheWindow() throws {
+        let node = try ShellHarness(options: NodeOptions())
+        for number in 0..<8 { _ = node.put("file\(number)", bytes: 1_000_000) }
+        node.run(.log, .apply)
+        node.tick(300)
+        let touches = (0..<8).map { node.propose(Self.touch("file\($0)")) }
+        node.run(.log)
+        #expect(node.core.lastIndex - node.engine.appliedIndex < 6)
+        node.run(.log, .apply)
+        #expect(touches.allSatisfy(node.isWritten))
+    }
+
+    @Test func touchesAreMeasuredUnlessManySmallOnesCameBefore() throws {
+        let node = try ShellHarness(options: NodeOptions())
+        _ = [node.put("small", bytes: 10), node.put("large", bytes: 100_000)]
+        func isMeasured(_ key: String) -> Bool {
+            node.holdsPrefetch = true
+            let touch = node.propose(Self.touch(key))
+            node.run(.log, .apply)
+            defer { node.run(.prefetch, .log, .apply) }
+            return !node.isWritten(touch)
+        }
+        #expect((0..<1_000).allSatisfy { _ in isMeasured("small") })
+        #expect(!isMeasured("small") && !isMeasured("large"))
+        #expect(isMeasured("small"))
+    }
+
+    @Test func prefetchThatOutlastsItsWriteReleasesNoOther() throws {
+        let node = try ShellHarness()
+        node.holdsPrefetch = true
+        let first = node.propose(Self.touch("a"))
+        node.tick(ShellHarness.impatient.maxQueueTime.ticks)
+        #expect(node.refusal(of: first) == .overloaded)
+        let second = node.propose(Self.touch("b"))
+        node.run(.log)
+        node.run(.prefetch, .log, .apply)
+        #expect(node.isWritten(second) && node.core.lastIndex == node.version(of: second))
+    }
+}

@@ -20,8 +20,8 @@ final class EtcdLockWaiter {
     private let lease: LogIndex
     private let ownershipKey: [UInt8]
     private let own: Ticket
-    /// The version of the key with the lock's name when it was last read; 0 if it was missing.
-    private var nameVersion: LogIndex = 0
+    /// Whether the keys of the holder and with the lock's name existed when they were last read.
+    private var exists: (holder: Bool, name: Bool) = (false, false)
     /// The first ticket while the lock is free, and since which tick that has been so.
     private var stall: (ticket: [UInt8], version: LogIndex, since: GatewayInstant)?
     private var evictions = 1
@@ -44,8 +44,8 @@ final class EtcdLockWaiter {
             guard read.value.reads.count == wanted.count, case .value(let holder) = read.value.reads[0],
                 case .value(let named) = read.value.reads[1]
             else { throw .unexpectedResult }
-            if let holder, holder.bytes == ownershipKey { return try respond(at: holder.version, context) }
-            nameVersion = named?.version ?? 0
+            if let holder, holder.bytes == ownershipKey { return confirm(holder.version, context) }
+            exists = (holder != nil, named != nil)
             let isFree = holder == nil && named?.expiration == nil
             // The ticket was evicted, or its lease has ended, which storing it again reveals.
             if let ticket, read.value.reads.last == .value(nil) { return join(ticket, context) }
@@ -63,8 +63,10 @@ final class EtcdLockWaiter {
     ) throws(HTTPFailure) -> RequestStep {
         if isFree, nearest == nil { return take(context) }
         guard ticket != nil else { return join(keys.ticket(after: nearest, lease: lease), context) }
-        guard let nearest else { return wait(for: [keys.holder, keys.name], since: index, seconds: Self.maxLookAhead) }
-        let waiting = wait(for: [nearest], since: index, seconds: isFree ? 1 : count)
+        guard let nearest else {
+            return wait(for: exists.holder ? keys.holder : keys.name, since: index, seconds: Self.maxLookAhead)
+        }
+        let waiting = wait(for: nearest, since: index, seconds: isFree ? 1 : count)
         guard isFree else {
             (stall, evictions) = (nil, 1)
             return waiting
@@ -112,7 +114,7 @@ final class EtcdLockWaiter {
     }
 
     private func take(_ context: RequestContext) -> RequestStep {
-        let taken = nameVersion == 0 ? [keys.holder, keys.name] : [keys.holder]
+        let taken = exists.name ? [keys.holder] : [keys.holder, keys.name]
         var operations: [Transaction.Operation] = taken.map { .put(key: $0, value: ownershipKey, .leased(lease)) }
         operations.append(.put(key: ownershipKey, value: [], .leased(lease)))
         // Nodes remember a deleted range as empty, so later scans need not step over all past tickets.
@@ -123,6 +125,21 @@ final class EtcdLockWaiter {
         return .write(context.forwarding(Proposal(transaction))) { [self] written, context throws(HTTPFailure) in
             guard try written.transaction().decision.outcome == .then else { return inspect() }
             own.key = nil
+            return try respond(at: written.version, context)
+        }
+    }
+
+    /// For a lease that holds the lock already. Writing checks that the token may use the lease, restores the ownership
+    /// key, and keeps an earlier request from giving the lock back.
+    private func confirm(_ version: LogIndex, _ context: RequestContext) -> RequestStep {
+        let transaction = Transaction(
+            conditions: [.init(key: keys.holder, .number(.version, .equal, [version.rawValue]))],
+            then: [
+                .put(key: keys.holder, value: ownershipKey, .leased(lease)),
+                .put(key: ownershipKey, value: [], .leased(lease)),
+            ])
+        return .write(context.forwarding(Proposal(transaction))) { [self] written, context throws(HTTPFailure) in
+            guard try written.transaction().decision.outcome == .then else { return inspect() }
             return try respond(at: written.version, context)
         }
     }
@@ -142,19 +159,20 @@ final class EtcdLockWaiter {
             Transaction(conditions: lockIsFree + [isUnchanged], then: first.map { .delete(key: $0.key) }), context)
     }
 
-    private func wait(for awaited: [[UInt8]], since index: LogIndex, seconds: Int) -> RequestStep {
+    private func wait(for awaited: [UInt8], since index: LogIndex, seconds: Int) -> RequestStep {
         var request = WatchRequest()
         // Its own ticket goes when its lease ends.
-        request.filter = WatchFilter(keys: awaited + [ticket].compactMap(\.self))
+        request.filter = WatchFilter(keys: [awaited, ticket].compactMap(\.self))
         (request.isKeysOnly, request.format) = (true, .elements)
         (request.since, request.wait, request.isHint) = (index, seconds, true)
         return .watch(request, head: nil) { [self] _, _ in inspect() }
     }
 
+    /// Permanent data with the lock's name may change meanwhile.
     private var lockIsFree: [Transaction.Condition] {
         [
             .init(key: keys.holder, .number(.version, .equal, [0])),
-            .init(key: keys.name, .number(.version, .equal, [nameVersion.rawValue])),
+            .init(key: keys.name, .number(.version, exists.name ? .notEqual : .equal, [0])),
         ]
     }
 

@@ -61,6 +61,40 @@ import VikTestSupport
         }
     }
 
+    @Test func holderThatAsksAgainGetsItsOwnershipKeyBack() throws {
+        try withNode { node throws in
+            _ = key(try request(node, lease: 5, thenWaiters: 0))
+            try post(node, "kv/deleterange", #"{"key":"\#(base64("a/5"))"}"#)
+            _ = key(try request(node, lease: 5, thenWaiters: 0))
+            #expect(node.client().request("GET", "/raw/a%2F5")?.status == 200)
+        }
+    }
+
+    @Test func tokenCannotClaimTheLockOfAnotherTokensLease() throws {
+        try TokenNode.run { node throws in
+            let (owner, other) = (
+                try node.create("one", "read:a", "write:a"), try node.create("two", "read:a", "write:a")
+            )
+            #expect(try node.status("POST", "/v3/lease/grant", #"{"TTL":600,"ID":5}"#, as: owner) == 200)
+            #expect(try node.status("POST", "/v3/lock/lock", #"{"name":"YQ==","lease":5}"#, as: owner) == 200)
+            #expect(try node.status("POST", "/v3/lock/lock", #"{"name":"YQ==","lease":5}"#, as: other) == 403)
+        }
+    }
+
+    @Test func writesToDataWithTheLocksNameDoNotMakeItsTakerStartOver() throws {
+        try withNode { node throws in
+            try node.put("a", "data")
+            try post(node, "lease/grant", #"{"TTL":600,"ID":5}"#)
+            let writers = (0..<4).map { _ in node.client() }
+            let put = "PUT /raw/a HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nx"
+            for writer in writers { writer.send(String(repeating: put, count: 200)) }
+            try post(node, "lock/lock", #"{"name":"YQ==","lease":5}"#)
+            for writer in writers { for _ in 0..<200 { _ = writer.response() } }
+            let metrics = try #require(node.client().request("GET", "/metrics")).text
+            #expect(metrics.contains("vikdb_transactions_total{outcome=\"otherwise\"} 0\n"))
+        }
+    }
+
     @Test func waiterWhoseLeaseEndsGetsAnError() throws {
         try withNode { node throws in
             try node.write("PUT", "/raw/a?ttl=600", "a native holder")

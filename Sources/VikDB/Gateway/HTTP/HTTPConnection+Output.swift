@@ -65,7 +65,10 @@ extension HTTPConnection {
     /// Takes the request's next step, if it has one, and then continues with queued input.
     private func advance(_ next: (ClientRequest) throws(HTTPFailure) -> RequestStep?) {
         do throws(HTTPFailure) {
-            if let request, let step = try next(request) { try take(step) }
+            if let request, let step = try next(request) {
+                try request.checkClient(before: step, hasLeft: hasLeft)
+                try take(step)
+            }
         } catch {
             answer(error)
         }
@@ -229,7 +232,7 @@ extension HTTPConnection: WatcherConnection {
         guard let slot, request != nil else { return }
         loop.feed.remove(slot)
         // A waiter that has left must not go on to take a lock.
-        let isTooLate = request?.isForLeader == true && hasGivenUp
+        let isTooLate = request?.isForLeader == true && (input == .abandoned || hasGivenUp)
         advance { request throws(HTTPFailure) in
             guard !isTooLate else { throw .givenUp }
             return try request.step(after: outcome.get())

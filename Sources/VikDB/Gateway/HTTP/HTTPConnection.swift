@@ -57,6 +57,20 @@ final class HTTPConnection: ChannelDuplexHandler {
         case feed
     }
 
+    enum Input {
+        case open
+        /// Closed right after a request, by a client that may still wait for the response.
+        case halfClosed
+        /// Closed while the client was waiting.
+        case abandoned
+    }
+
+    /// How soon after its request a client closes its side if it still waits for the response.
+    private static let halfCloseTime: TimeAmount = .milliseconds(20)
+    private(set) var input: Input = .open
+    /// When the last request to etcd's routes was complete. Only those write in several steps.
+    private var etcdRequestTime: NIODeadline = .distantPast
+
     /// Starts small, because few clients pipeline requests.
     var queue = CircularBuffer<HTTPServerRequestPart>(initialCapacity: 1)
     /// Why the parser rejected the remaining input.
@@ -219,6 +233,8 @@ final class HTTPConnection: ChannelDuplexHandler {
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         switch event {
         case ChannelEvent.inputClosed:
+            let isLate = isEtcd && queue.isEmpty && loop.eventLoop.now > etcdRequestTime + Self.halfCloseTime
+            input = isLate ? .abandoned : .halfClosed
             if let slot { loop.noteInputClosed(slot: slot) }
             perform(report(.inputClosed))
             resume()
@@ -417,6 +433,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     private func serve() {
         guard slot != nil else { return close() }
         timer?.start = MonotonicClock.nanoseconds
+        if isEtcd { etcdRequestTime = loop.eventLoop.now }
         do throws(HTTPFailure) {
             if request?.isForLeader == true, hasGivenUp { throw .givenUp }
             let body = body ?? Self.noBody
@@ -448,6 +465,15 @@ final class HTTPConnection: ChannelDuplexHandler {
         guard let context else { return true }
         // Once the channel is closed, its descriptor may be another's.
         return descriptor.map { !context.channel.isActive || ClientSocket.hasGivenUp($0) } ?? false
+    }
+
+    /// Like ``hasGivenUp``, for a request that is under way. The kernel may know before the loop does.
+    var hasLeft: Bool {
+        switch input {
+        case .open: hasGivenUp
+        case .halfClosed: false
+        case .abandoned: true
+        }
     }
 
     /// Whether the client is on this machine. NIO asked the system for the address when it accepted the connection.

@@ -122,7 +122,7 @@ package struct HTTPFailure: Error, Equatable, Sendable {
     static var givenUp: HTTPFailure {
         .tryAgain(
             .timedOut,
-            "the client closed its side of the connection before this node read the request, so it came too late")
+            "the client closed its side of the connection before this node could carry out the request")
     }
 
     static var halfClosedWhileWaiting: HTTPFailure {

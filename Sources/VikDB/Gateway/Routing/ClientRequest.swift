@@ -241,7 +241,24 @@ final class ClientRequest {
 
     /// Call this when the request ends, even if its client has left. Nobody waits for the outcome.
     func cleanUp() {
-        guard let transaction = handler.takeCleanup() else { return }
+        if let transaction = handler.takeCleanup() { submitUnattended(transaction) }
+    }
+
+    /// Keeps a request of several steps from acting for a client that has left.
+    ///
+    /// - Throws: a response if `step` is a write, or a success that is taken back instead.
+    func checkClient(before step: RequestStep, hasLeft: @autoclosure () -> Bool) throws(HTTPFailure) {
+        switch step {
+        case .write where isForLeader && hasLeft(): throw .givenUp
+        case .respond where context.isEtcd:
+            guard let undo = handler.takeUndo(), hasLeft() else { return }
+            submitUnattended(undo)
+            throw .givenUp
+        default: break
+        }
+    }
+
+    private func submitUnattended(_ transaction: Transaction) {
         var proposal = context.forwarding(Proposal(transaction))
         proposal.stamp = access?.stamp ?? .none
         context.host.service.write(proposal, for: Caller(ReplySink { _ in }, token: 0))

@@ -21,6 +21,8 @@ protocol RequestHandler {
 
     /// For etcd's routes: returns, once, a transaction that removes what the request has stored for its own duration.
     func takeCleanup() -> Transaction?
+    /// For etcd's routes: returns, once, a transaction that takes back a success whose client will not learn of it.
+    func takeUndo() -> Transaction?
 }
 
 extension RequestHandler {
@@ -30,6 +32,7 @@ extension RequestHandler {
 
     func refusal(_ limits: GatewayLimits) -> HTTPFailure? { nil }
     func takeCleanup() -> Transaction? { nil }
+    func takeUndo() -> Transaction? { nil }
 }
 
 /// What a request does next: respond, or ask the node and continue with a result of the matching type.

@@ -55,6 +55,8 @@ struct EtcdLockHandler: RequestHandler {
     /// The lease may live on, and a client that gives up and tries again would otherwise queue behind itself.
     func takeCleanup() -> Transaction? { ticket.key.take().map { Transaction(then: [.delete(key: $0)]) } }
 
+    func takeUndo() -> Transaction? { ticket.undo.take() }
+
     private static func unlock(_ ownershipKey: [UInt8], _ context: RequestContext) -> RequestStep {
         let slash = ownershipKey.lastIndex(of: UInt8(ascii: "/")) ?? 0
         let keys = EtcdLockKeys(Array(ownershipKey[..<slash]))

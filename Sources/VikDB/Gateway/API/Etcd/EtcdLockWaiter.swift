@@ -4,10 +4,12 @@ import VikWire
 /// One request's wait for a lock. It follows the rules of the client's `LockQueue`: it stores a ticket, watches only
 /// the ticket before its own, and evicts waiters that leave a free lock untaken. Bound to its connection's loop.
 final class EtcdLockWaiter {
-    /// Shared with the request's handler, which deletes a ticket that is left when the request ends.
+    /// Shared with the request's handler, which removes what nobody needs when the request ends.
     final class Ticket {
         /// Nil while the waiter is not in the queue.
         var key: [UInt8]?
+        /// Gives back the lock that this request has just taken, unless a retry has confirmed it since.
+        var undo: Transaction?
     }
 
     /// A waiter looks at the lock every second if it is next, and less often the further back it is, up to this many.
@@ -125,6 +127,12 @@ final class EtcdLockWaiter {
         return .write(context.forwarding(Proposal(transaction))) { [self] written, context throws(HTTPFailure) in
             guard try written.transaction().decision.outcome == .then else { return inspect() }
             own.key = nil
+            // Older members confirm a lock without writing, so a retry there could hold what is being given back.
+            if context.host.service.status.level >= .backupReports {
+                own.undo = Transaction(
+                    conditions: taken.map { .init(key: $0, .number(.version, .equal, [written.version.rawValue])) },
+                    then: (taken + [ownershipKey]).map { .delete(key: $0) })
+            }
             return try respond(at: written.version, context)
         }
     }

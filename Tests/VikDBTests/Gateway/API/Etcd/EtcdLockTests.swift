@@ -116,6 +116,18 @@ import VikTestSupport
         }
     }
 
+    @Test func waiterThatLeavesSoonDoesNotGetTheLock() throws {
+        try withNode { node throws in
+            _ = key(try request(node, lease: 5, thenWaiters: 0))
+            let gone = try request(node, lease: 9, thenWaiters: 1)
+            usleep(50_000)
+            gone.closeOutput()
+            try post(node, "lock/unlock", #"{"key":"\#(base64("a/5"))"}"#)
+            #expect(gone.response()?.json["code"] as? Int == 14)
+            try poll(within: 30, for: "a free lock") { holder(node) == nil ? () : nil }
+        }
+    }
+
     @Test func deadWaiterIsEvicted() throws {
         try withNode { node throws in
             try node.put(".vikdb/waiters/1:a/" + String(repeating: "0", count: 20), "")

@@ -20,8 +20,8 @@ package enum Query: Equatable, Sendable {
     /// A page of tokens, starting at this name.
     indirect case tokens(from: String, limit: Int)
     indirect case history(HistoryQuery)
-    /// Like `changes`, but only for the keys in these ranges, and with each ``Change/previous``.
-    indirect case changesWithPrevious(after: LogIndex, [KeyRange], maxBytes: Int)
+    /// Like `changes`, but only for the keys in these ranges, and with the ``Change/previous`` of those in `previous`.
+    indirect case changesWithPrevious(after: LogIndex, [KeyRange], previous: [KeyRange], maxBytes: Int)
     /// A page of the applied entries after this index. With nil, or an index that the node has not reached, the page is
     /// empty and follows the last one.
     case log(after: LogIndex?)

@@ -44,10 +44,11 @@ extension NodeLanes {
     /// What a lookup counts towards the size of a batch.
     private static let bytesPerLookup = 1_024
 
-    /// Like ``changes(after:maxBytes:in:)``, but only for some keys, and with their previous versions.
+    /// Like ``changes(after:maxBytes:in:)``, but only for some keys, and with the previous versions of some.
     ///
     /// - Returns: nil also if those of the first entry are not available, or too large.
-    func changes(after index: LogIndex, withPreviousIn ranges: [KeyRange], maxBytes: Int) throws(StorageError)
+    func changes(after index: LogIndex, in ranges: [KeyRange], withPreviousIn previous: [KeyRange], maxBytes: Int)
+        throws(StorageError)
         -> ChangeBatch?
     {
         guard var batch = try changes(after: index, maxBytes: maxBytes, in: engine.view()) else { return nil }
@@ -58,7 +59,7 @@ extension NodeLanes {
                 !ranges.contains { $0.contains(Array(change.key.readableBytesView)) }
             }
             guard !entry.changes.isEmpty else { continue }
-            guard work == 0 || work < maxBytes, let bytes = try addPrevious(to: &entry, view) else {
+            guard work == 0 || work < maxBytes, let bytes = try addPrevious(to: &entry, in: previous, view) else {
                 batch.through = entry.index - 1
                 break
             }
@@ -70,10 +71,13 @@ extension NodeLanes {
     }
 
     /// - Returns: their size; nil if they are not available.
-    private func addPrevious(to entry: inout ChangeBatch.Entry, _ view: EngineView) throws(StorageError) -> Int? {
+    private func addPrevious(to entry: inout ChangeBatch.Entry, in ranges: [KeyRange], _ view: EngineView)
+        throws(StorageError) -> Int?
+    {
         var bytes = 0
         for position in entry.changes.indices {
             let key = Array(entry.changes[position].key.readableBytesView)
+            guard ranges.contains(where: { $0.contains(key) }) else { continue }
             let query = HistoryQuery(.get(key: key), at: .index(entry.index - 1))
             guard case .found(.value(let value), _) = try engine.execute(query, in: view) else { return nil }
             entry.changes[position].previous = value.map(Change.Previous.init)

@@ -131,9 +131,10 @@ final class QueryRunner: Sendable {
         case .changes(nil, _): .served(.changes(ChangeBatch(through: view.index)), index: view.index)
         case .changes(let index?, let maxBytes):
             .served(.changes(try lanes.changes(after: index, maxBytes: maxBytes, in: view)), index: view.index)
-        case .changesWithPrevious(let index, let ranges, let maxBytes):
+        case .changesWithPrevious(let index, let ranges, let previous, let maxBytes):
             .served(
-                .changes(try lanes.changes(after: index, withPreviousIn: ranges, maxBytes: maxBytes)), index: view.index
+                .changes(try lanes.changes(after: index, in: ranges, withPreviousIn: previous, maxBytes: maxBytes)),
+                index: view.index
             )
         case .history(let query):
             if let pin = query.pin {

@@ -39,7 +39,10 @@ struct EtcdWatchEncoder: ChangeEncoder {
     }
 
     mutating func progress(at revision: LogIndex) {
-        for watch in options.watches where watch.reportsProgress { write(to: watch.id, at: revision, "") }
+        // A client would resume from a revision before the start that it asked for.
+        for watch in options.watches where watch.reportsProgress && revision + 1 >= watch.startRevision {
+            write(to: watch.id, at: revision, "")
+        }
     }
 
     /// Writes the last messages of a stream.

@@ -356,8 +356,10 @@ final class ChangeFeed {
             read(.listing(query), .stale, .page(subscription))
         }
         while let (subscription, start) = previousValues.beginRead({ $0.isOver ? nil : $0.watcher.position }) {
-            let ranges = subscription.watcher.request.filter.ranges
-            let query = Query.changesWithPrevious(after: start, ranges, maxBytes: memory.windowBytes)
+            let request = subscription.watcher.request
+            let previous = request.etcd?.watches.filter(\.wantsPrevious).map(\.range) ?? []
+            let query = Query.changesWithPrevious(
+                after: start, request.filter.ranges, previous: previous, maxBytes: memory.windowBytes)
             read(query, .stale, .previous(subscription, after: start))
         }
     }

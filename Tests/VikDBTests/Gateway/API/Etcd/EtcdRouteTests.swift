@@ -194,6 +194,25 @@ import VikWire
         }
     }
 
+    @Test func previousValuesAreReadOnlyForTheWatchesThatAskForThem() throws {
+        try withNode { node in
+            for number in 0..<9 { try node.put("b\(number)", String(repeating: "x", count: 1 << 20)) }
+            let second = #","prev_kv":true}}{"create_request":{"key":"Yg==","range_end":"Yw==""#
+            let watch = try watch(node, second)
+            _ = watch.lines(2)
+            _ = try post(node, "kv/deleterange", #"{"key":"Yg==","range_end":"Yw=="}"#)
+            #expect(watch.line()?.components(separatedBy: "DELETE").count == 10)
+        }
+    }
+
+    @Test func watchReportsNoProgressBeforeItsStart() throws {
+        try withNode { node in
+            let later = #","progress_notify":true,"start_revision":1003}}{"create_request":{"key":"YQ==""#
+            let watch = try watch(node, later + #","progress_notify":true,"watch_id":7"#)
+            #expect(watch.lines(3)[2].contains(#""watch_id":"7""#))
+        }
+    }
+
     @Test func watchFromAFutureRevisionSkipsEarlierChanges() throws {
         try withNode { node in
             let first = try node.put("a", "") + 3

@@ -20,6 +20,8 @@ package struct PrefixSet: Equatable, Sendable {
         }
     }
 
+    package var isEmpty: Bool { ranges.isEmpty }
+
     package func contains(_ key: [UInt8]) -> Bool { key.withUnsafeBytes { contains($0) } }
 
     /// Not generic, because other modules could not specialize it, and every request calls it.

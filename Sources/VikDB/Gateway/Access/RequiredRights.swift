@@ -64,6 +64,8 @@ extension Rights {
         case .increment(let key, _, _), .touch(let key, _, _): return missing(toWrite: key) ?? missing(toRead: key)
         case .deleteRange(let start, let end, _):
             let range = KeyRange(start: start, end: end)
+            // Even an empty range takes an entry of the log.
+            guard !writable.isEmpty else { return "write " + Self.text(of: range) }
             return writable.covers(range) ? missing(toRead: range) : "write " + Self.text(of: range)
         }
     }

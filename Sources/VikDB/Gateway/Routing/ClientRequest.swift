@@ -130,7 +130,7 @@ final class ClientRequest {
         guard let limit else {
             guard fields.contentLength ?? 0 <= GatewayOptions.maxDiscardedBytes else { throw .bodyWithoutUse }
             return HTTPExchange.RequestLimits(
-                maxBody: GatewayOptions.maxDiscardedBytes, keepsBody: false,
+                maxBody: GatewayOptions.maxDiscardedBytes, keepsBody: rejectsFields,
                 takesLong: endpoint.traits.contains(.readsEverything))
         }
         guard fields.contentLength ?? 0 <= limit.bytes else { throw limit.failure }
@@ -195,8 +195,16 @@ final class ClientRequest {
                     + "send; add forward=true, which avoids the redirect")
         }
         if try currentAccess()?.check() == .needsCatchUp { return catchUp(body: body, nil) }
+        if body.readableBytes > 0, rejectsFields, body.readableBytesView.contains(UInt8(ascii: "\"")) {
+            throw .malformed("this request takes no fields, expected an empty body")
+        }
         let step = try handler.serve(body, context)
         return try begin(step)
+    }
+
+    /// An operator must not believe that a field, such as a chosen secret, has had an effect.
+    private var rejectsFields: Bool {
+        endpoint.body == nil && method != .get && (endpoint.isForOperators || endpoint.traits.contains(.concernsTokens))
     }
 
     /// Starts a step, if the request's token allows it.

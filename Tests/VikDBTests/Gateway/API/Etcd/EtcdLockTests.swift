@@ -91,7 +91,7 @@ import VikTestSupport
             try post(node, "lock/lock", #"{"name":"YQ==","lease":5}"#)
             for writer in writers { for _ in 0..<200 { _ = writer.response() } }
             let metrics = try #require(node.client().request("GET", "/metrics")).text
-            #expect(metrics.contains("vikdb_transactions_total{outcome=\"otherwise\"} 0\n"))
+            #expect(metrics.contains("vikdb_transactions_total{outcome=\"else\"} 0\n"))
         }
     }
 

@@ -14,7 +14,8 @@ package struct EngineOptions: Sendable {
     /// The memory for filters and indexes, which make up about a sixtieth of a table of small values. Beyond it, a
     /// table costs about a hundredth of that; see ``TableIndex``.
     package var indexCacheBytes = 128 << 20
-    /// A data block ends with the entry that takes it to this many bytes. So does a partition of a filter or index.
+    /// A data block ends with the entry that takes it to this many bytes, or more if keys are long. So does a partition
+    /// of a filter or index.
     package var blockBytes = 4 << 10
     /// How the data blocks of new tables are compressed, where that makes them smaller. All kinds can be read.
     package var compression = BlockCompression.none

@@ -3,6 +3,8 @@ struct FlushJob {
     /// The bytes that an entry adds to a table besides its key and value: lengths, filter bits and its share of the
     /// index.
     private static let overheadPerEntry: UInt64 = 12
+    /// The index of long keys takes at most this part of a table.
+    private static let maxIndexDivisor: Int = 8
 
     let memtable: Memtable
     let storage: TableStorage
@@ -42,14 +44,17 @@ struct FlushJob {
     /// unless it can finish.
     func fits() throws(StorageError) -> Bool {
         let available = try storage.availableBytes()
-        // A table is smaller than its memtable. A closer estimate is needed only if the disk is nearly full.
-        guard UInt64(memtable.bytes) > available else { return true }
+        // Apart from the index of long keys, a table is smaller than its memtable. A closer estimate is needed only if
+        // the disk is nearly full.
+        guard UInt64(memtable.bytes + memtable.bytes / Self.maxIndexDivisor) > available else { return true }
         let cursor = try firstEntry()
         var bytes: UInt64 = 0
         while cursor.isValid {
             let counted = cursor.key
             let isTrimmed = trimsEffects && TransactionEffects.isLarge(counted, cursor.value)
-            bytes += UInt64(counted.count + (isTrimmed ? 1 : cursor.value.count)) + Self.overheadPerEntry
+            let size = counted.count + (isTrimmed ? 1 : cursor.value.count)
+            let indexed = counted.count > TableWriter.longKeyBytes ? min(counted.count, size / Self.maxIndexDivisor) : 0
+            bytes += UInt64(size + indexed) + Self.overheadPerEntry
             try Self.skipVersions(of: counted, cursor, into: nil)
         }
         return bytes <= available

@@ -13,10 +13,15 @@ final class TableWriter {
     private static let restartInterval = 16
     /// Bytes buffered before they are written to the file.
     private static let outputBytes = 256 << 10
+    /// After an index key longer than this, the next block is larger, so that the index stays small.
+    static let longKeyBytes: Int = 256
+    private static let blockBytesPerKeyByte: Int = 16
 
     private let file: any File
     private let number: UInt64
-    private let blockBytes: Int
+    private let minBlockBytes: Int
+    /// The size at which the current data block ends.
+    @exclusivity(unchecked) private var blockBytes: Int
     private let isHistory: Bool
     private var compressor: BlockCompressor?
     @exclusivity(unchecked) private var data = BlockBuilder(restartInterval: TableWriter.restartInterval)
@@ -38,6 +43,7 @@ final class TableWriter {
         if isHistory { version = TableFooter.versionWithHistory }
         self.file = file
         self.number = number
+        minBlockBytes = options.blockBytes
         blockBytes = options.blockBytes
         switch options.compression {
         case .none: compressor = nil
@@ -137,6 +143,7 @@ final class TableWriter {
     }
 
     private func addToIndex(_ handle: BlockHandle, _ key: [UInt8]) {
+        blockBytes = max(minBlockBytes, key.count > Self.longKeyBytes ? Self.blockBytesPerKeyByte * key.count : 0)
         var place = (handle.offset.bigEndian, handle.length.bigEndian)
         withUnsafeBytes(of: &place) { place in
             key.span.withUnsafeBytes { key in

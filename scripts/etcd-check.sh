@@ -16,6 +16,7 @@ PATH=/usr/bin:$PATH scripts/python-tools.sh "$tools" etcd3gw==2.8.0 oslotest==6.
 
 "$tools/bin/python" Tests/Etcd/clients.py
 "$tools/bin/python" Tests/Etcd/authentication.py
+"$tools/bin/python" Tests/Etcd/errors.py "$@"
 "$tools/bin/python" Tests/Etcd/differential.py "${VIK_SEED:-1}" "${VIK_REQUESTS:-3000}"
 [ "${1:-}" != --quick ] || exit 0
 "$tools/bin/python" Tests/Etcd/failovers.py "$tools/bin"

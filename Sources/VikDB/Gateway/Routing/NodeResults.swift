@@ -14,7 +14,11 @@ struct Written {
     /// - Throws: the response if it was rejected as a whole.
     func transaction() throws(HTTPFailure) -> (decision: Decision, reads: [TransactionReadResult]) {
         guard case .decided(let decision, let reads) = result else { throw .unexpectedResult }
-        if let refusal = HTTPFailure.refusal(decision) { throw refusal }
+        if var refusal = HTTPFailure.refusal(decision) {
+            // The state is too large, not the request.
+            if refusal.code == .tooLarge { refusal.etcdError = EtcdError(.resourceExhausted, refusal.message) }
+            throw refusal
+        }
         return (decision, reads)
     }
 }

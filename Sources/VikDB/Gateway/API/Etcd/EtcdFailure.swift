@@ -36,7 +36,7 @@ extension HTTPFailure {
         etcdError = EtcdError(.unavailable, "etcdserver: request timed out")
     }
 
-    fileprivate var translated: (code: EtcdCode, message: String) {
+    var translated: (code: EtcdCode, message: String) {
         if let etcdError { return (etcdError.code, etcdError.message) }
         return switch code {
         case .gone where history != nil: Self.etcdCompacted.translated

@@ -46,21 +46,30 @@ struct EtcdWatchEncoder: ChangeEncoder {
     }
 
     /// Writes the last messages of a stream.
-    mutating func end(_ reason: WatchEnd, at revision: LogIndex) {
+    mutating func end(_ reason: WatchEnd, at revision: LogIndex, failure: HTTPFailure?) {
         if reason == .gone {
             // Clients watch from there next. The oldest entry could be gone by then, and the next one cannot.
             for watch in options.watches {
                 write(to: watch.id, at: revision, #","canceled":true,"compact_revision":"\#(node.revision + 1)""#)
             }
         } else if reason == .forbidden {
-            let codes = #""code":7,"grpc_code":7,"http_code":403,"http_status":"Forbidden""#
-            write(ByteBuffer(string: #"{"error":{\#(codes),"message":"etcdserver: permission denied"}}"# + "\n"))
+            // The first two make clients authenticate again.
+            switch failure?.translated.code {
+            case .unauthenticated: writeError(.unauthenticated, "invalid auth token", status: 401, "Unauthorized")
+            case .invalidArgument: writeError(.invalidArgument, "user name is empty", status: 400, "Bad Request")
+            default: writeError(.permissionDenied, "permission denied", status: 403, "Forbidden")
+            }
         } else {
-            let why = reason == .closing ? "etcdserver: server stopped" : "etcdserver: no leader"
-            let codes = #""code":14,"grpc_code":14,"http_code":503,"http_status":"Service Unavailable""#
-            write(ByteBuffer(string: #"{"error":{\#(codes),"message":"\#(why)"}}"# + "\n"))
+            let message = reason == .closing ? "server stopped" : "no leader"
+            writeError(.unavailable, message, status: 503, "Service Unavailable")
         }
         if isChunked { bytes.writeStaticString("0\r\n\r\n") }
+    }
+
+    private mutating func writeError(_ code: EtcdCode, _ message: String, status: Int, _ statusText: String) {
+        let codes = #""code":\#(code.rawValue),"grpc_code":\#(code.rawValue)"#
+        let http = #""http_code":\#(status),"http_status":"\#(statusText)""#
+        write(ByteBuffer(string: #"{"error":{\#(codes),\#(http),"message":"etcdserver: \#(message)"}}"# + "\n"))
     }
 
     private func result(at revision: LogIndex, _ rest: String) -> ByteBuffer {

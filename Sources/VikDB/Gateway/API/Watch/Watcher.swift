@@ -303,7 +303,7 @@ package struct Watcher {
         // In the middle of the initial state there is no position, because a client must not resume there.
         if let options = request.etcd {
             var encoder = EtcdWatchEncoder(options, etcdHeader)
-            encoder.end(reason, at: position ?? 0)
+            encoder.end(reason, at: position ?? 0, failure: failure)
             return .finish(encoder.bytes)
         }
         var encoder = makeEncoder()

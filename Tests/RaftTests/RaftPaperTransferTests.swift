@@ -183,6 +183,19 @@ extension RaftPaperTests {
         #expect(subject.campaign().voteRequests.count == 2, "its disk is back")
     }
 
+    @Test("A leader whose writes are always slow stays although a voter is one write ahead", arguments: [70, 180])
+    func slowDiskOfAll(ticks: Int) {
+        var subject = RaftSubject.leader()
+        subject.holdsDisk = true
+        subject.propose()
+        subject.tick(ticks, answeredBy: [2, 3])
+        subject.persist()
+        subject.propose()
+        subject.match(7, from: 3)
+        #expect(subject.tick(ticks, answeredBy: [2, 3]).timeoutNows.isEmpty && subject.core.isLeader)
+        #expect(subject.tick(2 * ticks, answeredBy: [2, 3]).timeoutNows == [3])
+    }
+
     @Test("A leader with a stalled disk stays if no other disk has more")
     func stalledDiskOfAll() {
         var subject = RaftSubject.leader()

@@ -36,6 +36,9 @@ struct Durability {
 
     var isWriting: Bool { group != nil }
 
+    /// How long the last group took.
+    var lastWriteTime: NodeDuration = .zero
+
     /// The tick at which the write of the current group began; nil if there is none.
     var writingSince: NodeInstant? { group?.since }
 

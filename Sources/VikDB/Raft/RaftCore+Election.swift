@@ -166,7 +166,8 @@ extension RaftCore {
         let isBehindVoter = hasPeer { isResponsive($0) && $0.match > log.stable && $0.match >= log.emitted }
         let timeBehind = isBehindVoter ? (leadership?.timeBehindVoter ?? .zero) + .tick : .zero
         leadership?.timeBehindVoter = timeBehind
-        if isDiskStalled, timeBehind >= options.electionTimeouts.upperBound {
+        // An equally slow log can be ahead by a write or two.
+        if isDiskStalled, timeBehind >= max(options.electionTimeouts.upperBound, 3 * durability.lastWriteTime) {
             // Nothing that is proposed here can be acknowledged, and another member's disk is much faster (invariant
             // 28).
             resign()

@@ -27,6 +27,7 @@ extension RaftCore {
 
     /// The group `sequence` is durable.
     package mutating func persisted(_ sequence: UInt64) {
+        durability.lastWriteTime = ageOfPendingWrite ?? .zero
         log.markStable(through: durability.completeGroup(sequence, term: term))
         if let own = candidacy?.ownVoteSequence, own <= sequence {
             candidacy?.ownVoteSequence = nil

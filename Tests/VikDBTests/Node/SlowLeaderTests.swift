@@ -53,8 +53,8 @@ import VikWire
     /// Writes one key after another. The leader's log takes `own` ticks for each, and its followers' take `others`.
     ///
     /// - Returns: whether the leader has begun a transfer or stepped down.
-    private static func givesUp(own: Int, others: Int, _ node: ShellHarness) -> Bool {
-        (0..<1_200).contains { tick in
+    private static func givesUp(own: Int, others: Int, ticks: Int = 1_200, _ node: ShellHarness) -> Bool {
+        (0..<ticks).contains { tick in
             let phase = tick % max(own, others)
             if phase == 0 { _ = node.put("key", bytes: 1) }
             node.tick(running: phase == own - 1 ? [.log, .apply, .fetch] : [.apply, .fetch])
@@ -75,6 +75,14 @@ import VikWire
         #expect(Self.givesUp(own: own, others: others, node) == moves)
         #expect(node.core.isLeader)
         #expect(node.lines.contains { $0.contains("the log is much slower") } == moves)
+    }
+
+    @Test func occasionalSlowWritesDoNotAddUpToATransfer() throws {
+        let node = try Self.leader()
+        for _ in 0..<20 {
+            #expect(!Self.givesUp(own: 45, others: 1, ticks: 45, node))
+            #expect(!Self.givesUp(own: 1, others: 1, ticks: 7, node))
+        }
     }
 
     @Test(arguments: reports) func applyLagCausesATransferToAFastVoterOnly(health: HealthReport, moves: Bool) throws {

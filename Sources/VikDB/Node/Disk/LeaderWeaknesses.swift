@@ -31,16 +31,19 @@ enum Weakness {
 struct LeaderWeaknesses {
     private let fullDiskPatience: NodeDuration
     private let slownessPatience: NodeDuration
-    /// How much later than a majority's the log may be.
+    /// How much longer a write to the log may take than twice the time that a majority needs to commit without it.
     private let logTolerance: NodeDuration
 
     private var fullDiskTime: NodeDuration = .zero
     /// These count down again rather than being reset, so that a short relief changes little.
     private var slowLogTime: NodeDuration = .zero
     private var slowEngineTime: NodeDuration = .zero
-    /// How long the log has been behind the commit index, and how far it was durable at the last tick.
-    private var logLag: NodeDuration = .zero
+    /// The entry whose commit is being timed, and how long the last one took.
+    private var timed: (index: LogIndex, age: NodeDuration) = (0, .zero)
+    private var commitTime: NodeDuration = .zero
+    /// As of the last tick.
     private var durableIndex: LogIndex = 0
+    private var isLogLate: Bool = false
 
     init(_ options: NodeOptions) {
         fullDiskPatience = options.raft.electionTimeouts.upperBound
@@ -58,19 +61,28 @@ struct LeaderWeaknesses {
     /// Call once per tick.
     mutating func observe(_ core: borrowing RaftCore, isDiskFull: Bool, isEngineBottleneck: Bool) {
         guard core.isLeader else {
-            (fullDiskTime, slowLogTime, slowEngineTime, logLag) = (.zero, .zero, .zero, .zero)
+            (fullDiskTime, slowLogTime, slowEngineTime) = (.zero, .zero, .zero)
+            timed = (0, .zero)
             return
         }
         fullDiskTime = isDiskFull ? fullDiskTime + .tick : .zero
-        slowEngineTime = stepped(slowEngineTime, up: isEngineBottleneck)
-        logLag = core.isPendingWriteCommitted ? logLag + .tick : .zero
-        // An idle log says nothing about its disk.
-        let isKeepingUp = logLag == .zero && core.lastIndex > durableIndex
-        if logLag > logTolerance || isKeepingUp { slowLogTime = stepped(slowLogTime, up: !isKeepingUp) }
-        durableIndex = core.durableIndex
+        slowEngineTime = bounded(isEngineBottleneck ? slowEngineTime + .tick : slowEngineTime - .tick)
+        observeLog(core)
     }
 
-    private func stepped(_ time: NodeDuration, up: Bool) -> NodeDuration {
-        up ? min(time + .tick, slownessPatience) : max(time - .tick, .zero)
+    /// An idle log says nothing about its disk, so only writes count: late ones add time, and prompt ones take it off.
+    private mutating func observeLog(_ core: borrowing RaftCore) {
+        timed.age += .tick
+        if core.commit >= timed.index {
+            if timed.index > 0 { commitTime = timed.age }
+            timed = (core.commit < core.lastIndex ? core.lastIndex : 0, .zero)
+            if timed.index == 0, core.durableIndex == core.lastIndex { commitTime = .zero }
+        }
+        if core.durableIndex > durableIndex, !isLogLate { slowLogTime = bounded(slowLogTime - 2 * logTolerance) }
+        durableIndex = core.durableIndex
+        isLogLate = core.isPendingWriteCommitted && core.ageOfPendingWrite ?? .zero > 2 * commitTime + logTolerance
+        if isLogLate { slowLogTime = bounded(slowLogTime + .tick) }
     }
+
+    private func bounded(_ time: NodeDuration) -> NodeDuration { min(max(time, .zero), slownessPatience) }
 }

@@ -77,8 +77,6 @@ package final class Engine: Sendable {
     private let endedKeys = Atomic<UInt64>(0)
     private let staleRecords = Atomic<UInt64>(0)
     private let clientWrites = Atomic<UInt64>(0)
-    /// How many touches were applied since the last one of a large value.
-    let smallTouches: Atomic<Int> = Atomic(0)
     /// Merges drop the effects of transactions up to this log index.
     let effectsFloor = Atomic<LogIndex>(0)
     /// See ``trimEffects(_:)``.

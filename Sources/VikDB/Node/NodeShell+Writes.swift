@@ -27,7 +27,6 @@ extension NodeShell {
     /// Only the leader measures writes, since only its engine holds up the replies.
     private func cost(of proposal: Proposal) -> WriteCost {
         var cost = WriteCost(proposal)
-        if cost.touchesKeys, !lanes.engine.touchesAreSmall { cost.needsPrefetch = true }
         if cost.needsPrefetch, !core.isLeader { cost.needsPrefetch = false }
         return cost
     }

@@ -104,21 +104,6 @@ import VikWire
         #expect(touches.allSatisfy(node.isWritten))
     }
 
-    @Test func touchesAreMeasuredUnlessManySmallOnesCameBefore() throws {
-        let node = try ShellHarness(options: NodeOptions())
-        _ = [node.put("small", bytes: 10), node.put("large", bytes: 100_000)]
-        func isMeasured(_ key: String) -> Bool {
-            node.holdsPrefetch = true
-            let touch = node.propose(Self.touch(key))
-            node.run(.log, .apply)
-            defer { node.run(.prefetch, .log, .apply) }
-            return !node.isWritten(touch)
-        }
-        #expect((0..<1_000).allSatisfy { _ in isMeasured("small") })
-        #expect(!isMeasured("small") && !isMeasured("large"))
-        #expect(isMeasured("small"))
-    }
-
     @Test func prefetchThatOutlastsItsWriteReleasesNoOther() throws {
         let node = try ShellHarness()
         node.holdsPrefetch = true

@@ -67,7 +67,7 @@ struct WriteCost {
         }
         deadlines = branches.reduce(0) { max($0, $1.count(where: \.mayAddDeadline)) }
         touchesKeys = branches.joined().contains(where: \.isTouch)
-        needsPrefetch = transaction.maxKeysRead(with: reads) > Self.fewKeys
+        needsPrefetch = touchesKeys || transaction.maxKeysRead(with: reads) > Self.fewKeys
     }
 
     private mutating func classify() {

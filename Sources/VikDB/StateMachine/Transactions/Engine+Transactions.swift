@@ -167,7 +167,6 @@ extension Engine {
             }
             // A touch keeps the version, and is not the value's author.
             let isTouch = value.version != index
-            if isTouch { countTouch(of: value.bytes.count) }
             let head = ValueHead(
                 created: value.created, writes: value.writes, expiration: value.expiration,
                 version: isTouch ? value.version : nil, author: isTouch ? nil : author)
@@ -176,18 +175,6 @@ extension Engine {
                 memtable.insert(
                     .user, key, $0, index: index, ordinal: write.ordinal, head: isPlain ? [] : head.with([]))
             }
-        }
-    }
-
-    /// Whether recent touches have rewritten so little that measuring each one would cost more than it saves.
-    /// Thread-safe.
-    var touchesAreSmall: Bool { smallTouches.load(ordering: .relaxed) >= 1_000 }
-
-    private func countTouch(of bytes: Int) {
-        if bytes <= 4 << 10 {
-            smallTouches.wrappingAdd(1, ordering: .relaxed)
-        } else {
-            smallTouches.store(0, ordering: .relaxed)
         }
     }
 

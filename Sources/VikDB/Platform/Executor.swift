@@ -40,7 +40,7 @@ package enum Lane: Int, Sendable, CaseIterable {
         // With at least two, a get need not wait for a long range.
         case .read: min(max(2, cores / 2), 8)
         case .disk: Self.maxClientDiskJobs
-        case .prefetch: 16
+        case .prefetch: Self.maxPrefetchJobs
         case .fetch, .watch: 8
         case .compress: min(cores, 4)
         }
@@ -48,6 +48,8 @@ package enum Lane: Int, Sendable, CaseIterable {
 
     /// The disk lane has a thread for each of these.
     package static let maxClientDiskJobs = 64
+    /// More threads would mostly queue for the locks of the tables.
+    package static let maxPrefetchJobs: Int = 24
 }
 
 /// The port to the threads behind the lanes.

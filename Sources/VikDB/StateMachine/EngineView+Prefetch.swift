@@ -32,6 +32,12 @@ extension EngineView {
         }
     }
 
+    /// The same for a client's write, whose reads are not part of its entry.
+    func lookups(of proposal: Proposal) throws(StorageError) -> [KeyLookup] {
+        let reads = proposal.reads.map { $0.then + $0.otherwise } ?? []
+        return try lookups(of: proposal.kind, proposal.payload) + reads.map { KeyLookup(key: $0.key) }
+    }
+
     /// The keys that expire with these deadlines, as far as one entry gets.
     func lookups(of due: [Deadline]) throws(StorageError) -> [KeyLookup] {
         var lookups: [KeyLookup] = []

@@ -104,15 +104,37 @@ import VikWire
         #expect(touches.allSatisfy(node.isWritten))
     }
 
+    @Test func writeWhoseKeysTakeTooLongToReadIsServedAnyway() throws {
+        let node = try Self.coldNode()
+        node.holdsPrefetch = true
+        let (last, batch) = (node.core.lastIndex, node.propose(Proposal(Self.batch)))
+        node.tick(NodeOptions().maxQueueTime.ticks - 60)
+        #expect(node.core.lastIndex == last)
+        node.tick(20)
+        #expect(node.isWritten(batch))
+    }
+
     @Test func prefetchThatOutlastsItsWriteReleasesNoOther() throws {
         let node = try ShellHarness()
         node.holdsPrefetch = true
         let first = node.propose(Self.touch("a"))
         node.tick(ShellHarness.impatient.maxQueueTime.ticks)
-        #expect(node.refusal(of: first) == .overloaded)
         let second = node.propose(Self.touch("b"))
         node.run(.log)
         node.run(.prefetch, .log, .apply)
-        #expect(node.isWritten(second) && node.core.lastIndex == node.version(of: second))
+        #expect(node.isWritten(first) && node.isWritten(second) && node.core.lastIndex == node.version(of: second))
+    }
+
+    @Test func revocationIsPrefetchedHoweverManyOtherWritesAre() throws {
+        let node = try ShellHarness()
+        node.holdsPrefetch = true
+        for number in 0..<100 { _ = node.propose(Self.touch("key\(number)")) }
+        node.run(.log)
+        #expect(node.waitingJobs(.prefetch) < Lane.maxPrefetchJobs / 2)
+        let revocation = node.propose(Proposal(LeaseCommand.end(1)))
+        node.run(.log)
+        node.runNewest(.prefetch)
+        node.run(.log, .apply)
+        #expect(node.isWritten(revocation))
     }
 }

@@ -185,9 +185,10 @@ struct FairQueue {
         }
     }
 
-    /// Gives a write that was prefetched a turn at its real cost, unless it has been removed.
+    /// Gives a write that was prefetched a turn at its real cost, unless it has been removed or requeued.
     mutating func requeue(_ number: UInt64, measured work: MeasuredWork) {
-        guard let (estimated, flow, _) = writes.removeValue(forKey: number) else { return }
+        guard let (estimated, flow, _) = writes[number], estimated.cost.needsPrefetch else { return }
+        writes[number] = nil
         var write = estimated
         account(write, in: flow, sign: -1)
         flow.members.remove(at: flow.members.partitioningIndex { $0 >= number })

@@ -13,8 +13,6 @@ struct WriteAdmission {
 
     /// An idle queue saves up the credit of this much time.
     private static let burstTicks = 10
-    /// For each class. Fewer are prefetched at once if their cost reaches the smallest window.
-    private static let maxPrefetches: Int = 32
 
     private var reserved = FairQueue()
     private var ordinary = FairQueue()
@@ -26,7 +24,7 @@ struct WriteAdmission {
     /// How many keys may be given a TTL now; nil unless expiry is overdue. They are limited to half as many as expire,
     /// so the backlog shrinks however fast clients write. Below 0 after a large write.
     private var deadlineCredit: Int?
-    private var prefetching = WriteLoad()
+    private var prefetches: ActivePrefetches
     /// The last arrival tick that was checked for deadlocks. Once is enough, because later writes block no earlier one.
     private var checkedThrough: NodeInstant?
     /// The total cost of the writes released so far, except reserved ones.
@@ -35,6 +33,7 @@ struct WriteAdmission {
 
     init(_ options: NodeOptions) {
         self.options = options
+        prefetches = ActivePrefetches(maxCost: options.windowBytes.lowerBound)
         let largest = min(options.windowBytes.upperBound, options.raft.maxUncommittedBytes / 2)
         window = WriteWindow(bounds: min(options.windowBytes.lowerBound, largest)...largest)
     }
@@ -46,12 +45,9 @@ struct WriteAdmission {
 
     /// The first invariant that does not hold, as a formula; nil if all do.
     func violatedInvariant() -> String? {
-        let isPrefetchCounted = min(prefetching.reserved, prefetching.small, prefetching.bulk) >= 0
+        let isBounded = max(reserved.count, ordinary.count) <= options.maxWaitingWrites
         return reserved.violatedInvariant() ?? ordinary.violatedInvariant()
-            ?? firstViolated([
-                ("no queue exceeds maxWaitingWrites", max(reserved.count, ordinary.count) <= options.maxWaitingWrites),
-                ("prefetching >= 0", isPrefetchCounted),
-            ])
+            ?? firstViolated([("no queue exceeds maxWaitingWrites", isBounded)])
     }
 
     // MARK: Limits
@@ -62,7 +58,7 @@ struct WriteAdmission {
     /// Whether the limits allow one more write of this class and group.
     private func allows(_ class: WriteCost.Class, _ group: FairQueue.Group, inFlight: WriteLoad) -> Bool {
         guard window.admits(`class`, inFlight: inFlight) else { return false }
-        if group.needsPrefetch, prefetching[`class`] >= options.windowBytes.lowerBound { return false }
+        if group.needsPrefetch, !prefetches.hasRoom(for: `class`) { return false }
         if group.addsDeadlines, !acceptsDeadlines { return false }
         return switch `class` {
         case .reserved: true
@@ -76,6 +72,10 @@ struct WriteAdmission {
         window.tick()
         credit = pace.map { min((credit ?? Self.burstTicks * $0) + $0, Self.burstTicks * $0) }
         smallCredit = pace.map { min(smallCredit + $0 / 4, Self.burstTicks * $0) } ?? 0
+        // Otherwise a write whose keys take longer to read than it may wait would never be served.
+        for ticket in prefetches.tickets where now - ticket.since == 2 * options.starvationTime {
+            requeue(ticket, MeasuredWork(bytes: options.windowBytes.lowerBound))
+        }
         guard now >= .start + options.starvationTime else { return }
         reserved.promoteFlows(waitingSince: now - options.starvationTime)
         ordinary.promoteFlows(waitingSince: now - options.starvationTime)
@@ -147,7 +147,7 @@ struct WriteAdmission {
         while let (number, write) = next(inFlight: inFlight, now: now) {
             let hasLeft = write.tick < now && write.caller.hasLeft
             if write.cost.needsPrefetch, !hasLeft {
-                return .prefetch(write.proposal, beginPrefetch(number, write.cost))
+                return .prefetch(write.proposal, prefetches.begin(number, write.cost, at: now))
             }
             _ = write.cost.class == .reserved ? reserved.remove(number) : ordinary.remove(number)
             guard hasLeft else {
@@ -176,14 +176,12 @@ struct WriteAdmission {
         deadlineCredit? -= cost.deadlines
     }
 
-    private mutating func beginPrefetch(_ number: UInt64, _ cost: WriteCost) -> PrefetchTicket {
-        let amount = max(cost.amount, options.windowBytes.lowerBound / Self.maxPrefetches)
-        prefetching[cost.class] += amount
-        return PrefetchTicket(number: number, class: cost.class, amount: amount)
+    mutating func finishPrefetch(_ ticket: PrefetchTicket, _ work: MeasuredWork) {
+        prefetches.end(ticket)
+        requeue(ticket, work)
     }
 
-    mutating func finishPrefetch(_ ticket: PrefetchTicket, _ work: MeasuredWork) {
-        prefetching[ticket.class] -= ticket.amount
+    private mutating func requeue(_ ticket: PrefetchTicket, _ work: MeasuredWork) {
         if ticket.class == .reserved {
             reserved.requeue(ticket.number, measured: work)
         } else {

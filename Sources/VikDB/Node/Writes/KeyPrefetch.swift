@@ -71,7 +71,7 @@ struct KeyPrefetch {
     /// Ends with ``NodeInput/writePrefetched(_:_:)``.
     func begin(_ proposal: Proposal, _ ticket: PrefetchTicket) {
         lanes.run(.prefetch) { [lanes] () throws(StorageError) in
-            let lookups = try lanes.engine.view().lookups(of: proposal.kind, proposal.payload)
+            let lookups = try lanes.engine.view().lookups(of: proposal)
             return try ParallelRead.run(lookups, on: lanes) { () throws(StorageError) in
                 let work = try lanes.engine.view().trialRun(of: proposal)
                 return .writePrefetched(ticket, work ?? MeasuredWork(keys: lookups.count))

@@ -232,7 +232,7 @@ extension HTTPConnection: WatcherConnection {
         guard let slot, request != nil else { return }
         loop.feed.remove(slot)
         // A waiter that has left must not go on to take a lock.
-        let isTooLate = request?.isForLeader == true && (input == .abandoned || hasGivenUp)
+        let isTooLate = request?.isForLeader == true && (input != .open || hasGivenUp)
         advance { request throws(HTTPFailure) in
             guard !isTooLate else { throw .givenUp }
             return try request.step(after: outcome.get())

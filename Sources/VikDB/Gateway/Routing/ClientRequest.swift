@@ -257,10 +257,11 @@ final class ClientRequest {
     /// - Throws: a response if `step` is a write, or a success that is taken back instead.
     func checkClient(before step: RequestStep, hasLeft: @autoclosure () -> Bool) throws(HTTPFailure) {
         switch step {
-        case .write where isForLeader && hasLeft(): throw .givenUp
+        case .write where isForLeader && !handler.finishesWithoutClient && hasLeft(): throw .givenUp
         case .respond where context.isEtcd:
-            guard let undo = handler.takeUndo(), hasLeft() else { return }
-            submitUnattended(undo)
+            let undo = handler.takeUndo()
+            guard !undo.isEmpty, hasLeft() else { return }
+            for transaction in undo { submitUnattended(transaction) }
             throw .givenUp
         default: break
         }

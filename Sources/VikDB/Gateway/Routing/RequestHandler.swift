@@ -11,6 +11,8 @@ protocol RequestHandler {
     var pin: PinToken? { get }
     /// Everything that the request could do, if its steps show only a part. Set once the body has been read.
     var allBranches: (transaction: Transaction, reads: TransactionReads)? { get }
+    /// Whether its later writes are made even if the client has left.
+    var finishesWithoutClient: Bool { get }
 
     /// Returns an error if the request exceeds this node's limits. Not called before a redirect, because the leader may
     /// have different limits.
@@ -21,18 +23,19 @@ protocol RequestHandler {
 
     /// For etcd's routes: returns, once, a transaction that removes what the request has stored for its own duration.
     func takeCleanup() -> Transaction?
-    /// For etcd's routes: returns, once, a transaction that takes back a success whose client will not learn of it.
-    func takeUndo() -> Transaction?
+    /// For etcd's routes: returns, once, the transactions that take back a success whose client will not learn of it.
+    func takeUndo() -> [Transaction]
 }
 
 extension RequestHandler {
     var subject: AuditRecord.Subject? { nil }
     var pin: PinToken? { nil }
     var allBranches: (transaction: Transaction, reads: TransactionReads)? { nil }
+    var finishesWithoutClient: Bool { false }
 
     func refusal(_ limits: GatewayLimits) -> HTTPFailure? { nil }
     func takeCleanup() -> Transaction? { nil }
-    func takeUndo() -> Transaction? { nil }
+    func takeUndo() -> [Transaction] { [] }
 }
 
 /// What a request does next: respond, or ask the node and continue with a result of the matching type.

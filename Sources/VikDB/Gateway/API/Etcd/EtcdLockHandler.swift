@@ -55,7 +55,10 @@ struct EtcdLockHandler: RequestHandler {
     /// The lease may live on, and a client that gives up and tries again would otherwise queue behind itself.
     func takeCleanup() -> Transaction? { ticket.key.take().map { Transaction(then: [.delete(key: $0)]) } }
 
-    func takeUndo() -> Transaction? { ticket.undo.take() }
+    func takeUndo() -> [Transaction] { exchange(&ticket.undo, with: []) }
+
+    /// An unlock that stopped halfway would leave the lock held.
+    var finishesWithoutClient: Bool { route == .unlock }
 
     private static func unlock(_ ownershipKey: [UInt8], _ context: RequestContext) -> RequestStep {
         let slash = ownershipKey.lastIndex(of: UInt8(ascii: "/")) ?? 0

@@ -9,7 +9,7 @@ final class EtcdLockWaiter {
         /// Nil while the waiter is not in the queue.
         var key: [UInt8]?
         /// Gives back the lock that this request has just taken, unless a retry has confirmed it since.
-        var undo: Transaction?
+        var undo: [Transaction] = []
     }
 
     /// A waiter looks at the lock every second if it is next, and less often the further back it is, up to this many.
@@ -37,7 +37,7 @@ final class EtcdLockWaiter {
 
     /// Reads the lock and the queue, and decides what to do next.
     func inspect() -> RequestStep {
-        let wanted = [keys.holder, keys.name, ticket].compactMap(\.self).map {
+        let wanted = [keys.holder, keys.name, ownershipKey, ticket].compactMap(\.self).map {
             TransactionReads.Read(key: $0, place: 0)
         }
         let reads = TransactionReads(then: wanted, maxBytes: WireLimits.maxTransactionReadBytes)
@@ -46,7 +46,9 @@ final class EtcdLockWaiter {
             guard read.value.reads.count == wanted.count, case .value(let holder) = read.value.reads[0],
                 case .value(let named) = read.value.reads[1]
             else { throw .unexpectedResult }
-            if let holder, holder.bytes == ownershipKey { return confirm(holder.version, context) }
+            if let holder, holder.bytes == ownershipKey {
+                return confirm(holder.version, restoresKey: read.value.reads[2] == .value(nil), context)
+            }
             exists = (holder != nil, named != nil)
             let isFree = holder == nil && named?.expiration == nil
             // The ticket was evicted, or its lease has ended, which storing it again reveals.
@@ -123,29 +125,45 @@ final class EtcdLockWaiter {
         if let ticket {
             operations += [.deleteRange(start: keys.tickets.start, end: ticket, limit: nil), .delete(key: ticket)]
         }
-        let transaction = Transaction(conditions: lockIsFree, then: operations)
-        return .write(context.forwarding(Proposal(transaction))) { [self] written, context throws(HTTPFailure) in
-            guard try written.transaction().decision.outcome == .then else { return inspect() }
+        let reads = TransactionReads(
+            then: [.init(key: keys.name, place: 0)], maxBytes: WireLimits.maxTransactionReadBytes)
+        let proposal = Proposal(Transaction(conditions: lockIsFree, then: operations), reads: exists.name ? reads : nil)
+        return .write(context.forwarding(proposal)) { [self] written, context throws(HTTPFailure) in
+            let result = try written.transaction()
+            guard result.decision.outcome == .then else { return inspect() }
+            // No condition can tell data from the key of a native holder that has replaced it meanwhile.
+            if exists.name, !Self.isPermanent(result.reads.first) {
+                return write(release([keys.holder], at: written.version), context)
+            }
             own.key = nil
             // Older members confirm a lock without writing, so a retry there could hold what is being given back.
             if context.host.service.status.level >= .backupReports {
-                own.undo = Transaction(
-                    conditions: taken.map { .init(key: $0, .number(.version, .equal, [written.version.rawValue])) },
-                    then: (taken + [ownershipKey]).map { .delete(key: $0) })
+                own.undo = [release(taken, at: written.version)]
+                // Data may replace the placeholder first.
+                if !exists.name { own.undo.append(release([keys.holder], at: written.version)) }
             }
             return try respond(at: written.version, context)
         }
     }
 
+    private static func isPermanent(_ read: TransactionReadResult?) -> Bool {
+        if case .value(let value?)? = read { value.expiration == nil } else { false }
+    }
+
+    /// Deletes these keys and the ownership key, if they still have this version.
+    private func release(_ taken: [[UInt8]], at version: LogIndex) -> Transaction {
+        Transaction(
+            conditions: taken.map { .init(key: $0, .number(.version, .equal, [version.rawValue])) },
+            then: (taken + [ownershipKey]).map { .delete(key: $0) })
+    }
+
     /// For a lease that holds the lock already. Writing checks that the token may use the lease, restores the ownership
     /// key, and keeps an earlier request from giving the lock back.
-    private func confirm(_ version: LogIndex, _ context: RequestContext) -> RequestStep {
-        let transaction = Transaction(
+    private func confirm(_ version: LogIndex, restoresKey: Bool, _ context: RequestContext) -> RequestStep {
+        var transaction = Transaction(
             conditions: [.init(key: keys.holder, .number(.version, .equal, [version.rawValue]))],
-            then: [
-                .put(key: keys.holder, value: ownershipKey, .leased(lease)),
-                .put(key: ownershipKey, value: [], .leased(lease)),
-            ])
+            then: [.put(key: keys.holder, value: ownershipKey, .leased(lease))])
+        if restoresKey { transaction.then.append(.put(key: ownershipKey, value: [], .leased(lease))) }
         return .write(context.forwarding(Proposal(transaction))) { [self] written, context throws(HTTPFailure) in
             guard try written.transaction().decision.outcome == .then else { return inspect() }
             return try respond(at: written.version, context)

@@ -95,6 +95,15 @@ import VikTestSupport
         }
     }
 
+    @Test func holderThatAsksAgainKeepsTheValueOfItsOwnershipKey() throws {
+        try withNode { node throws in
+            _ = key(try request(node, lease: 5, thenWaiters: 0))
+            try post(node, "kv/put", #"{"key":"\#(base64("a/5"))","value":"\#(base64("host"))","lease":5}"#)
+            _ = key(try request(node, lease: 5, thenWaiters: 0))
+            #expect(node.client().request("GET", "/raw/a%2F5")?.text == "host")
+        }
+    }
+
     @Test func waiterWhoseLeaseEndsGetsAnError() throws {
         try withNode { node throws in
             try node.write("PUT", "/raw/a?ttl=600", "a native holder")

@@ -195,7 +195,7 @@ final class ClientRequest {
                     + "send; add forward=true, which avoids the redirect")
         }
         if try currentAccess()?.check() == .needsCatchUp { return catchUp(body: body, nil) }
-        if body.readableBytes > 0, rejectsFields, body.readableBytesView.contains(UInt8(ascii: "\"")) {
+        if body.readableBytes > 0, rejectsFields, body.readableBytesView.contains(where: "\"=".utf8.contains) {
             throw .malformed("this request takes no fields, expected an empty body")
         }
         let step = try handler.serve(body, context)
@@ -204,7 +204,8 @@ final class ClientRequest {
 
     /// An operator must not believe that a field, such as a chosen secret, has had an effect.
     private var rejectsFields: Bool {
-        endpoint.body == nil && method != .get && (endpoint.isForOperators || endpoint.traits.contains(.concernsTokens))
+        guard case .admin = endpoint.access else { return false }
+        return endpoint.body == nil && method != .get && method != .head
     }
 
     /// Starts a step, if the request's token allows it.

@@ -9,6 +9,7 @@ import VikTestSupport
             _ = try node.create("app", "read:a")
             let path = "/auth/tokens/app/rotation"
             #expect(try node.status("POST", path, #"{"secret":"chosen"}"#, as: node.admin) == 400)
+            #expect(try node.status("POST", path, "secret=chosen", as: node.admin) == 400)
             #expect(try node.status("POST", path, "{}", as: node.admin) == 200)
         }
     }

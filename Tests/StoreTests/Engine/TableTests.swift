@@ -88,8 +88,8 @@ struct TableTests {
         #expect(engine.statistics.tableBytes < 200 * 4_200)
     }
 
-    /// Long keys that differ late make the index as large as the data. It counts towards the size at which a table
-    /// ends.
+    /// With tiny blocks, keys that differ late make the index as large as the data. It counts towards the size at which
+    /// a table ends.
     @Test func tablesAreBoundedWithTheirIndex() throws {
         var options = EngineOptions()
         options.memtableMaxBytes = 2 << 20
@@ -98,9 +98,9 @@ struct TableTests {
         options.level0MergeTables = 2
         let engine = try Engine.open(directory: "/db", fileSystem: MemoryFileSystem(), options: options)
         var log = TestLog()
-        let padding = String(repeating: "k", count: 4_000)
+        let padding = String(repeating: "k", count: 200)
         for _ in 0..<2 {
-            for number in 100..<200 { try log.put(padding + "\(number)", "value") }
+            for number in 1_000..<3_000 { try log.put(padding + "\(number)", "value") }
             try log.bringUp(engine)
             try engine.flush()
         }

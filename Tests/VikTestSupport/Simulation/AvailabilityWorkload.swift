@@ -27,7 +27,8 @@ extension SimulationProfile {
         (engineOptions.level0SlowdownTables, engineOptions.level0StallTables) = (12, 20)
         switch AvailabilityWorkload.Load(seed: seed) {
         case .largeValues, .touches: break
-        case .mixedSizes: nanosecondsPerByte[.log] = 400
+        // With slower merges these writers would take even the part of the pace that is kept for small writes.
+        case .mixedSizes: nanosecondsPerByte = [.log: 400, .apply: 20, .background: 100]
         case .coldBatches:
             (readTime, engineOptions.blockCacheBytes) = (pick(2_000, 4_000), 512 << 10)
             nanosecondsPerByte = [.log: 20, .apply: 20, .background: 100]

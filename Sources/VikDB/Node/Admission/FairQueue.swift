@@ -165,7 +165,8 @@ struct FairQueue {
         guard let flow = first?.flow else { return nil }
         let turn = turns[flow.key.group.position].removeMin()
         virtualTime = max(virtualTime, flow.start)
-        (flow.start, flow.isScheduled) = (turn.finish, false)
+        flow.start = turn.finish
+        flow.isScheduled = false
         return flow
     }
 
@@ -239,7 +240,8 @@ struct FairQueue {
     private mutating func startAfresh() {
         let number = nextNumber
         self = FairQueue()
-        (oldestNumber, nextNumber) = (number, number)
+        oldestNumber = number
+        nextNumber = number
     }
 
     private mutating func join(_ number: UInt64, _ write: ClientWrite, wasBlocked: Bool) {

@@ -35,7 +35,8 @@ struct WriteCost {
     var extendsLifetimes: Bool { isRenewal || touchesKeys }
 
     init(_ proposal: Proposal) {
-        (amount, self.class) = (proposal.bytes, .small)
+        amount = proposal.bytes
+        self.class = .small
         switch proposal.kind {
         case .command:
             let operations: UInt32 = proposal.payload.getInteger(at: proposal.payload.readerIndex) ?? 1
@@ -47,13 +48,17 @@ struct WriteCost {
             switch try? LeaseCommand(from: proposal.payload) {
             case .renew(let leases):
                 amount += leases.count * Self.perLookup
-                (self.class, isRenewal) = (.reserved, true)
+                self.class = .reserved
+                isRenewal = true
             case .end:
                 amount += Self.perRevocation
-                (self.class, needsPrefetch) = (.reserved, true)
+                self.class = .reserved
+                needsPrefetch = true
             case .grant, .grantChosen, nil: amount += Self.perLookup
             }
-        case .token, .history, .archive: (amount, self.class) = (amount + Self.perLookup, .reserved)
+        case .token, .history, .archive:
+            amount += Self.perLookup
+            self.class = .reserved
         case .noOp, .configuration, .clock, .cleanup: amount += Self.perLookup
         }
         classify()

@@ -61,7 +61,9 @@ struct LeaderWeaknesses {
     /// Call once per tick.
     mutating func observe(_ core: borrowing RaftCore, isDiskFull: Bool, isEngineBottleneck: Bool) {
         guard core.isLeader else {
-            (fullDiskTime, slowLogTime, slowEngineTime) = (.zero, .zero, .zero)
+            fullDiskTime = .zero
+            slowLogTime = .zero
+            slowEngineTime = .zero
             timed = (0, .zero)
             return
         }

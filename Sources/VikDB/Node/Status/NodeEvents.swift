@@ -11,7 +11,7 @@ final class NodeEvents {
 
     private var notedViolations = NotedViolations()
     private var notedPressure = PressureRecord()
-    private var notedStalledTerm: Term?
+    private var notedTransferTerm: Term?
     private var notedMerge: UInt64 = 0
     private var bootstrapReminder: Reminder<NodeClock>
     private var isDiskNotedFull = false
@@ -267,8 +267,8 @@ final class NodeEvents {
 
     /// Logged once per term, however many attempts it takes.
     func transfersLeadership(to member: MemberID, because weakness: Weakness, in term: Term) {
-        guard term != notedStalledTerm else { return }
-        notedStalledTerm = term
+        guard term != notedTransferTerm else { return }
+        notedTransferTerm = term
         let message: Logger.Message =
             switch weakness {
             case .stalled: "the engine is stalled: transferring leadership"

@@ -32,7 +32,10 @@ struct KeyPrefetch {
     ///
     /// - Parameter misses: lookups since the start that did not find their block in the cache.
     mutating func note(misses: UInt64, now: NodeInstant) {
-        if misses > self.misses { (self.misses, lastMiss) = (misses, now) }
+        if misses > self.misses {
+            self.misses = misses
+            lastMiss = now
+        }
         isWorthwhile = lastMiss.map { now - $0 < Self.missMemory } ?? false
     }
 

@@ -1,8 +1,7 @@
-"""Bulk writers, and the small requests that must keep working beside them, for the scripts in this directory."""
+"""Bulk writers, beside which Tests/Etcd checks that leases keep working."""
 import base64
 import contextlib
 import http.client
-import json
 import multiprocessing
 import os
 import random
@@ -70,19 +69,12 @@ def bulk_requests(load: str, is_etcd: bool) -> tuple[Callable[[], Request], int]
     return lambda: ("POST", path, encoded(b"%06d" % random.randrange(DATA_BYTES // size)).join(parts)), size
 
 
-def always(request: Request) -> Callable[[], Request]:
-    return lambda: request
-
-
 @dataclass
 class Tally:
     seconds: float = 0
     rejected: int = 0
     # Of the requests that succeeded.
     milliseconds: list[float] = field(default_factory=list)
-
-    def percentile(self, percent: int) -> float:
-        return sorted(self.milliseconds)[len(self.milliseconds) * percent // 100] if self.milliseconds else 0
 
 
 @contextlib.contextmanager
@@ -122,17 +114,3 @@ def repeating(
     finally:
         process.kill()
         process.join()
-
-
-def small_requests(port: int, is_etcd: bool) -> dict[str, Request]:
-    """Grants a lease and writes a key. Returns the requests that renew the lease, and put and get the key."""
-    client, key = Client(port), encoded(b"small")
-    lease = json.loads(client.send("POST", "/v3/lease/grant", b'{"TTL":3600}')[1])["ID"]
-    requests: dict[str, Request] = {
-        "renewals": ("POST", "/v3/lease/keepalive", b'{"ID":"%s"}' % lease.encode()),
-        "small puts": ("POST", "/v3/kv/put", b'{"key":"%s","value":"%s"}' % (key, key)),
-        "gets": ("POST", "/v3/kv/range", b'{"key":"%s"}' % key)}
-    if not is_etcd:
-        requests |= {"small puts": ("PUT", "/raw/small", b"small"), "gets": ("GET", "/raw/small", None)}
-    client.send(*requests["small puts"])
-    return requests

@@ -99,10 +99,6 @@ class Node:
         with open(self.log_path) as log:
             return next((line for line in log if text in line), None)
 
-    def reset_high_water(self):
-        with open(f"/proc/{self.process.pid}/clear_refs", "w") as file:
-            file.write("5")
-
     @property
     def high_water(self):
         with open(f"/proc/{self.process.pid}/status") as status:

@@ -13,7 +13,8 @@ extension RandomAccessCollection where Index == Int {
     /// Binary search: the position of the first element that satisfies `predicate`, or `endIndex`. All elements after
     /// that one must satisfy it too.
     @inlinable public func partitioningIndex(where predicate: (Element) -> Bool) -> Int {
-        var (low, high) = (startIndex, endIndex)
+        var low = startIndex
+        var high = endIndex
         while low < high {
             let middle = (low + high) / 2
             if predicate(self[middle]) { high = middle } else { low = middle + 1 }

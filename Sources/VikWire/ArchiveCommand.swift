@@ -93,10 +93,12 @@ extension Entry {
     /// when it is idle, or to report on its archive.
     package var needsBackup: Bool {
         switch kind {
-        case .noOp, .cleanup, .archive: false
-        case .command, .configuration, .transaction, .lease, .token: true
-        case .clock: (try? ClockEntry(from: payload))?.due.contains { $0.subject != .idempotencyKeys } ?? true
-        case .history: timeLabel == nil
+        case .noOp, .cleanup, .archive: return false
+        case .command, .configuration, .transaction, .lease, .token: return true
+        case .clock:
+            guard let clock = try? ClockEntry(from: payload) else { return true }
+            return clock.due.contains { $0.subject != .idempotencyKeys }
+        case .history: return timeLabel == nil
         }
     }
 

@@ -83,7 +83,8 @@ package struct ChunkDecompressor: ~Copyable {
 
     /// Decompresses `chunk` into `raw`; returns false if it is damaged or not a single stream of exactly that size.
     package mutating func decompress(_ chunk: UnsafeRawBufferPointer, into raw: UnsafeMutableRawBufferPointer) -> Bool {
-        var (consumed, produced) = (0, 0)
+        var consumed = 0
+        var produced = 0
         let result = libdeflate_zlib_decompress_ex(
             state, chunk.baseAddress, chunk.count, raw.baseAddress, raw.count, &consumed, &produced)
         return result == LIBDEFLATE_SUCCESS && consumed == chunk.count && produced == raw.count

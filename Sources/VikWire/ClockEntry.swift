@@ -12,18 +12,18 @@ import NIOCore
 ///     0      2    length of the deadline
 ///     2      …    see ``Deadline/bytes``
 package struct ClockEntry: Equatable, Sendable {
-    package var served: UInt64
+    package var served: ClusterDuration
     /// An item expires only if its deadline is still the one listed here.
     package var due: [Deadline]
 
-    package init(served: UInt64, due: [Deadline] = []) {
+    package init(served: ClusterDuration, due: [Deadline] = []) {
         self.served = served
         self.due = due
     }
 
     package func encoded() -> ByteBuffer {
         var buffer = ByteBuffer()
-        buffer.writeMultipleIntegers(served, UInt16(due.count))
+        buffer.writeMultipleIntegers(served.milliseconds, UInt16(due.count))
         for deadline in due {
             let bytes = deadline.bytes
             buffer.writeInteger(UInt16(bytes.count))
@@ -44,7 +44,7 @@ package struct ClockEntry: Equatable, Sendable {
             throw .tooLarge(
                 field: "deadlines", value: UInt64(count), limit: UInt64(WireLimits.maxOperationsPerCommand))
         }
-        self.init(served: served)
+        self.init(served: .milliseconds(served))
         due.reserveCapacity(Int(count))
         for _ in 0..<count {
             guard let length: UInt16 = body.readInteger(), let bytes = body.readSlice(length: Int(length)) else {
@@ -63,7 +63,7 @@ package struct ClockEntry: Equatable, Sendable {
 package struct Deadline: Hashable, Sendable {
     package enum Subject: Hashable, Sendable {
         case key([UInt8])
-        case lease(LogIndex)
+        case lease(LeaseID)
         /// The oldest idempotency keys that the cluster remembers.
         case idempotencyKeys
     }
@@ -121,8 +121,8 @@ package struct Deadline: Hashable, Sendable {
         switch Kind(rawValue: bytes[Self.headerBytes - 1]) {
         case .key where 1...WireLimits.maxKeyBytes ~= rest.count: self.init(time, .key([UInt8](rest)))
         case .lease where rest.count == 8:
-            let lease = LogIndex(rawValue: rest.loadUnaligned(as: UInt64.self).bigEndian)
-            guard 1...WireLimits.maxIndex ~= lease else { return nil }
+            let lease = LeaseID(rawValue: rest.loadUnaligned(as: UInt64.self).bigEndian)
+            guard lease.isValid else { return nil }
             self.init(time, .lease(lease))
         case .idempotencyKeys where rest.isEmpty: self.init(time, .idempotencyKeys)
         default: return nil

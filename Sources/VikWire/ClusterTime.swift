@@ -12,15 +12,19 @@ public struct ClusterTime: Comparable, Hashable, Sendable, WireInteger, CustomSt
 
     public var description: String { String(rawValue) }
 
-    @inlinable public func adding(milliseconds: UInt64) -> Self { Self(rawValue: rawValue + milliseconds) }
-
-    /// Never earlier than ``start``.
-    @inlinable public func subtracting(milliseconds: UInt64) -> Self {
-        Self(rawValue: rawValue - min(rawValue, milliseconds))
+    @inlinable public static func + (time: Self, duration: ClusterDuration) -> Self {
+        Self(rawValue: time.rawValue + duration.milliseconds)
     }
 
-    /// 0 if `earlier` is not earlier.
-    @inlinable public func milliseconds(since earlier: Self) -> UInt64 { rawValue - min(rawValue, earlier.rawValue) }
+    /// Never earlier than ``start``.
+    @inlinable public static func - (time: Self, duration: ClusterDuration) -> Self {
+        Self(rawValue: time.rawValue - min(time.rawValue, duration.milliseconds))
+    }
+
+    /// Zero if `earlier` is not earlier.
+    @inlinable public func duration(since earlier: Self) -> ClusterDuration {
+        .milliseconds(rawValue - min(rawValue, earlier.rawValue))
+    }
 
     @inlinable public static func == (left: Self, right: Self) -> Bool { left.rawValue == right.rawValue }
     @inlinable public static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }

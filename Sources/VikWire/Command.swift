@@ -63,7 +63,8 @@ package enum Command {
         target.storeBytes(of: kind, as: UInt8.self)
         target.storeBytes(of: UInt16(key.byteCount).bigEndian, toByteOffset: 1, as: UInt16.self)
         target.storeBytes(of: UInt32(value.byteCount).bigEndian, toByteOffset: 3, as: UInt32.self)
-        let (keyStart, valueStart) = (target + operationHeaderBytes, target + operationHeaderBytes + key.byteCount)
+        let keyStart = target + operationHeaderBytes
+        let valueStart = target + operationHeaderBytes + key.byteCount
         key.withUnsafeBytes {
             if let source = $0.baseAddress { keyStart.copyMemory(from: source, byteCount: $0.count) }
         }

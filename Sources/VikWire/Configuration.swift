@@ -115,7 +115,7 @@ extension Configuration {
         members.reserveCapacity(Int(count))
         for _ in 0..<count {
             let member = try Member(from: &body)
-            guard member.id > members.last?.id ?? .none else {
+            guard member.id > (members.last?.id ?? MemberID.none) else {
                 throw .invalid("members are not sorted by id")
             }
             members.append(member)

@@ -45,9 +45,14 @@ extension Decision {
         }
         try checkIndex(found)
         self.init(outcome, found: found)
-        if rawOutcome & Self.leaseFlag != 0 { lease = try Self.index(from: &body, "a lease without an id") }
+        if rawOutcome & Self.leaseFlag != 0 {
+            lease = LeaseID(rawValue: try Self.nonzeroNumber(from: &body, "a lease without an id"))
+            try lease.checkLimit()
+        }
         if rawOutcome & Self.repetitionFlag != 0 {
-            firstRun = try Self.index(from: &body, "a duplicate transaction refers to entry 0")
+            let index = try Self.nonzeroNumber(from: &body, "a duplicate transaction refers to entry 0")
+            firstRun = LogIndex(rawValue: index)
+            try checkIndex(firstRun)
         }
         isExactReplay = rawOutcome & Self.exactFlag != 0
         guard firstRun != 0 || !isExactReplay else { throw .invalid("an exact replay without a first run") }
@@ -69,10 +74,9 @@ extension Decision {
         }
     }
 
-    private static func index(from body: inout ByteBuffer, _ violation: String) throws(WireError) -> LogIndex {
-        guard let index: LogIndex = body.readInteger() else { throw .truncated("decision") }
-        guard index > 0 else { throw .invalid(violation) }
-        try checkIndex(index)
-        return index
+    private static func nonzeroNumber(from body: inout ByteBuffer, _ violation: String) throws(WireError) -> UInt64 {
+        guard let number: UInt64 = body.readInteger() else { throw .truncated("decision") }
+        guard number > 0 else { throw .invalid(violation) }
+        return number
     }
 }

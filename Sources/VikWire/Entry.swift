@@ -224,7 +224,7 @@ package struct Entry: Sendable, Equatable {
             else {
                 throw .truncated("entry author")
             }
-            guard known.mayHaveAuthor, 1...WireLimits.maxIndex ~= author else { throw .invalid("an impossible author") }
+            guard known.mayHaveAuthor, author.isValid else { throw .invalid("an impossible author") }
         }
         guard let bytes = buffer.readSlice(length: Self.headerBytes + Int(length)) else {
             throw .truncated("entry payload")

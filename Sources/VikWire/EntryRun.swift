@@ -8,6 +8,8 @@ package struct EntryRun: Equatable, Sendable {
     package static let headerBytes: Int = 68
     /// The limit on the entries together, before compression.
     package static let maxBytes: Int = 32 << 20
+    /// The header's own checksum, in its last four bytes, covers this many.
+    private static let checkedHeaderBytes: Int = headerBytes - MemoryLayout<UInt32>.size
     private static let compressedFlag: UInt32 = 1
 
     package let clusterID: ClusterID
@@ -20,7 +22,9 @@ package struct EntryRun: Equatable, Sendable {
 
     package init(clusterID: ClusterID, after previous: LogPlace, checksum: UInt32? = nil) {
         previousChecksum = checksum == 0 ? nil : checksum
-        (self.clusterID, self.previous, last) = (clusterID, previous, previous)
+        self.clusterID = clusterID
+        self.previous = previous
+        last = previous
     }
 
     package var isEmpty: Bool { last == previous }
@@ -38,7 +42,7 @@ package struct EntryRun: Equatable, Sendable {
         last = next.last
     }
 
-    /// They share the run's storage.
+    /// The entries, which share the run's storage.
     package var entries: some Sequence<Entry> {
         sequence(state: body) { rest in rest.readableBytes == 0 ? nil : try? Entry(from: &rest) }
     }
@@ -50,14 +54,15 @@ package struct EntryRun: Equatable, Sendable {
             var compressor = ChunkCompressor()
             compressed = compressor.compress(body)
         }
-        let (start, stored) = (buffer.writerIndex, compressed ?? body)
+        let start = buffer.writerIndex
+        let stored = compressed ?? body
         buffer.reserveCapacity(minimumWritableBytes: Self.headerBytes + stored.readableBytes)
         buffer.writeMultipleIntegers(
             Self.magic, Self.version, compressed == nil ? 0 : Self.compressedFlag, clusterID.high, clusterID.low,
             previous.index.rawValue, previous.term.rawValue, previousChecksum ?? 0, UInt32(byteCount),
             UInt32(stored.readableBytes),
             Checksum.crc32(stored))
-        buffer.writeInteger(Checksum.crc32(buffer.getSlice(at: start, length: Self.headerBytes - 4)!))
+        buffer.writeInteger(Checksum.crc32(buffer.getSlice(at: start, length: Self.checkedHeaderBytes)!))
         buffer.writeImmutableBuffer(stored)
     }
 
@@ -66,7 +71,7 @@ package struct EntryRun: Equatable, Sendable {
     /// - Throws: `.unknown` if it is something else, or from a later version; any other error if it is damaged.
     package init(from buffer: ByteBuffer) throws(WireError) {
         var rest = buffer
-        guard let checked = rest.getSlice(at: rest.readerIndex, length: Self.headerBytes - 4),
+        guard let checked = rest.getSlice(at: rest.readerIndex, length: Self.checkedHeaderBytes),
             let (magic, version, flags, high, low, index, term) = rest.readMultipleIntegers(
                 as: (UInt64, UInt32, UInt32, UInt64, UInt64, UInt64, UInt64).self),
             let (previousChecksum, rawBytes, storedBytes, bodyChecksum, checksum) = rest.readMultipleIntegers(

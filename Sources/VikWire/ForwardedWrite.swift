@@ -89,12 +89,12 @@ package struct ForwardedReply: Equatable, Sendable {
         /// The token command was applied at this index.
         case token(LogIndex, TokenOutcome)
         /// The write was definitely not applied.
-        case notApplied(Refusal)
+        case notApplied(Rejection)
         /// It may still take effect.
         case unknown
     }
 
-    package enum Refusal: UInt8, Sendable, CaseIterable {
+    package enum Rejection: UInt8, Sendable, CaseIterable {
         case notLeader = 0
         case overloaded = 1
         case engineBehind = 2
@@ -161,7 +161,7 @@ package struct ForwardedReply: Equatable, Sendable {
             outcome.write(into: &buffer)
         case .token(let index, let outcome):
             buffer.writeMultipleIntegers(Kind.token.rawValue, index.rawValue, outcome.rawValue)
-        case .notApplied(let refusal): buffer.writeMultipleIntegers(Kind.notApplied.rawValue, refusal.rawValue)
+        case .notApplied(let rejection): buffer.writeMultipleIntegers(Kind.notApplied.rawValue, rejection.rawValue)
         case .unknown: buffer.writeMultipleIntegers(Kind.unknown.rawValue, UInt8(0))
         }
     }
@@ -192,8 +192,8 @@ package struct ForwardedReply: Equatable, Sendable {
             outcome = .token(index, known)
         case .notApplied:
             guard let raw: UInt8 = body.readInteger() else { throw .truncated("forwarded reply") }
-            guard let refusal = Refusal(rawValue: raw) else { throw .unknown(field: "refusal", value: UInt64(raw)) }
-            outcome = .notApplied(refusal)
+            guard let rejection = Rejection(rawValue: raw) else { throw .unknown(field: "refusal", value: UInt64(raw)) }
+            outcome = .notApplied(rejection)
         case .unknown:
             guard body.readInteger() == UInt8(0) else {
                 throw .invalid("an unknown outcome must be followed by a zero byte")

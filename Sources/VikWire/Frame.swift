@@ -41,7 +41,7 @@ extension MessageType {
         }
     }
 
-    /// The sizes that a body of this type can have, in bytes, so that a wrong length is refused without waiting for it.
+    /// The possible sizes of a body of this type, in bytes, so that a wrong length is rejected before the body arrives.
     fileprivate var bodyBytes: ClosedRange<Int> {
         switch self {
         case .hello, .helloReply: Hello.prefixBytes...WireLimits.maxHelloBodyBytes

@@ -28,8 +28,8 @@ package struct HelloFeatures: OptionSet, Sendable {
         self.rawValue = rawValue
     }
 
-    /// A reply may say that the dialler's store is refused: ``Hello/isStoreRefused``.
-    package static let storeRefusal = HelloFeatures(rawValue: 1 << 1)
+    /// A reply may say that the dialler's store is rejected: ``Hello/isStoreRejected``.
+    package static let storeRejection = HelloFeatures(rawValue: 1 << 1)
     /// A reply says where the log ends (``LogEnd``), and the leader may respond with a ``StoreVerdict``.
     package static let logEnd = HelloFeatures(rawValue: 1 << 2)
     /// A heartbeat reply may say that the disk is full.
@@ -48,7 +48,7 @@ package struct HelloFeatures: OptionSet, Sendable {
 
     /// The features that every node of this build has.
     package static let own: HelloFeatures = [
-        .storeRefusal, .logEnd, .diskReports, .questions, .healthReports, .expeditedReplies, .spaceReports,
+        .storeRejection, .logEnd, .diskReports, .questions, .healthReports, .expeditedReplies, .spaceReports,
     ]
 }
 
@@ -136,7 +136,7 @@ package struct Hello: Equatable, Sendable {
     /// In a reply: the dialler is not, or no longer, a member of the cluster, and the connection closes.
     package var isPeerUnknown = false
     /// In a reply: another store is on record for the dialler's member, and the connection closes.
-    package var isStoreRefused = false
+    package var isStoreRejected = false
     /// The cluster that this node belongs to, or `.zero` if it does not know yet.
     package var clusterID: ClusterID
     package var sender: Sender
@@ -214,7 +214,7 @@ extension Hello {
     func writeBody(into buffer: inout ByteBuffer) {
         buffer.writeMultipleIntegers(
             Self.magic, minVersion, maxVersion, features, channel.rawValue, state.rawValue,
-            (isPeerUnknown ? Flags.peerUnknown : 0) | (isStoreRefused ? Flags.storeRefused : 0), UInt8(0))
+            (isPeerUnknown ? Flags.peerUnknown : 0) | (isStoreRejected ? Flags.storeRejected : 0), UInt8(0))
         buffer.writeRandomID(clusterID)
         buffer.writeMultipleIntegers(sender.member.rawValue, peer.rawValue)
         buffer.writeRandomID(sender.store)
@@ -227,7 +227,7 @@ extension Hello {
 
     private enum Flags {
         static let peerUnknown: UInt8 = 1
-        static let storeRefused: UInt8 = 2
+        static let storeRejected: UInt8 = 2
     }
 
     /// Decodes a frame of type `hello` or `helloReply`.
@@ -254,7 +254,8 @@ extension Hello {
         }
         let isAnswer = frame.type == .helloReply
         let understood = isAnswer ? HelloFeatures(rawValue: features) : []
-        guard flags & ~(Flags.peerUnknown | (understood.contains(.storeRefusal) ? Flags.storeRefused : 0)) == 0 else {
+        guard flags & ~(Flags.peerUnknown | (understood.contains(.storeRejection) ? Flags.storeRejected : 0)) == 0
+        else {
             throw .unknown(field: "hello flags", value: UInt64(flags))
         }
         guard reserved == 0 else { throw .unknown(field: "hello reserved field", value: UInt64(reserved)) }
@@ -276,7 +277,7 @@ extension Hello {
             to: MemberID(rawValue: peer), clusterID: ClusterID(high: clusterIDHigh, low: clusterIDLow), state: state,
             recordedStore: StoreID(high: recordedHigh, low: recordedLow))
         isPeerUnknown = flags & Flags.peerUnknown != 0
-        isStoreRefused = flags & Flags.storeRefused != 0
+        isStoreRejected = flags & Flags.storeRejected != 0
         self.logEnd = logEnd
     }
 

@@ -47,9 +47,11 @@ package struct IdempotencyKey: Equatable, Sendable {
 
     /// The retention limits. Each entry carries them, because its outcome must not depend on a node's settings.
     package struct Memory: Equatable, Sendable {
-        package var milliseconds: UInt32 = 24 * 3_600_000
+        /// How long a key is remembered. Like ``minAge``, it is encoded in 32 bits, which hold 49 days.
+        package var maxAge: ClusterDuration = .seconds(24 * 3_600)
+        /// No younger key is forgotten to make room for another.
+        package var minAge: ClusterDuration = .seconds(10 * 60)
         package var maxKeys: UInt32 = 5_000_000
-        package var leastMilliseconds: UInt32 = 10 * 60_000
 
         package init() {}
     }
@@ -76,9 +78,9 @@ package struct IdempotencyKey: Equatable, Sendable {
     package func marking(_ write: ByteBuffer) -> ByteBuffer {
         var payload = ByteBufferAllocator().buffer(capacity: encodedBytes + write.readableBytes)
         payload.writeMultipleIntegers(
-            fingerprint == nil ? Self.layout : Self.fingerprintLayout, since.rawValue, memory.milliseconds,
-            memory.maxKeys,
-            memory.leastMilliseconds, checksum, UInt8(bytes.count))
+            fingerprint == nil ? Self.layout : Self.fingerprintLayout, since.rawValue,
+            UInt32(memory.maxAge.milliseconds), memory.maxKeys, UInt32(memory.minAge.milliseconds), checksum,
+            UInt8(bytes.count))
         payload.writeBytes(bytes)
         if let fingerprint {
             payload.writeBytes(fingerprint.digest)
@@ -109,13 +111,15 @@ package struct IdempotencyKey: Equatable, Sendable {
         guard hasFingerprint || payload.getInteger(at: payload.readerIndex) == layout else { return nil }
         guard
             let _: UInt8 = payload.readInteger(), let since: LogIndex = payload.readInteger(),
-            let (milliseconds, maxKeys, leastMilliseconds, checksum, length) = payload.readMultipleIntegers(
+            let (maxAge, maxKeys, minAge, checksum, length) = payload.readMultipleIntegers(
                 as: (UInt32, UInt32, UInt32, UInt64, UInt8).self),
             let bytes = payload.readBytes(length: Int(length))
         else { throw .truncated("idempotency key") }
         guard length > 0, maxKeys > 0 else { throw .invalid("an empty idempotency key, or a key limit of 0") }
         var memory = Memory()
-        (memory.milliseconds, memory.maxKeys, memory.leastMilliseconds) = (milliseconds, maxKeys, leastMilliseconds)
+        memory.maxAge = .milliseconds(UInt64(maxAge))
+        memory.maxKeys = maxKeys
+        memory.minAge = .milliseconds(UInt64(minAge))
         try checkIndex(since)
         var key = IdempotencyKey(bytes, checksum: checksum, since: since, memory)
         guard hasFingerprint else { return key }

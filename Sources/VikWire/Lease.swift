@@ -10,12 +10,11 @@ import NIOCore
 ///
 /// A plain grant or an end may follow an ``IdempotencyKey`` with a fingerprint, and any command a ``Principal``.
 package enum LeaseCommand: Equatable, Sendable {
-    /// `milliseconds` is the lease's time to live.
-    case grant(milliseconds: UInt64)
+    case grant(ttl: ClusterDuration)
     /// A grant for which the client has chosen the etcd id; see ``LeaseID``.
-    case grantChosen(etcdID: UInt64, milliseconds: UInt64)
-    case renew([LogIndex])
-    case end(LogIndex)
+    case grantChosen(etcdID: UInt64, ttl: ClusterDuration)
+    case renew([LeaseID])
+    case end(LeaseID)
 
     private enum Kind: UInt8 {
         case grant = 1
@@ -27,8 +26,8 @@ package enum LeaseCommand: Equatable, Sendable {
     package func encoded() -> ByteBuffer {
         let (kind, numbers): (Kind, [UInt64]) =
             switch self {
-            case .grant(let milliseconds): (.grant, [milliseconds])
-            case .grantChosen(let etcdID, let milliseconds): (.grantChosen, [milliseconds, etcdID])
+            case .grant(let ttl): (.grant, [ttl.milliseconds])
+            case .grantChosen(let etcdID, let ttl): (.grantChosen, [ttl.milliseconds, etcdID])
             case .renew(let leases): (.renew, leases.map(\.rawValue))
             case .end(let lease): (.end, [lease.rawValue])
             }
@@ -73,20 +72,19 @@ package enum LeaseCommand: Equatable, Sendable {
         guard body.readableBytes == 8 * Int(count) else { throw .invalid("a lease command has the wrong length") }
         let numbers = (0..<count).map { _ in body.readInteger(as: UInt64.self)! }
         if kind == .grant {
-            try WireLimits.checkLifetime(numbers[0])
-            self = .grant(milliseconds: numbers[0])
+            self = .grant(ttl: try WireLimits.checkedTTL(.milliseconds(numbers[0])))
             return
         }
         if kind == .grantChosen {
-            try WireLimits.checkLifetime(numbers[0])
+            let ttl = try WireLimits.checkedTTL(.milliseconds(numbers[0]))
             guard key == nil, numbers[1] != 0 else {
                 throw .invalid("a chosen lease id is 0, or has an idempotency key")
             }
-            self = .grantChosen(etcdID: numbers[1], milliseconds: numbers[0])
+            self = .grantChosen(etcdID: numbers[1], ttl: ttl)
             return
         }
-        let leases = numbers.map(LogIndex.init(rawValue:))
-        for lease in leases { try checkIndex(lease) }
+        let leases = numbers.map(LeaseID.init(rawValue:))
+        for lease in leases { try lease.checkLimit() }
         self = kind == .renew ? .renew(leases) : .end(leases[0])
     }
 }
@@ -101,16 +99,16 @@ extension Proposal {
 /// The result of a ``LeaseCommand``, which is the same on every node.
 package enum LeaseOutcome: Equatable, Sendable {
     /// The id is nil if it is the index of the entry, as it is below ``Level/leaseIDs``.
-    case granted(id: LogIndex?)
+    case granted(id: LeaseID?)
     /// Nothing changed, because a lease has the chosen id.
     case exists
-    /// - milliseconds: the shortest TTL among the renewed leases; 0 if none was renewed.
+    /// - shortestTTL: that of the renewed leases; zero if none was renewed.
     /// - gone: the leases that had already ended.
-    case renewed(milliseconds: UInt64, gone: [LogIndex])
+    case renewed(shortestTTL: ClusterDuration, gone: [LeaseID])
     /// The lease was ended and this many keys were deleted; nil if there was no such lease.
     case ended(keys: Int?)
     /// Nothing changed, because this lease belongs to another token.
-    case forbidden(LogIndex)
+    case forbidden(LeaseID)
 
     private enum Kind: UInt8 {
         case granted = 1
@@ -123,11 +121,11 @@ package enum LeaseOutcome: Equatable, Sendable {
 
     /// Kind (1), a number (8), and the number of leases that are gone (2), with their ids.
     func write(into buffer: inout ByteBuffer) {
-        let (kind, number, gone): (Kind, UInt64, [LogIndex]) =
+        let (kind, number, gone): (Kind, UInt64, [LeaseID]) =
             switch self {
             case .granted(let id): (.granted, id?.rawValue ?? 0, [])
             case .exists: (.exists, 0, [])
-            case .renewed(let milliseconds, let gone): (.renewed, milliseconds, gone)
+            case .renewed(let ttl, let gone): (.renewed, ttl.milliseconds, gone)
             case .ended(let keys?): (.ended, UInt64(keys), [])
             case .ended(nil): (.notFound, 0, [])
             case .forbidden(let lease): (.forbidden, lease.rawValue, [])
@@ -143,25 +141,25 @@ package enum LeaseOutcome: Equatable, Sendable {
         guard let kind = Kind(rawValue: rawKind) else {
             throw .unknown(field: "outcome of a lease command", value: UInt64(rawKind))
         }
-        let gone = (0..<count).map { _ in body.readInteger(as: LogIndex.self)! }
+        let gone = (0..<count).map { _ in body.readInteger(as: LeaseID.self)! }
         let numbers: ClosedRange<UInt64> =
             switch kind {
             case .notFound, .exists: 0...0
-            case .granted: 0...WireLimits.maxIndex.rawValue
+            case .granted: 0...LeaseID.highest.rawValue
             case .renewed, .ended: 0...WireLimits.maxTime
-            case .forbidden: 1...WireLimits.maxIndex.rawValue
+            case .forbidden: 1...LeaseID.highest.rawValue
             }
         guard kind == .renewed || gone.isEmpty, numbers.contains(number) else {
             throw .invalid("an impossible outcome of a lease command")
         }
         self =
             switch kind {
-            case .granted: .granted(id: number == 0 ? nil : LogIndex(rawValue: number))
+            case .granted: .granted(id: number == 0 ? nil : LeaseID(rawValue: number))
             case .exists: .exists
-            case .renewed: .renewed(milliseconds: number, gone: gone)
+            case .renewed: .renewed(shortestTTL: .milliseconds(number), gone: gone)
             case .ended: .ended(keys: Int(number))
             case .notFound: .ended(keys: nil)
-            case .forbidden: .forbidden(LogIndex(rawValue: number))
+            case .forbidden: .forbidden(LeaseID(rawValue: number))
             }
     }
 }
@@ -192,21 +190,21 @@ extension Decision {
 
 /// A lease as clients see it.
 package struct LeaseState: Equatable, Sendable {
-    package var id: LogIndex
+    package var id: LeaseID
     /// See ``LeaseID``.
     package var etcdID: UInt64
-    /// The lease's full and remaining TTL, in milliseconds.
-    package var milliseconds: UInt64
-    package var left: UInt64
+    /// The lease's full and remaining TTL.
+    package var ttl: ClusterDuration
+    package var left: ClusterDuration
     /// The keys attached to the lease; nil if they were not requested.
     package var keys: [[UInt8]]?
     /// The token that granted it, if any.
     package var owner: TokenID?
 
-    package init(id: LogIndex, milliseconds: UInt64, left: UInt64, keys: [[UInt8]]? = nil) {
+    package init(id: LeaseID, ttl: ClusterDuration, left: ClusterDuration, keys: [[UInt8]]? = nil) {
         self.id = id
         etcdID = id.rawValue
-        self.milliseconds = milliseconds
+        self.ttl = ttl
         self.left = left
         self.keys = keys
     }

@@ -4,10 +4,10 @@ import NIOCore
 package enum Lifetime: Hashable, Sendable {
     /// Until it is deleted.
     case unlimited
-    /// For this many milliseconds on the cluster's clock.
-    case limited(UInt64)
+    /// For this long on the cluster's clock.
+    case limited(ClusterDuration)
     /// As long as the lease with this id.
-    case leased(LogIndex)
+    case leased(LeaseID)
     /// Keeps the key's current expiry, if the key exists.
     case kept
 
@@ -23,7 +23,7 @@ package enum Lifetime: Hashable, Sendable {
     func write(into buffer: inout ByteBuffer) {
         switch self {
         case .unlimited: preconditionFailure("a plain put has no encoded lifetime")
-        case .limited(let milliseconds): buffer.writeMultipleIntegers(Kind.limited.rawValue, milliseconds)
+        case .limited(let ttl): buffer.writeMultipleIntegers(Kind.limited.rawValue, ttl.milliseconds)
         case .leased(let lease): buffer.writeMultipleIntegers(Kind.leased.rawValue, lease.rawValue)
         case .kept: buffer.writeMultipleIntegers(Kind.kept.rawValue, UInt64(0))
         }
@@ -35,11 +35,11 @@ package enum Lifetime: Hashable, Sendable {
         }
         switch Kind(rawValue: kind) {
         case .limited:
-            try WireLimits.checkLifetime(number)
-            self = .limited(number)
+            self = .limited(try WireLimits.checkedTTL(.milliseconds(number)))
         case .leased:
-            try checkIndex(LogIndex(rawValue: number))
-            self = .leased(LogIndex(rawValue: number))
+            let lease = LeaseID(rawValue: number)
+            try lease.checkLimit()
+            self = .leased(lease)
         case .kept:
             guard number == 0 else { throw .invalid("a kept lifetime must have the number 0") }
             self = .kept
@@ -54,27 +54,28 @@ package enum Expiration: Hashable, Sendable {
     case at(ClusterTime)
     /// With the lease that has this etcd id (see ``LeaseID``), which watchers need even after the lease has ended.
     case withLease(UInt64)
-    /// After this many milliseconds. Replaces ``at(_:)`` for recipients that do not know the cluster's clock.
-    case after(UInt64)
+    /// After this long. Replaces ``at(_:)`` for recipients that do not know the cluster's clock.
+    case after(ClusterDuration)
 
     /// The id of the lease, if there is one.
-    package var lease: LogIndex? { if case .withLease(let etcdID) = self { LeaseID.from(etcdID: etcdID) } else { nil } }
+    package var lease: LeaseID? { if case .withLease(let etcdID) = self { LeaseID(etcdID: etcdID) } else { nil } }
 
     /// Makes an absolute expiry relative to the current `time`, for recipients that do not know the cluster's clock.
     package func relative(to time: ClusterTime) -> Expiration {
-        if case .at(let end) = self { .after(end.milliseconds(since: time)) } else { self }
+        if case .at(let end) = self { .after(end.duration(since: time)) } else { self }
     }
 }
 
 extension WireLimits {
-    /// Lifetimes, in milliseconds: from a second to ten years.
-    package static let lifetimes: ClosedRange<UInt64> = 1_000...315_360_000_000
-    /// Higher than any cluster's clock will reach, and low enough to avoid overflow.
+    /// Lifetimes: from a second to ten years.
+    package static let lifetimes: ClosedRange<ClusterDuration> = .seconds(1) ... .seconds(315_360_000)
+    /// More milliseconds than any cluster's clock will reach, and few enough to avoid overflow.
     package static let maxTime: UInt64 = 1 << 60
 
-    static func checkLifetime(_ milliseconds: UInt64) throws(WireError) {
-        guard lifetimes.contains(milliseconds) else {
-            throw .tooLarge(field: "lifetime", value: milliseconds, limit: lifetimes.upperBound)
+    static func checkedTTL(_ ttl: ClusterDuration) throws(WireError) -> ClusterDuration {
+        guard lifetimes.contains(ttl) else {
+            throw .tooLarge(field: "lifetime", value: ttl.milliseconds, limit: lifetimes.upperBound.milliseconds)
         }
+        return ttl
     }
 }

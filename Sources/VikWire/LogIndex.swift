@@ -2,7 +2,7 @@ import Synchronization
 
 /// The position of an entry in the replicated log. The first entry has index 1; 0 stands for "before the first entry".
 ///
-/// A key's version, a lease's id and a token's id are indexes too: each is that of the entry that created it.
+/// A key's version is an index too: that of the entry that wrote it.
 public struct LogIndex: Strideable, Hashable, Sendable, ExpressibleByIntegerLiteral, LosslessStringConvertible {
     public var rawValue: UInt64
 

@@ -21,7 +21,7 @@ package struct VoteRequest: Equatable, Sendable {
 }
 
 package struct VoteReply: Equatable, Sendable {
-    /// Granted: the term asked for. Refused: the voter's own term.
+    /// Granted: the term asked for. Rejected: the voter's own term.
     package var term: Term
     package var isPreVote: Bool
     package var isGranted: Bool

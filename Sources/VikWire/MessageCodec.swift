@@ -172,7 +172,7 @@ extension VoteReply {
             throw .unknown(field: "vote flags", value: UInt64(flags))
         }
         let isGranted = flags & VoteFlags.granted != 0
-        // A voter that has never seen an election refuses with its own term, which is 0.
+        // A voter that has never seen an election rejects with its own term, which is 0.
         if term > 0 || isGranted { try checkTerm(term) }
         self.init(term: term, isPreVote: flags & VoteFlags.preVote != 0, isGranted: isGranted)
     }
@@ -209,7 +209,8 @@ extension AppendRequest {
         guard Int(count) * Entry.headerBytes <= body.readableBytes else { throw .truncated("entries") }
         var entries: [Entry] = []
         entries.reserveCapacity(Int(count))
-        var (lastIndex, lastTerm) = (previousIndex, previousTerm)
+        var lastIndex = previousIndex
+        var lastTerm = previousTerm
         for _ in 0..<count {
             let entry = try Entry(from: &body)
             guard entry.index == lastIndex + 1 else { throw .invalid("entries are not consecutive") }
@@ -230,7 +231,8 @@ extension AppendRequest {
             case .history: _ = try HistoryCommand(from: entry.payload)
             case .archive: _ = try ArchiveCommand(from: entry.payload)
             }
-            (lastIndex, lastTerm) = (entry.index, entry.term)
+            lastIndex = entry.index
+            lastTerm = entry.term
             entries.append(entry)
         }
         try checkIndex(lastIndex)
@@ -311,7 +313,8 @@ extension HeartbeatReply {
         self.init(term: term, round: round, verified: verified)
         guard let flags: UInt8 = body.readInteger() else { return }
         guard Flags.valid ~= flags else { throw .unknown(field: "heartbeat reply flags", value: UInt64(flags)) }
-        (isDiskFull, health.isUnhealthy) = (flags & Flags.diskFull != 0, flags & Flags.unhealthy != 0)
+        isDiskFull = flags & Flags.diskFull != 0
+        health.isUnhealthy = flags & Flags.unhealthy != 0
         if flags & Flags.hasPace != 0 {
             guard let pace: UInt32 = body.readInteger() else { throw .truncated("heartbeat reply") }
             health.pace = pace

@@ -68,7 +68,8 @@ package struct PeerRequest: Equatable, Sendable {
     init(from body: inout ByteBuffer) throws(WireError) {
         guard let id: UInt64 = body.readInteger() else { throw .truncated("peer request") }
         let (rawKind, stamp) = try AuthorizationStamp.read(from: &body)
-        (self.id, self.stamp) = (id, stamp)
+        self.id = id
+        self.stamp = stamp
         switch Kind(rawValue: rawKind) {
         case .status: subject = .status
         case .metrics: subject = .metrics
@@ -109,7 +110,7 @@ package struct PeerReply: Equatable, Sendable {
         /// The change was committed at this index, or leadership was transferred.
         case changed(LogIndex)
         /// Nothing was changed. A `notLeader` has no address here.
-        case notChanged(AdminRefusal)
+        case notChanged(AdminRejection)
         /// The change may still take effect.
         case unknown
     }
@@ -124,7 +125,7 @@ package struct PeerReply: Equatable, Sendable {
 
     /// Maximum size of a text, in bytes: enough for the metrics of the largest cluster.
     package static let maxTextBytes = 1 << 18
-    /// Maximum size of a refusal's reason, in bytes.
+    /// Maximum size of a rejection's reason, in bytes.
     private static let maxReasonBytes = 1 << 12
     static let bodyBytes = 9...9 + maxTextBytes
 
@@ -146,9 +147,9 @@ package struct PeerReply: Equatable, Sendable {
             buffer.writeInteger(Kind.text.rawValue)
             buffer.writeImmutableBuffer(text)
         case .changed(let index): buffer.writeMultipleIntegers(Kind.changed.rawValue, index.rawValue)
-        case .notChanged(let refusal):
+        case .notChanged(let rejection):
             let (kind, reason): (Kind, String?) =
-                switch refusal {
+                switch rejection {
                 case .notLeader: (.notLeader, nil)
                 case .noSuchMember(let nodeName): (.noSuchMember, nodeName)
                 case .busy(let why): (.busy, why)
@@ -177,14 +178,14 @@ package struct PeerReply: Equatable, Sendable {
         case .notLeader: outcome = .notChanged(.notLeader(leader: nil))
         case .noSuchMember, .busy, .impossible, .notReady:
             let reason = try body.readWireString("reason", limit: Self.maxReasonBytes)
-            let refusal: AdminRefusal =
+            let rejection: AdminRejection =
                 switch kind {
                 case .noSuchMember: .noSuchMember(reason)
                 case .busy: .busy(reason)
                 case .impossible: .impossible(reason)
                 default: .notReady(reason)
                 }
-            outcome = .notChanged(refusal)
+            outcome = .notChanged(rejection)
         case nil: throw .unknown(field: "peer reply", value: UInt64(rawKind))
         }
     }
@@ -216,8 +217,8 @@ extension AdminRequest: CustomStringConvertible {
     }
 }
 
-/// Why an operator's request was refused.
-package enum AdminRefusal: Error, Equatable, Sendable {
+/// Why an operator's request was rejected.
+package enum AdminRejection: Error, Equatable, Sendable {
     /// This node is not the leader. `leader` is the leader's API address, if known.
     case notLeader(leader: APIAddress?)
     case noSuchMember(String)

@@ -14,9 +14,9 @@ package enum Query: Equatable, Sendable {
     /// A page of a watcher's initial state.
     indirect case listing(ListingQuery)
     /// A lease, with its keys.
-    case lease(LogIndex)
+    case lease(LeaseID)
     /// A page of leases, starting at this id.
-    case leases(from: LogIndex, limit: Int)
+    case leases(from: LeaseID, limit: Int)
     /// A page of tokens, starting at this name.
     indirect case tokens(from: String, limit: Int)
     indirect case history(HistoryQuery)
@@ -119,7 +119,7 @@ package enum QueryResult: Equatable, Sendable {
     /// Nil if there is no such lease.
     indirect case lease(LeaseState?)
     /// With the id at which the next page begins, if there is one.
-    case leases([LeaseState], next: LogIndex?)
+    case leases([LeaseState], next: LeaseID?)
     indirect case tokens([Token], next: String?)
     indirect case versions(VersionPage)
     /// Nil if the log no longer has those entries.

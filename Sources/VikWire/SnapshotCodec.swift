@@ -89,7 +89,7 @@ extension SnapshotEnd {
 private enum SnapshotOutcome: UInt8 {
     case wants = 0
     case installed = 1
-    case refused = 2
+    case rejected = 2
 }
 
 extension SnapshotReply {
@@ -98,7 +98,7 @@ extension SnapshotReply {
             switch outcome {
             case .wants(let sequence): (.wants, sequence)
             case .installed(let index): (.installed, index.rawValue)
-            case .refused: (.refused, 0)
+            case .rejected: (.rejected, 0)
             }
         buffer.writeMultipleIntegers(term.rawValue, transfer, outcome.rawValue, value)
     }
@@ -120,9 +120,9 @@ extension SnapshotReply {
             try checkIndex(LogIndex(rawValue: value))
             guard value >= 1 else { throw .invalid("a snapshot's index must be at least 1") }
             outcome = .installed(LogIndex(rawValue: value))
-        case .refused:
+        case .rejected:
             guard value == 0 else { throw .invalid("a refusal must have the value 0") }
-            outcome = .refused
+            outcome = .rejected
         case nil:
             throw .unknown(field: "snapshot outcome", value: UInt64(rawOutcome))
         }
@@ -215,7 +215,7 @@ package struct SnapshotReply: Equatable, Sendable {
         /// The receiver's log and state hold everything up to this index, durably.
         case installed(LogIndex)
         /// The receiver has aborted the transfer; the leader may offer a new one.
-        case refused
+        case rejected
     }
 
     package var term: Term

@@ -87,11 +87,11 @@ package struct Transaction: Equatable, Sendable {
         /// ``Level/maxDeletedKeys``.
         case deleteRange(start: [UInt8], end: [UInt8], limit: Int?)
         /// Adds to the key's value, which must be a ``Counter``. A missing key counts as 0 and gets a TTL of
-        /// `milliseconds`, if given; an existing key keeps its expiry.
-        case increment(key: [UInt8], by: Int64, milliseconds: UInt64? = nil)
-        /// Makes the key expire after `milliseconds`, without changing its value or version. Rejects the whole
+        /// `ttl`, if given; an existing key keeps its expiry.
+        case increment(key: [UInt8], by: Int64, ttl: ClusterDuration? = nil)
+        /// Makes the key expire after `ttl`, without changing its value or version. Rejects the whole
         /// transaction if the key is missing or leased, or does not have the given `version`.
-        case touch(key: [UInt8], milliseconds: UInt64, version: LogIndex?)
+        case touch(key: [UInt8], ttl: ClusterDuration, version: LogIndex?)
 
         /// The key that it writes, or the start of its range.
         package var key: [UInt8] {
@@ -130,7 +130,7 @@ package struct Decision: Equatable, Sendable {
         case then = 1
         case otherwise = 2
         /// It would have deleted or tested more keys than a transaction may, so it changed nothing.
-        case refused = 3
+        case rejected = 3
         /// Nothing changed, because a put names a lease that has ended or is full.
         case leaseOver = 4
         case leaseFull = 5
@@ -163,7 +163,7 @@ package struct Decision: Equatable, Sendable {
     package var found: LogIndex = 0
     /// That key's lease, the lease that caused the transaction to be rejected, or the one that was granted; 0 if there
     /// is none.
-    package var lease: LogIndex = 0
+    package var lease: LeaseID = 0
     /// For a duplicate, which changes nothing, the index of the entry that executed the transaction; otherwise 0.
     package var firstRun: LogIndex = 0
     /// Whether this duplicate and its first run both had a ``IdempotencyKey/Fingerprint``. They are then the same
@@ -171,7 +171,7 @@ package struct Decision: Equatable, Sendable {
     package var isExactReplay = false
     /// One for each ``Transaction/Operation/deleteRange(start:end:limit:)`` that took effect, in order.
     package var deletions: [Deletion] = []
-    /// The result of each ``Transaction/Operation/increment(key:by:milliseconds:)`` that took effect, in order.
+    /// The result of each ``Transaction/Operation/increment(key:by:ttl:)`` that took effect, in order.
     package var numbers: [Int64] = []
 
     /// Whether builds below ``Level/counters`` cannot read it.
@@ -211,7 +211,7 @@ package struct Decision: Equatable, Sendable {
         return deletions.count == operations.deletedRanges && numbers.count == operations.increments
     }
 
-    package init(_ outcome: Outcome, found: LogIndex = 0, lease: LogIndex = 0, deletions: [Deletion] = []) {
+    package init(_ outcome: Outcome, found: LogIndex = 0, lease: LeaseID = 0, deletions: [Deletion] = []) {
         self.outcome = outcome
         self.found = found
         self.lease = lease
@@ -236,7 +236,8 @@ package struct TransactionReads: Equatable, Sendable {
 
         package init(_ range: KeyRange, isKeysOnly: Bool, place: Int) {
             self.init(key: range.start, place: place)
-            (end, self.isKeysOnly) = (range.end, isKeysOnly)
+            end = range.end
+            self.isKeysOnly = isKeysOnly
         }
 
         package var range: KeyRange? { end.map { KeyRange(start: key, end: $0) } }

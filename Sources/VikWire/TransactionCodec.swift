@@ -310,10 +310,10 @@ extension Transaction.Operation {
             buffer.writeBytes(start)
             buffer.writeInteger(UInt16(limit ?? 0))
             buffer.writeBytes(end)
-        case .increment(_, let amount, let milliseconds):
-            write(Transaction.incrementKind, (UInt64(bitPattern: amount), milliseconds ?? 0), into: &buffer)
-        case .touch(_, let milliseconds, let version):
-            write(Transaction.touchKind, (version?.rawValue ?? 0, milliseconds), into: &buffer)
+        case .increment(_, let amount, let ttl):
+            write(Transaction.incrementKind, (UInt64(bitPattern: amount), ttl?.milliseconds ?? 0), into: &buffer)
+        case .touch(_, let ttl, let version):
+            write(Transaction.touchKind, (version?.rawValue ?? 0, ttl.milliseconds), into: &buffer)
         }
     }
 
@@ -356,15 +356,13 @@ extension Transaction.Operation {
         case Transaction.incrementKind where body.hasCounters:
             let key = try body.readKey(keyLength)
             let (amount, milliseconds) = try body.readNumbers(valueLength)
-            if milliseconds != 0 { try WireLimits.checkLifetime(milliseconds) }
-            self = .increment(
-                key: key, by: Int64(bitPattern: amount), milliseconds: milliseconds == 0 ? nil : milliseconds)
+            let ttl = milliseconds == 0 ? nil : try WireLimits.checkedTTL(.milliseconds(milliseconds))
+            self = .increment(key: key, by: Int64(bitPattern: amount), ttl: ttl)
         case Transaction.touchKind where body.hasCounters:
             let key = try body.readKey(keyLength)
             let (version, milliseconds) = try body.readNumbers(valueLength)
-            try WireLimits.checkLifetime(milliseconds)
-            self = .touch(
-                key: key, milliseconds: milliseconds, version: version == 0 ? nil : LogIndex(rawValue: version))
+            let ttl = try WireLimits.checkedTTL(.milliseconds(milliseconds))
+            self = .touch(key: key, ttl: ttl, version: version == 0 ? nil : LogIndex(rawValue: version))
         default: throw .unknown(field: "operation kind", value: UInt64(kind))
         }
     }

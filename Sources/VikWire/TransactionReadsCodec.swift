@@ -9,7 +9,12 @@ extension TransactionReads {
     private static let keysOnlyFlag: UInt16 = 0x4000
 
     var encodedBytes: Int {
-        (then + otherwise).reduce(Self.fixedBytes + keyBytes) { $0 + Self.readBytes + ($1.end == nil ? 0 : 2) }
+        let reads = then + otherwise
+        let ranges: Int = reads.count { $0.end != nil }
+        // The end of a range is preceded by its length.
+        let lengthBytes: Int = ranges * MemoryLayout<UInt16>.size
+        let headerBytes: Int = Self.fixedBytes + reads.count * Self.readBytes
+        return headerBytes + lengthBytes + keyBytes
     }
 
     func write(into buffer: inout ByteBuffer) {
@@ -43,10 +48,10 @@ extension TransactionReads {
                 reads.append(Read(key: key, place: Int(place)))
                 continue
             }
-            reads.append(
-                Read(
-                    KeyRange(start: key, end: try buffer.readRangeEnd()), isKeysOnly: place & Self.keysOnlyFlag != 0,
-                    place: Int(place & ~(Self.rangeFlag | Self.keysOnlyFlag))))
+            let range = KeyRange(start: key, end: try buffer.readRangeEnd())
+            let isKeysOnly = place & Self.keysOnlyFlag != 0
+            let position: UInt16 = place & ~(Self.rangeFlag | Self.keysOnlyFlag)
+            reads.append(Read(range, isKeysOnly: isKeysOnly, place: Int(position)))
         }
         guard thenCount <= reads.count else { throw .truncated("reads of a transaction") }
         self.init(
@@ -54,7 +59,7 @@ extension TransactionReads {
             maxBytes: Int(maxBytes))
         for (reads, operations) in [(then, transaction.then), (otherwise, transaction.otherwise)] {
             let places = reads.map(\.place)
-            guard places.allSatisfy({ $0 <= operations.count }), zip(places, places.dropFirst()).allSatisfy(<=) else {
+            guard places.allSatisfy({ $0 <= operations.count }), places.isAscending else {
                 throw .invalid("a read has an invalid position in its transaction")
             }
         }
@@ -82,7 +87,7 @@ extension TransactionReadResult {
 
     var isLong: Bool {
         switch self {
-        case .value(let value): value?.bytes.count ?? 0 > ForwardedReply.maxExpeditedBytes
+        case .value(let value): (value?.bytes.count ?? 0) > ForwardedReply.maxExpeditedBytes
         case .range(let items): !items.isEmpty
         case .omitted: false
         }
@@ -104,8 +109,8 @@ extension TransactionReadResult {
             buffer.writeMultipleIntegers(
                 tag.rawValue, value.version.rawValue, value.created.rawValue, value.writes, UInt32(value.bytes.count))
             switch value.expiration {
-            case .after(let milliseconds):
-                buffer.writeMultipleIntegers(ExpirationKind.after.rawValue, milliseconds)
+            case .after(let left):
+                buffer.writeMultipleIntegers(ExpirationKind.after.rawValue, left.milliseconds)
             case .withLease(let lease): buffer.writeMultipleIntegers(ExpirationKind.withLease.rawValue, lease)
             case .at: preconditionFailure("another node may not know the clock yet")
             case nil: break
@@ -154,7 +159,7 @@ extension TransactionReadResult {
         switch ExpirationKind(rawValue: kind) {
         case .after:
             guard number <= WireLimits.maxTime else { throw .invalid("a key's remaining TTL is out of range") }
-            return .after(number)
+            return .after(.milliseconds(number))
         case .withLease:
             guard number != 0 else { throw .invalid("a lease without an id") }
             return .withLease(number)

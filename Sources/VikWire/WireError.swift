@@ -1,4 +1,4 @@
-/// Why bytes from a peer, a log or a command were refused.
+/// Why bytes from a peer, a log or a command were rejected.
 package enum WireError: Error, Equatable, Sendable, CustomStringConvertible {
     /// The input ends before the value is complete.
     case truncated(String)

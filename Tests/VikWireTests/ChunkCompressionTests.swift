@@ -29,7 +29,8 @@ import VikWire
         let codec = Codec()
         let raw = (0..<300_000).map { _ in UInt8.random(in: 0...15, using: &random) }
         let chunk = Array(try #require(codec.compress(ByteBuffer(bytes: raw))).readableBytesView)
-        var (output, count) = ([UInt8](repeating: 0, count: raw.count), UInt(raw.count))
+        var output = [UInt8](repeating: 0, count: raw.count)
+        var count = UInt(raw.count)
         let inflated = uncompress(&output, &count, chunk, UInt(chunk.count))
         #expect(inflated == Z_OK && count == raw.count && output == raw)
 
@@ -51,19 +52,19 @@ import VikWire
         #expect(codec.compress(ByteBuffer(repeating: 7, count: 50_000)) != nil)
     }
 
-    @Test func anyOtherSizeIsRefused() throws {
+    @Test func anyOtherSizeIsRejected() throws {
         let codec = Codec()
         let raw = ByteBuffer(bytes: (0..<5_000).map { UInt8($0 % 251) })
         let chunk = try #require(codec.compress(raw))
         for count in [-1, 0, 1, 4_999, 5_001, 100_000, .max] {
-            #expect(codec.refuses(chunk, count), "\(count)")
+            #expect(codec.rejects(chunk, count), "\(count)")
         }
         #expect(try codec.decompress(chunk, rawBytes: 5_000) == raw)
     }
 
     /// A stream that decompresses to a thousand times its size never yields more than the declared number of bytes, and
     /// an impossible number is rejected before anything is allocated.
-    @Test func bombsAreRefused() throws {
+    @Test func decompressionBombIsRejected() throws {
         let codec = Codec()
         // A block whose code uses two bits for 258 zeros, so that each byte stands for 1,032 of them.
         let middle = 16_000
@@ -75,36 +76,36 @@ import VikWire
         bomb.writeMultipleIntegers(UInt8(0x80), UInt16(0x5703), UInt32(size % 65_521) << 16 | 1)
         #expect(bomb.readableBytes < size / 1_030)
         for declared in [1, 1_000, 1 << 20, size - 1] {
-            #expect(codec.refuses(bomb, declared), "\(declared)")
+            #expect(codec.rejects(bomb, declared), "\(declared)")
         }
         #expect(try codec.decompress(bomb, rawBytes: size).readableBytes == size)
-        #expect(codec.refuses(bomb, bomb.readableBytes * 1_032 + 1))
-        #expect(codec.refuses(ByteBuffer(bytes: [0x78]), 1 << 30))
+        #expect(codec.rejects(bomb, bomb.readableBytes * 1_032 + 1))
+        #expect(codec.rejects(ByteBuffer(bytes: [0x78]), 1 << 30))
     }
 
-    @Test func garbageIsRefused() throws {
+    @Test func garbageIsRejected() throws {
         var random = Seeds.announced()
         let codec = Codec()
         let raw = ByteBuffer(bytes: (0..<2_000).map { UInt8($0 / 8 % 256) })
         let chunk = try #require(codec.compress(raw))
         for length in 0..<chunk.readableBytes {
-            #expect(codec.refuses(chunk.getSlice(at: 0, length: length)!, 2_000), "cut at \(length)")
+            #expect(codec.rejects(chunk.getSlice(at: 0, length: length)!, 2_000), "cut at \(length)")
         }
         var longer = chunk
         longer.writeInteger(UInt8(0))
-        #expect(codec.refuses(longer, 2_000))
+        #expect(codec.rejects(longer, 2_000))
         var twice = chunk
         twice.writeImmutableBuffer(chunk)
-        #expect(codec.refuses(twice, 2_000) && codec.refuses(twice, 4_000))
+        #expect(codec.rejects(twice, 2_000) && codec.rejects(twice, 4_000))
         for offset in 0..<chunk.readableBytes {
             var flipped = chunk
             flipped.setInteger(chunk.getInteger(at: offset, as: UInt8.self)! ^ 0x10, at: offset)
-            #expect(codec.refuses(flipped, 2_000), "flipped at \(offset)")
+            #expect(codec.rejects(flipped, 2_000), "flipped at \(offset)")
         }
         for _ in 0..<2_000 {
             let count = Int.random(in: 0...300, using: &random)
             let garbage = ByteBuffer(bytes: (0..<count).map { _ in UInt8.random(in: 0...255, using: &random) })
-            #expect(codec.refuses(garbage, Int.random(in: 1...3_000, using: &random)))
+            #expect(codec.rejects(garbage, Int.random(in: 1...3_000, using: &random)))
         }
         // The state is reset for each chunk.
         #expect(try codec.decompress(chunk, rawBytes: 2_000) == raw)
@@ -142,7 +143,7 @@ private final class Codec {
         try decompressor.decompress(chunk, rawBytes: rawBytes)
     }
 
-    func refuses(_ chunk: ByteBuffer, _ rawBytes: Int) -> Bool {
+    func rejects(_ chunk: ByteBuffer, _ rawBytes: Int) -> Bool {
         do throws(WireError) {
             _ = try decompress(chunk, rawBytes: rawBytes)
             return false

@@ -45,7 +45,7 @@ import VikWire
     }
 
     @Test(arguments: [0, 23, 25, 0x7fff_ffff, 0xffff_ffff] as [UInt32])
-    func wrongLengthIsRefusedOnTheHeaderAlone(_ length: UInt32) throws {
+    func wrongLengthIsRejectedOnTheHeaderAlone(_ length: UInt32) throws {
         var header = Self.heartbeat.getSlice(at: 0, length: Frame.headerBytes)!
         header.setInteger(length, at: 0)
         let expected: WireError =
@@ -77,7 +77,7 @@ import VikWire
         #expect(error(sizes.upperBound + 1) == .tooLarge(field: "frame body", value: limit + 1, limit: limit))
     }
 
-    @Test func everyFlippedBitIsRefusedOrWaitedFor() throws {
+    @Test func everyFlippedBitIsRejectedOrWaitedFor() throws {
         for bit in 0..<Self.heartbeat.readableBytes * 8 {
             var bytes = Self.heartbeat
             let byte = bytes.getInteger(at: bit / 8, as: UInt8.self)!
@@ -95,7 +95,7 @@ import VikWire
         #expect(Self.error(bytes) == .unknown(field: "frame reserved field", value: 0x0100))
     }
 
-    @Test func badChecksumIsRefused() throws {
+    @Test func badChecksumIsRejected() throws {
         var bytes = Self.heartbeat
         bytes.setInteger(UInt32(0), at: 8)
         let expected = Self.heartbeat.getInteger(at: 8, as: UInt32.self)!

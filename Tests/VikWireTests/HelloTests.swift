@@ -4,7 +4,7 @@ import VikTestSupport
 import VikWire
 
 @Suite struct HelloTests {
-    private static func refusal(of bytes: ByteBuffer) -> WireError? {
+    private static func rejection(of bytes: ByteBuffer) -> WireError? {
         var buffer = bytes
         do throws(WireError) {
             guard let frame = try FrameDecoder(mode: .hello).next(from: &buffer) else { return .truncated("frame") }
@@ -16,7 +16,7 @@ import VikWire
     }
 
     private static func hello(_ offset: Int, _ value: some FixedWidthInteger) -> WireError? {
-        refusal(of: SpecExamples["hello"].reframed(offset, value))
+        rejection(of: SpecExamples["hello"].reframed(offset, value))
     }
 
     private static func hello(_ change: (inout Hello) -> Void) -> WireError? {
@@ -24,7 +24,7 @@ import VikWire
         change(&hello)
         var buffer = ByteBuffer()
         FrameEncoder.write(hello: hello, into: &buffer)
-        return refusal(of: buffer)
+        return rejection(of: buffer)
     }
 
     @Test func magicComesFirst() {
@@ -36,9 +36,20 @@ import VikWire
     @Test func versionRangesMustOverlap() {
         #expect(Self.hello { $0.maxVersion = 13 } == nil)
         #expect(
-            Self.hello { ($0.minVersion, $0.maxVersion) = (13, 14) } == .unknown(field: "protocol version", value: 13))
-        #expect(Self.hello { ($0.minVersion, $0.maxVersion) = (0, 1) } != nil)
-        #expect(Self.hello { ($0.minVersion, $0.maxVersion) = (2, 1) } != nil)
+            Self.hello {
+                $0.minVersion = 13
+                $0.maxVersion = 14
+            } == .unknown(field: "protocol version", value: 13))
+        #expect(
+            Self.hello {
+                $0.minVersion = 0
+                $0.maxVersion = 1
+            } != nil)
+        #expect(
+            Self.hello {
+                $0.minVersion = 2
+                $0.maxVersion = 1
+            } != nil)
     }
 
     @Test func laterVersionsAreRecognizedByTheirFirstBytes() {
@@ -46,14 +57,14 @@ import VikWire
             body.setInteger(UInt32(0x000D_000E), at: body.readerIndex + 8)
             body.moveWriterIndex(to: body.readerIndex + 12)
         }
-        #expect(Self.refusal(of: bytes) == .unknown(field: "protocol version", value: 13))
+        #expect(Self.rejection(of: bytes) == .unknown(field: "protocol version", value: 13))
     }
 
     @Test func unknownFeaturesAreIgnored() {
         #expect(Self.hello { $0.features = .max } == nil)
     }
 
-    @Test func unknownValuesAreRefused() {
+    @Test func unknownValuesAreRejected() {
         #expect(Self.hello(20, UInt8(3)) == .unknown(field: "channel", value: 3))
         #expect(Self.hello(21, UInt8(3)) == .unknown(field: "store state", value: 3))
         #expect(Self.hello(22, UInt8(2)) == .unknown(field: "hello flags", value: 2))
@@ -85,10 +96,18 @@ import VikWire
         #expect(
             answer {
                 $0.features = HelloFeatures.logEnd.rawValue
-                $0.isStoreRefused = true
+                $0.isStoreRejected = true
             } == .unknown(field: "hello flags", value: 2))
-        #expect(Self.hello { ($0.features, $0.isStoreRefused) = (.max, true) } != nil)
-        #expect(Self.hello { ($0.features, $0.logEnd) = (.max, Samples.helloReplyWithLogEnd.logEnd) } != nil)
+        #expect(
+            Self.hello {
+                $0.features = .max
+                $0.isStoreRejected = true
+            } != nil)
+        #expect(
+            Self.hello {
+                $0.features = .max
+                $0.logEnd = Samples.helloReplyWithLogEnd.logEnd
+            } != nil)
         #expect(answer { $0.logEnd!.commitIndex = 1003 } == .invalid("a log is committed beyond its end"))
         #expect(answer { $0.logEnd!.commitTerm = 8 } != nil)
         #expect(answer { $0.logEnd!.durableTerm = 8 } != nil)
@@ -115,20 +134,20 @@ import VikWire
         #expect(Self.hello(88, UInt16(128)) == .truncated("node name"))
     }
 
-    @Test func everyShorterOrLongerBodyIsRefused() {
+    @Test func everyShorterOrLongerBodyIsRejected() {
         let example = SpecExamples["hello"]
         for missing in 1...example.readableBytes - Frame.headerBytes {
             let bytes = example.reframed { $0.moveWriterIndex(to: $0.writerIndex - missing) }
-            #expect(Self.refusal(of: bytes) != nil, "without its last \(missing) bytes")
+            #expect(Self.rejection(of: bytes) != nil, "without its last \(missing) bytes")
         }
         #expect(
-            Self.refusal(of: example.reframed { $0.writeInteger(UInt8(0)) })
+            Self.rejection(of: example.reframed { $0.writeInteger(UInt8(0)) })
                 == .invalid("bytes after the end of a hello"))
     }
 }
 
 @Suite struct ConfigurationTests {
-    private static func refusal(_ change: (inout ByteBuffer) -> Void) -> WireError? {
+    private static func rejection(_ change: (inout ByteBuffer) -> Void) -> WireError? {
         var bytes = SpecExamples["configuration"]
         change(&bytes)
         do throws(WireError) {
@@ -140,23 +159,23 @@ import VikWire
     }
 
     @Test func countHasBounds() {
-        #expect(Self.refusal { $0.setInteger(UInt16(0), at: 16) } != nil)
+        #expect(Self.rejection { $0.setInteger(UInt16(0), at: 16) } != nil)
         #expect(
-            Self.refusal { $0.setInteger(UInt16(16), at: 16) } == .tooLarge(field: "members", value: 16, limit: 15))
-        #expect(Self.refusal { $0.setInteger(UInt16(2), at: 16) } == .invalid("bytes after the last member"))
-        #expect(Self.refusal { $0.setInteger(UInt16(4), at: 16) } == .truncated("member"))
+            Self.rejection { $0.setInteger(UInt16(16), at: 16) } == .tooLarge(field: "members", value: 16, limit: 15))
+        #expect(Self.rejection { $0.setInteger(UInt16(2), at: 16) } == .invalid("bytes after the last member"))
+        #expect(Self.rejection { $0.setInteger(UInt16(4), at: 16) } == .truncated("member"))
     }
 
     @Test func idsAscendAndAreUnique() {
         let first = SpecExamples["configuration"].getInteger(at: 18, as: UInt64.self)!
         let second = 18 + 25 + 15 + 7
-        let error = Self.refusal { $0.setInteger(first, at: second) }
+        let error = Self.rejection { $0.setInteger(first, at: second) }
         #expect(error == .invalid("members are not sorted by id"))
-        #expect(Self.refusal { $0.setInteger(UInt64(0), at: 18) } != nil)
+        #expect(Self.rejection { $0.setInteger(UInt64(0), at: 18) } != nil)
     }
 
     @Test func rolesAreKnownAndSomeoneVotes() {
-        #expect(Self.refusal { $0.setInteger(UInt8(3), at: 18 + 24) } == .unknown(field: "member role", value: 3))
+        #expect(Self.rejection { $0.setInteger(UInt8(3), at: 18 + 24) } == .unknown(field: "member role", value: 3))
         let learners = Configuration(
             clusterID: Samples.clusterID,
             members: Samples.configuration.members.map { member in
@@ -164,22 +183,23 @@ import VikWire
                 member.role = .learner
                 return member
             })
-        #expect(Self.refusal { $0 = learners.encoded() } == .invalid("a configuration without voters"))
+        #expect(Self.rejection { $0 = learners.encoded() } == .invalid("a configuration without voters"))
     }
 
     @Test func clusterIDIsKnown() {
-        #expect(Self.refusal { $0.setRepeatingByte(0, count: 16, at: 0) } != nil)
+        #expect(Self.rejection { $0.setRepeatingByte(0, count: 16, at: 0) } != nil)
     }
 
-    @Test func everyPrefixIsRefused() {
+    @Test func truncatedConfigurationIsRejected() {
         for length in 0..<SpecExamples["configuration"].readableBytes {
-            #expect(Self.refusal { $0.moveWriterIndex(to: length) } != nil, "\(length) bytes")
+            #expect(Self.rejection { $0.moveWriterIndex(to: length) } != nil, "\(length) bytes")
         }
     }
 
     @Test func onlyAClusterOfOneNeedsNoAddress() throws {
         let nowhere = Samples.configuration.changing(Samples.members[2]) { $0.address = "" }
-        #expect(Self.refusal { $0 = nowhere.encoded() } == .invalid("a member of a multi-node cluster has no address"))
+        #expect(
+            Self.rejection { $0 = nowhere.encoded() } == .invalid("a member of a multi-node cluster has no address"))
         let alone = Configuration(
             clusterID: Samples.clusterID,
             members: [Member(id: Samples.members[0], store: Samples.stores[0], address: "", nodeName: "")])

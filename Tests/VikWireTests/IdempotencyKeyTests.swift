@@ -39,7 +39,7 @@ import VikWire
         }
     }
 
-    @Test(arguments: [LeaseCommand.grant(milliseconds: 1_000), .end(7)])
+    @Test(arguments: [LeaseCommand.grant(ttl: .seconds(1)), .end(7)])
     func aLeaseCommandLosesItsKeyBelowLevel5(command: LeaseCommand) throws {
         let key = IdempotencyKey("k", fingerprinting: command.encoded())
         let proposal = Proposal(.lease, key.marking(command.encoded()))

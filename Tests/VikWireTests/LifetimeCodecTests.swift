@@ -8,7 +8,7 @@ import VikWire
 
     @Test(
         arguments: [
-            .limited(1_000), .limited(315_360_000_000), .leased(1), .leased(WireLimits.maxIndex), .kept,
+            .limited(.seconds(1)), .limited(.seconds(315_360_000)), .leased(1), .leased(.highest), .kept,
         ] as [Lifetime])
     func aLifetimeIsPartOfAPut(_ lifetime: Lifetime) throws {
         let transaction = Transaction(then: [.put(key: Self.key, value: [1, 2], lifetime), .put(key: [1], value: [])])
@@ -27,16 +27,16 @@ import VikWire
     }
 
     @Test(arguments: [0, 999, 315_360_000_001, .max] as [UInt64]) func aTimeHasBounds(milliseconds: UInt64) {
-        let put = Transaction(then: [.put(key: Self.key, value: [], .limited(milliseconds))]).encoded()
+        let put = Transaction(then: [.put(key: Self.key, value: [], .limited(.milliseconds(milliseconds)))]).encoded()
         #expect(throws: WireError.self) { try Transaction(from: put) }
-        let grant = LeaseCommand.grant(milliseconds: milliseconds).encoded()
+        let grant = LeaseCommand.grant(ttl: .milliseconds(milliseconds)).encoded()
         #expect(throws: WireError.self) { try LeaseCommand(from: grant) }
     }
 
     @Test(arguments: [
-        ClockEntry(served: 0),
+        ClockEntry(served: .zero),
         ClockEntry(
-            served: 70_000, due: [Deadline(60_000, .key(key)), Deadline(.init(rawValue: .max >> 4), .lease(812))]),
+            served: .seconds(70), due: [Deadline(60_000, .key(key)), Deadline(.init(rawValue: .max >> 4), .lease(812))]),
     ])
     func whatTheClockSays(_ entry: ClockEntry) throws {
         let encoded = entry.encoded()
@@ -55,7 +55,7 @@ import VikWire
         }
     }
 
-    @Test(arguments: [.grant(milliseconds: 30_000), .renew([812, 813]), .end(812)] as [LeaseCommand])
+    @Test(arguments: [.grant(ttl: .seconds(30)), .renew([812, 813]), .end(812)] as [LeaseCommand])
     func whatClientsDoWithLeases(_ command: LeaseCommand) throws {
         let encoded = command.encoded()
         #expect(try LeaseCommand(from: encoded) == command)
@@ -66,14 +66,14 @@ import VikWire
 
     @Test(
         arguments: [
-            .leased(7, .granted(id: nil)), .leased(7, .renewed(milliseconds: 30_000, gone: [812])),
+            .leased(7, .granted(id: nil)), .leased(7, .renewed(shortestTTL: .seconds(30), gone: [812])),
             .leased(7, .ended(keys: 3)),
             .leased(7, .ended(keys: nil)), .decided(7, Decision(.otherwise, found: 5, lease: 812), []),
             .decided(7, Decision(.leaseOver, lease: 812), []),
             .decided(
                 7, Decision(.then),
                 [
-                    .value(StoredValue(bytes: key, version: 5, expiration: .after(1_500))),
+                    .value(StoredValue(bytes: key, version: 5, expiration: .after(.milliseconds(1_500)))),
                     .value(StoredValue(bytes: key, version: 5, expiration: .withLease(812))),
                 ]),
         ] as [ForwardedReply.Outcome])

@@ -18,7 +18,8 @@ import VikWire
         }
         for _ in 0..<2_000 {
             let prefixes = (0..<Int.random(in: 0...5, using: &random)).map { _ in bytes(1) }
-            let (set, range) = (Rights(prefixes.map(Right.read)).readable, KeyRange(start: bytes(0), end: bytes(0)))
+            let set = Rights(prefixes.map(Right.read)).readable
+            let range = KeyRange(start: bytes(0), end: bytes(0))
             let isAllowed = { (key: [UInt8]) in prefixes.contains(where: key.starts(with:)) }
             let inside = keys.filter {
                 !$0.lexicographicallyPrecedes(range.start)
@@ -36,7 +37,8 @@ import VikWire
         (".vikdb/waiters/:jobs/", false), (".vikdb/waiters/-1:jobs/", false), (".vikdb/waiters/", false),
     ])
     func aLocksQueueBelongsToItsKey(key: String, isAllowed: Bool) {
-        let (set, key) = (Rights([.write(Array("jobs/".utf8))]).writable, Array(key.utf8))
+        let set = Rights([.write(Array("jobs/".utf8))]).writable
+        let key = Array(key.utf8)
         #expect(set.contains(key) == isAllowed)
         #expect(set.covers(KeyRange(prefix: key)) == isAllowed)
         #expect(!set.covers(KeyRange(start: key, end: Array(".vikdb/waiters0".utf8))))

@@ -29,14 +29,14 @@ enum Samples {
     /// The same reply to a dialler that understands features 1 and 2.
     static let helloReplyWithLogEnd: Hello = {
         var hello = helloReply
-        hello.features = HelloFeatures([.storeRefusal, .logEnd]).rawValue
+        hello.features = HelloFeatures([.storeRejection, .logEnd]).rawValue
         hello.logEnd = LogEnd(term: 7, durableIndex: 1002, durableTerm: 7, commitIndex: 1001, commitTerm: 6)
         return hello
     }()
     /// A reply that rejects the dialler's store.
-    static let helloReplyRefused: Hello = {
+    static let helloReplyRejected: Hello = {
         var hello = helloReplyWithLogEnd
-        hello.isStoreRefused = true
+        hello.isStoreRejected = true
         return hello
     }()
 
@@ -169,7 +169,7 @@ enum Samples {
             "snapshot-reply-installed",
             .snapshotReply(SnapshotReply(term: 7, transfer: transfer, outcome: .installed(1002)))
         ),
-        ("snapshot-reply-refused", .snapshotReply(SnapshotReply(term: 7, transfer: transfer, outcome: .refused))),
+        ("snapshot-reply-refused", .snapshotReply(SnapshotReply(term: 7, transfer: transfer, outcome: .rejected))),
     ]
 }
 

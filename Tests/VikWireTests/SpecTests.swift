@@ -29,7 +29,7 @@ import VikWire
 
     @Test(arguments: [
         ("hello-reply", Samples.helloReply), ("hello-reply-log-end", Samples.helloReplyWithLogEnd),
-        ("hello-reply-refused", Samples.helloReplyRefused),
+        ("hello-reply-refused", Samples.helloReplyRejected),
     ]) func helloReply(_ name: String, _ hello: Hello) throws {
         try handshake(name, .helloReply, hello) {
             FrameEncoder.write(helloReply: $0, into: &$1)

@@ -29,7 +29,7 @@ import VikWire
         }
     }
 
-    @Test func whatIsCutOffOrTooLongIsRefused() {
+    @Test func whatIsCutOffOrTooLongIsRejected() {
         let whole = Self.example.encoded()
         for count in 0..<whole.readableBytes {
             #expect(throws: WireError.self) { try Transaction(from: whole.getSlice(at: 0, length: count)!) }
@@ -43,7 +43,7 @@ import VikWire
     @Test(arguments: [
         (0, 3), (1, 0xFF), (3, 0xFF), (5, 0xFF), (7, 0), (7, 5), (8, 0), (8, 5), (9, 0xFF), (11, 0xFF), (14, 7),
         (27, 0), (27, 4), (28, 0xFF), (30, 0xFF), (43, 4), (44, 0xFF), (46, 0xFF), (51, 0xFF),
-    ]) func whatIsUnknownIsRefused(offset: Int, value: UInt8) {
+    ]) func whatIsUnknownIsRejected(offset: Int, value: UInt8) {
         var payload = Self.example.encoded()
         payload.setInteger(value, at: offset)
         #expect(throws: WireError.self) { try Transaction(from: payload) }

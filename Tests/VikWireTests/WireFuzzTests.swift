@@ -13,7 +13,7 @@ import VikWire
     private static let maxInflation = 1_032
 
     private static let frames: [(value: GoldenValue, bytes: ByteBuffer)] = {
-        let replies = [Samples.helloReplyWithLogEnd, Samples.helloReplyRefused].map(GoldenValue.helloReply)
+        let replies = [Samples.helloReplyWithLogEnd, Samples.helloReplyRejected].map(GoldenValue.helloReply)
         let values = GoldenSamples.all.map(\.value).filter(\.isFrame) + replies
         return (values + Samples.messages.map { .message($0.message) }).map { ($0, $0.encoded()) }
     }()
@@ -26,7 +26,7 @@ import VikWire
         let sample = try #require(samples.first).value
         // Decoding these only checks for a common version; the sender's version range is not kept.
         let isCanonical = type != .joinRequest && type != .authenticationChallenge
-        Fuzzer.run(samples.map { Self.bytes($0.bytes.body) }, refusal: WireError.self) { input, _ in
+        Fuzzer.run(samples.map { Self.bytes($0.bytes.body) }, rejection: WireError.self) { input, _ in
             let frame = ByteBuffer.frame(type, ByteBuffer(bytes: input))
             let value = try sample.decoded(frame)
             let again = value.encoded()
@@ -43,7 +43,7 @@ import VikWire
     func payloads(name: String) throws {
         let samples = GoldenSamples.all.filter { $0.name.hasPrefix(name) }.map(\.value)
         let sample = try #require(samples.first)
-        Fuzzer.run(samples.map { Self.bytes($0.encoded()) }, refusal: WireError.self) { input, _ in
+        Fuzzer.run(samples.map { Self.bytes($0.encoded()) }, rejection: WireError.self) { input, _ in
             let payload = ByteBuffer(bytes: input)
             try #require(try sample.decoded(payload).encoded() == payload)
         }
@@ -54,7 +54,7 @@ import VikWire
         let channels = PeerChannel.allCases.map { channel in
             Self.frames.filter { $0.bytes.messageType.channel == channel }.flatMap { Self.bytes($0.bytes) }
         }
-        Fuzzer.run(channels + Self.frames.map { Self.bytes($0.bytes) }, refusal: WireError.self) { input, random in
+        Fuzzer.run(channels + Self.frames.map { Self.bytes($0.bytes) }, rejection: WireError.self) { input, random in
             let type = input.count > 4 ? MessageType(rawValue: input[4]) : nil
             let mode = type?.mode ?? .nothing
             let (frames, error) = Self.receive(input, mode, inPiecesOf: input.count...input.count, &random)
@@ -72,7 +72,9 @@ import VikWire
         _ random: inout SplitMix64
     ) -> (frames: [Frame], error: WireError?) {
         let decoder = FrameDecoder(mode: mode)
-        var (arrived, frames, rest) = (ByteBuffer(), [Frame](), bytes[...])
+        var arrived = ByteBuffer()
+        var frames = [Frame]()
+        var rest = bytes[...]
         while !rest.isEmpty {
             let piece = rest.prefix(.random(in: counts, using: &random))
             arrived.writeBytes(piece)
@@ -90,7 +92,7 @@ import VikWire
         var decompressor = ChunkDecompressor()
         let sizes = ForgedMessages.extremes + [UInt64(GoldenSamples.records.readableBytes)]
         let samples = [Self.bytes(GoldenSamples.compressedRecords)]
-        Fuzzer.run(samples, refusal: WireError.self) { input, random in
+        Fuzzer.run(samples, rejection: WireError.self) { input, random in
             let size = Int(clamping: Bool.random(using: &random) ? sizes.last! : sizes.randomElement(using: &random)!)
             let records = try decompressor.decompress(ByteBuffer(bytes: input), rawBytes: size)
             try #require(records.readableBytes == size && size <= Self.maxInflation * input.count)
@@ -102,7 +104,7 @@ import VikWire
             "node1.example.com:9090", "10.0.0.1:1", "0x7f.1.:00080", "under_score-host:65535", "[::1]:8080",
             "[fd00::192.0.2.1]:8080", "[0:0:0:0:0:FFFF:0a00:1]:1",
         ]
-        Fuzzer.run(samples.map { Array($0.utf8) }, refusal: WireError.self) { input, _ in
+        Fuzzer.run(samples.map { Array($0.utf8) }, rejection: WireError.self) { input, _ in
             let address = try HostPort.parse(String(decoding: input, as: UTF8.self))
             try #require(try HostPort.parse(address.description) == address)
             try #require(address.canonical.port == address.port)

@@ -1,12 +1,8 @@
 /// The keys that begin with any of several prefixes, along with the queues of the locks among them.
 ///
-/// Clients that wait for a lock store keys under `.vikdb/waiters/LENGTH:LOCK/`. Those count as the lock's key, so that
-/// the right to take a lock includes the right to wait for it.
+/// The keys of a queue (``LockQueueKeys``) count as the lock's key, so that the right to take a lock includes the right
+/// to wait for it.
 package struct PrefixSet: Equatable, Sendable {
-    private static let queues = Array(".vikdb/waiters/".utf8)
-    /// The digits of ``WireLimits/maxKeyBytes``.
-    private static let maxLengthDigits = 4
-
     /// In ascending order, with a gap between any two.
     private let ranges: [KeyRange]
 
@@ -26,14 +22,14 @@ package struct PrefixSet: Equatable, Sendable {
 
     /// Not generic, because other modules could not specialize it, and every request calls it.
     package func contains(_ key: UnsafeRawBufferPointer) -> Bool {
-        range(around: key) != nil || Self.queue(of: Array(key)).flatMap { range(around: $0.lock) } != nil
+        range(around: key) != nil || LockQueueKeys.queue(of: Array(key)).flatMap { range(around: $0.lock) } != nil
     }
 
     /// Whether the set has every key of `keys`.
     package func covers(_ keys: KeyRange) -> Bool {
         if !keys.end.isEmpty, !keys.start.lexicographicallyPrecedes(keys.end) { return true }
         if range(around: keys.start)?.reaches(keys.end) == true { return true }
-        guard let (prefix, lock) = Self.queue(of: keys.start) else { return false }
+        guard let (prefix, lock) = LockQueueKeys.queue(of: keys.start) else { return false }
         return KeyRange(prefix: Array(prefix)).reaches(keys.end) && range(around: lock) != nil
     }
 
@@ -43,16 +39,6 @@ package struct PrefixSet: Equatable, Sendable {
             return nil
         }
         return ranges[low - 1]
-    }
-
-    /// The prefix of the queue that `key` is in, and the key of its lock.
-    private static func queue(of key: [UInt8]) -> (prefix: ArraySlice<UInt8>, lock: ArraySlice<UInt8>)? {
-        guard key.starts(with: queues),
-            let colon = key[queues.count...].prefix(maxLengthDigits + 1).firstIndex(of: UInt8(ascii: ":")),
-            let length = UInt16(String(decoding: key[queues.count..<colon], as: UTF8.self)),
-            case let end = colon + 1 + Int(length), end < key.count, key[end] == UInt8(ascii: "/")
-        else { return nil }
-        return (key[...end], key[colon + 1..<end])
     }
 }
 

@@ -52,8 +52,8 @@ package struct Principal: Equatable, Sendable {
             throw .truncated("principal")
         }
         guard flags <= enforcedFlag | adminFlag else { throw .unknown(field: "principal flags", value: UInt64(flags)) }
-        guard token > 0 else { throw .invalid("a principal has no token") }
-        try checkIndex(token)
+        guard token != 0 else { throw .invalid("a principal has no token") }
+        try checkIndex(token.createdAt)
         return Principal(token: token, isEnforced: flags & enforcedFlag != 0, isAdmin: flags & adminFlag != 0)
     }
 }
@@ -95,7 +95,7 @@ package struct AuthorizationStamp: Equatable, Sendable {
             throw .truncated("authorization stamp")
         }
         guard version > 0 else { throw .invalid("an authorization stamp has no version") }
-        try checkIndex(max(token, version))
+        try checkIndex(max(token.createdAt, version))
         return (kind & ~flag, AuthorizationStamp(token: token, version: version))
     }
 }

@@ -1,15 +1,9 @@
 import NIOCore
 
-/// The index of the entry that created a token. A name that is deleted and created again gets a new id, and therefore
-/// none of the old token's leases or idempotency keys.
-package typealias TokenID = LogIndex
-
 /// A name with its rights and the hashes of its secrets. The layout is in `docs/storage-format.md`.
 package struct Token: Equatable, Sendable {
     package static let maxCount = 20_000
     package static let maxNameBytes = 64
-    /// The id of every node's root token. No stored token has it, because the first entry is a configuration.
-    package static let rootID: TokenID = 1
 
     package let name: String
     package let id: TokenID
@@ -24,7 +18,7 @@ package struct Token: Equatable, Sendable {
         self.id = id
         self.rights = rights
         secrets = [secret]
-        changedAt = id
+        changedAt = id.createdAt
     }
 
     package var isRotating: Bool { secrets.count > 1 }
@@ -50,11 +44,15 @@ package struct Token: Equatable, Sendable {
         var buffer = ByteBuffer(bytes: bytes)
         guard let id: TokenID = buffer.readInteger(), let changedAt: LogIndex = buffer.readInteger(),
             let count: UInt8 = buffer.readInteger(),
-            id > Self.rootID, id <= changedAt, changedAt <= WireLimits.maxIndex, 1...2 ~= count,
+            id.isStored, id.createdAt <= changedAt, changedAt <= WireLimits.maxIndex, 1...2 ~= count,
             let secrets = try? (0..<count).map({ _ in try SecretHashes(from: &buffer) }),
             let rights = try? Rights(from: &buffer), buffer.readableBytes == 0
         else { return nil }
-        (self.name, self.id, self.changedAt, self.secrets, self.rights) = (name, id, changedAt, secrets, rights)
+        self.name = name
+        self.id = id
+        self.changedAt = changedAt
+        self.secrets = secrets
+        self.rights = rights
     }
 }
 
@@ -123,6 +121,8 @@ package struct TokenPolicy: Equatable, Sendable {
             let mode = TokenMode(rawValue: raw), 1...WireLimits.maxIndex ~= version, changedAt <= version,
             buffer.readableBytes == 0
         else { return nil }
-        (self.mode, self.version, enforcementChangedAt) = (mode, version, changedAt)
+        self.mode = mode
+        self.version = version
+        enforcementChangedAt = changedAt
     }
 }

@@ -18,7 +18,8 @@ enum GoldenSamples {
     private static let longName = String(repeating: "ü", count: 64)
     /// The highest term, and the highest index.
     private static let most: UInt64 = 1 << 62
-    private static let (maxIndex, maxTerm) = (LogIndex(most), Term(most))
+    private static let maxIndex = LogIndex(most)
+    private static let maxTerm = Term(most)
     private static let transfer: UInt64 = 0x1122_3344_5566_7788
 
     private static func hello(
@@ -266,7 +267,8 @@ enum GoldenSamples {
         let key = Array("key1".utf8)
         let transaction = Transaction(
             then: [
-                .put(key: key, value: Array("value".utf8), .limited(60_000)), .put(key: key, value: [], .leased(812)),
+                .put(key: key, value: Array("value".utf8), .limited(.seconds(60))),
+                .put(key: key, value: [], .leased(812)),
                 .put(key: [0], value: [1], .kept), .put(key: [0], value: [1]),
             ])
         func entry(_ proposal: Proposal) -> GoldenValue {
@@ -277,14 +279,15 @@ enum GoldenSamples {
         }
         return [
             ("entry-lifetimes", entry(Proposal(transaction))),
-            ("entry-clock", entry(Proposal(ClockEntry(served: 70_000)))),
+            ("entry-clock", entry(Proposal(ClockEntry(served: .seconds(70))))),
             (
                 "entry-clock-ends",
                 entry(
                     Proposal(
-                        ClockEntry(served: 70_000, due: [Deadline(60_000, .key(key)), Deadline(61_000, .lease(812))])))
+                        ClockEntry(
+                            served: .seconds(70), due: [Deadline(60_000, .key(key)), Deadline(61_000, .lease(812))])))
             ),
-            ("entry-lease-grant", entry(Proposal(LeaseCommand.grant(milliseconds: 30_000)))),
+            ("entry-lease-grant", entry(Proposal(LeaseCommand.grant(ttl: .seconds(30))))),
             ("entry-lease-renew", entry(Proposal(LeaseCommand.renew([812, 813])))),
             ("entry-lease-end", entry(Proposal(LeaseCommand.end(812)))),
             ("configuration-level-3", .configuration(configuration.raising(to: .lifetimes))),
@@ -295,7 +298,7 @@ enum GoldenSamples {
                         ForwardedWrite(id: transfer, kind: .lease, payload: LeaseCommand.renew([812]).encoded())))
             ),
             ("forwarded-reply-granted", reply(.leased(1_003, .granted(id: nil)))),
-            ("forwarded-reply-renewed", reply(.leased(1_003, .renewed(milliseconds: 30_000, gone: [813])))),
+            ("forwarded-reply-renewed", reply(.leased(1_003, .renewed(shortestTTL: .seconds(30), gone: [813])))),
             ("forwarded-reply-ended", reply(.leased(1_003, .ended(keys: 2)))),
             ("forwarded-reply-no-lease", reply(.leased(1_003, .ended(keys: nil)))),
             ("forwarded-reply-locked", reply(.decided(1_003, Decision(.otherwise, found: 999, lease: 812), []))),
@@ -305,7 +308,7 @@ enum GoldenSamples {
                     .decided(
                         1_003, Decision(.then),
                         [
-                            .value(StoredValue(bytes: key, version: 1_002, expiration: .after(1_500))),
+                            .value(StoredValue(bytes: key, version: 1_002, expiration: .after(.milliseconds(1_500)))),
                             .value(StoredValue(bytes: key, version: 1_002, expiration: .withLease(812))),
                         ]))
             ),
@@ -315,12 +318,14 @@ enum GoldenSamples {
     private static let ofVersion4: [(name: String, value: GoldenValue)] = {
         var transaction = Transaction(then: [.put(key: Array("key1".utf8), value: Array("value".utf8))])
         var memory = IdempotencyKey.Memory()
-        (memory.milliseconds, memory.maxKeys, memory.leastMilliseconds) = (86_400_000, 5_000_000, 600_000)
+        memory.maxAge = .seconds(86_400)
+        memory.maxKeys = 5_000_000
+        memory.minAge = .seconds(600)
         transaction.idempotencyKey = IdempotencyKey(
             Array("order 7".utf8), for: transaction.encoded(), since: 999, memory)
         var blind = transaction
         blind.isBlind = true
-        let clock = ClockEntry(served: 90_000_000, due: [Deadline(86_400_000, .idempotencyKeys)])
+        let clock = ClockEntry(served: .seconds(90_000), due: [Deadline(86_400_000, .idempotencyKeys)])
         func entry(_ proposal: Proposal) -> GoldenValue {
             .entry(Entry(index: 1_003, term: 7, kind: proposal.kind, payload: proposal.payload))
         }
@@ -345,16 +350,19 @@ enum GoldenSamples {
         }
         func marked(_ payload: ByteBuffer, continuation: String = "") -> ByteBuffer {
             var key = IdempotencyKey("order 7", fingerprinting: payload, continuation: Array(continuation.utf8))
-            (key.memory.milliseconds, key.memory.maxKeys, key.memory.leastMilliseconds) = (86_400_000, 5_000, 600_000)
+            key.memory.maxAge = .seconds(86_400)
+            key.memory.maxKeys = 5_000
+            key.memory.minAge = .seconds(600)
             return key.marking(payload)
         }
         let deletion = Transaction(then: [.deleteRange(start: Array("a".utf8), end: Array("b".utf8), limit: 10)])
         let cleanup = CleanupEntry([.init(first: [0x64, 1], last: [0x64, 1]), .init(first: [0x6b], last: [0x6b, 9])])
         var replay = Decision(.then, deletions: [Decision.Deletion(count: 10, next: Array("b".utf8))])
-        (replay.firstRun, replay.isExactReplay) = (1_001, true)
+        replay.firstRun = 1_001
+        replay.isExactReplay = true
         return [
             ("entry-fingerprint", entry(.transaction, marked(deletion.encoded(), continuation: "b"))),
-            ("entry-lease-once", entry(.lease, marked(LeaseCommand.grant(milliseconds: 30_000).encoded()))),
+            ("entry-lease-once", entry(.lease, marked(LeaseCommand.grant(ttl: .seconds(30)).encoded()))),
             ("entry-cleanup", entry(.cleanup, cleanup.encoded())),
             ("configuration-level-5", .configuration(configuration.raising(to: .cleanup))),
             (
@@ -370,9 +378,9 @@ enum GoldenSamples {
         }
         let key = Array("a".utf8)
         let transaction = Transaction(
-            then: [.increment(key: key, by: -5), .increment(key: key, by: .max, milliseconds: 60_000)],
+            then: [.increment(key: key, by: -5), .increment(key: key, by: .max, ttl: .seconds(60))],
             otherwise: [
-                .touch(key: key, milliseconds: 1_000, version: 7), .touch(key: key, milliseconds: 1_000, version: nil),
+                .touch(key: key, ttl: .seconds(1), version: 7), .touch(key: key, ttl: .seconds(1), version: nil),
             ])
         var counted = Decision(.then)
         counted.numbers = [-5, .max - 5]
@@ -462,7 +470,7 @@ enum GoldenSamples {
         let item = RangePage.Item(key: key, StoredValue(bytes: [1], version: 1_002, expiration: .withLease(.max)))
         return [
             ("entry-counter-and-ranges", entry(Proposal(transaction))),
-            ("entry-lease-chosen", entry(Proposal(.grantChosen(etcdID: .max, milliseconds: 30_000)))),
+            ("entry-lease-chosen", entry(Proposal(.grantChosen(etcdID: .max, ttl: .seconds(30))))),
             ("configuration-level-8", .configuration(configuration.raising(to: .leaseIDs))),
             (
                 "forwarded-ranges",
@@ -602,6 +610,6 @@ enum GoldenSamples {
         ),
         ("snapshot-reply-wants", snapshotReply(7, .wants(sequence: 1))),
         ("snapshot-reply-installed", snapshotReply(7, .installed(1002))),
-        ("snapshot-reply-refused", snapshotReply(7, .refused)),
+        ("snapshot-reply-refused", snapshotReply(7, .rejected)),
     ]
 }

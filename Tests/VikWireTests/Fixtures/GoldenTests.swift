@@ -11,7 +11,7 @@ struct GoldenTests {
     private static let writtenAnew = ["challenge": "this build speaks later versions too"]
 
     /// Values that this build no longer decodes, each with the reason why no node of version 1 can have sent it.
-    private static let refused: [String: String] = [
+    private static let rejected: [String: String] = [
         "heartbeat-last": "a read round is at most 2^62; rounds are counted from 1 in each term"
     ]
 
@@ -60,13 +60,15 @@ struct GoldenTests {
         description.replacing("memberQuestion", with: "peerRequest").replacing("memberAnswer", with: "peerReply")
             .replacing("Ending", with: "Expiration").replacing(/\bending:/, with: "expiration:")
             .replacing("ReadAlong", with: "TransactionReadResult")
+            .replacing("ForwardedReply.Refusal", with: "ForwardedReply.Rejection")
+            .replacing("renewed(milliseconds:", with: "renewed(shortestTTL:")
     }
 
     @Test(arguments: GoldenSamples.all.map(\.name))
     func itMeansWhatItMeant(_ name: String) throws {
         let value = try #require(GoldenSamples.all.first { $0.name == name }).value
         let golden = try #require(Self.golden.first { $0.name == name })
-        if Self.refused[name] != nil {
+        if Self.rejected[name] != nil {
             #expect(throws: WireError.self) { try value.decoded(golden.bytes) }
             return
         }

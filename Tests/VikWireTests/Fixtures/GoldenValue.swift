@@ -173,7 +173,7 @@ private func describe(_ message: Message) -> String {
             switch reply.outcome {
             case .wants(let sequence): "wants \(sequence)"
             case .installed(let index): "installed \(index)"
-            case .refused: "refused"
+            case .rejected: "refused"
             }
         return type + ", transfer \(reply.transfer), \(outcome)"
     case .timeoutNow: return type

@@ -1,9 +1,16 @@
 import Glibc
+import NIOCore
 import VikWire
 
 /// The time of day, for log timestamps and history. Neither safety nor expiry depends on it (invariant 37).
 package enum WallClock {
-    package static var now: UnixTime { UnixTime(seconds: UInt64(max(0, time(nil)))) }
+    package static var now: UnixTime {
+        // Not `time()`, which lags by up to a timer interrupt: a write just after a second began would be labelled with
+        // the second before, and a restore to that time would include it.
+        var now = timespec()
+        clock_gettime(CLOCK_REALTIME, &now)
+        return UnixTime(seconds: UInt64(max(0, now.tv_sec)))
+    }
 
     /// The current time in RFC 3339 format, in UTC with milliseconds.
     package static var timestamp: String {
@@ -32,15 +39,34 @@ package enum WallClock {
 
 /// The clock for metrics and timeouts. No consensus decision depends on it (invariant 37).
 package enum MonotonicClock {
-    /// Nanoseconds since an arbitrary moment in the past.
-    package static var nanoseconds: UInt64 { nanoseconds(of: CLOCK_MONOTONIC) }
+    package static var now: MonotonicInstant { read(CLOCK_MONOTONIC) }
 
-    /// The same, including the time during which the machine was suspended.
-    static var nanosecondsSinceBoot: UInt64 { nanoseconds(of: CLOCK_BOOTTIME) }
+    /// A reading of another clock, which also runs while the machine is suspended.
+    static var nowIncludingSuspension: MonotonicInstant { read(CLOCK_BOOTTIME) }
 
-    private static func nanoseconds(of clock: clockid_t) -> UInt64 {
+    private static func read(_ clock: clockid_t) -> MonotonicInstant {
         var time = timespec()
         clock_gettime(clock, &time)
-        return UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec)
+        return MonotonicInstant(nanoseconds: UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec))
     }
+}
+
+extension TimeAmount {
+    /// Rounded toward zero.
+    package var wholeMilliseconds: Int64 { nanoseconds / 1_000_000 }
+
+    /// Rounded toward zero.
+    package var wholeSeconds: Int64 { nanoseconds / 1_000_000_000 }
+}
+
+extension timespec {
+    package init(_ duration: TimeAmount) {
+        self.init(tv_sec: Int(duration.wholeSeconds), tv_nsec: Int(duration.nanoseconds % 1_000_000_000))
+    }
+}
+
+/// Blocks this thread, so never call it on an event loop. A signal's handler ends the sleep early.
+package func sleepThread(for duration: TimeAmount) {
+    var time = timespec(duration)
+    nanosleep(&time, nil)
 }

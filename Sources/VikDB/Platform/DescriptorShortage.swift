@@ -1,4 +1,5 @@
 import Glibc
+import NIOCore
 import Synchronization
 
 /// Lets a thread wait when the process or the system has run out of file descriptors.
@@ -7,11 +8,11 @@ import Synchronization
 /// a file cannot be opened, and costs no more than a slow disk does. An error would stop the node instead. Safe on any
 /// thread.
 package final class DescriptorShortage: Sendable {
-    private static let pauseMicroseconds: UInt32 = 20_000
+    private static let pause: TimeAmount = .milliseconds(20)
     /// After this many pauses, which take five minutes, the shortage becomes an error.
     private static let maxPauses = 15_000
     /// The minimum interval between calls to `note`, across all files.
-    private static let noteIntervalNanoseconds: UInt64 = 60_000_000_000
+    private static let noteInterval: TimeAmount = .minutes(1)
 
     /// How many times one operation has waited.
     struct Wait {
@@ -19,6 +20,7 @@ package final class DescriptorShortage: Sendable {
     }
 
     private let note: @Sendable (_ path: String, _ code: Int32) -> Void
+    /// The earliest time of the next call to `note`, as ``MonotonicInstant/nanoseconds``.
     private let nextNote = Atomic<UInt64>(0)
 
     /// - Parameter note: Called by a waiting thread, at most once a minute, with the path and the errno.
@@ -30,16 +32,16 @@ package final class DescriptorShortage: Sendable {
     func shouldRetry(_ path: String, _ code: Int32, _ wait: inout Wait) -> Bool {
         guard code == EMFILE || code == ENFILE, wait.pauses < Self.maxPauses else { return false }
         wait.pauses += 1
-        let now = MonotonicClock.nanoseconds
+        let now = MonotonicClock.now
         let next = nextNote.load(ordering: .relaxed)
-        if now >= next,
+        if now.nanoseconds >= next,
             nextNote.compareExchange(
-                expected: next, desired: now + Self.noteIntervalNanoseconds, ordering: .relaxed
+                expected: next, desired: (now + Self.noteInterval).nanoseconds, ordering: .relaxed
             ).exchanged
         {
             note(path, code)
         }
-        usleep(Self.pauseMicroseconds)
+        sleepThread(for: Self.pause)
         return true
     }
 }

@@ -1,5 +1,3 @@
-import Glibc
-
 /// Spreads one job of a lane over several threads. They inherit its priority and signal mask, and their file operations
 /// count as its progress.
 enum ForkJoin {
@@ -15,15 +13,8 @@ enum ForkJoin {
         }
 
         /// Nil if the system cannot create a thread.
-        func runOnNewThread() -> pthread_t? {
-            var thread = pthread_t()
-            let code = pthread_create(
-                &thread, nil,
-                { branch in
-                    Unmanaged<Branch>.fromOpaque(branch!).takeUnretainedValue().run()
-                    return nil
-                }, Unmanaged.passUnretained(self).toOpaque())
-            return code == 0 ? thread : nil
+        func runOnNewThread() -> PosixThread? {
+            try? PosixThread(lending: run)
         }
     }
 
@@ -36,9 +27,17 @@ enum ForkJoin {
         _ items: [Item], onThreads: Bool, _ body: @escaping @Sendable (Item) throws(StorageError) -> Void
     ) -> [StorageError] {
         let branches = items.map { item in Branch { () throws(StorageError) in try body(item) } }
-        let threads = branches.indices.map { onThreads && $0 > 0 ? branches[$0].runOnNewThread() : nil }
-        for (branch, thread) in zip(branches, threads) where thread == nil { branch.run() }
-        for case let thread? in threads { check(pthread_join(thread, nil), "pthread_join") }
+        var threads: [PosixThread] = []
+        var ownBranches: [Branch] = []
+        for (position, branch) in branches.enumerated() {
+            if onThreads, position > 0, let thread = branch.runOnNewThread() {
+                threads.append(thread)
+            } else {
+                ownBranches.append(branch)
+            }
+        }
+        for branch in ownBranches { branch.run() }
+        for thread in threads { thread.join() }
         return branches.compactMap(\.failure)
     }
 }

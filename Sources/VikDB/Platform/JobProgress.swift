@@ -24,7 +24,7 @@ package final class JobProgress: Sendable {
         return try body()
     }
 
-    /// That of the calling thread's job, if it has one.
+    /// The progress of the job that the calling thread is running; nil outside ``track(_:)``.
     static var current: JobProgress? {
         pthread_getspecific(slot).map { Unmanaged.fromOpaque($0).takeUnretainedValue() }
     }

@@ -1,5 +1,6 @@
 import DequeModule
 import Glibc
+import NIOCore
 
 /// Writes lines to a file descriptor on a thread of its own, so that callers never wait for the reader.
 ///
@@ -109,12 +110,12 @@ package final class LineWriter: @unchecked Sendable {
         monitor.notifyAll()
     }
 
-    /// Waits until everything queued so far is written, for at most this many milliseconds.
+    /// Waits until everything queued so far is written, for at most `limit`.
     ///
     /// - Returns: Whether everything was written in time.
     @discardableResult
-    package func drain(milliseconds: UInt64) -> Bool {
-        let deadline = MonotonicClock.nanoseconds + milliseconds * 1_000_000
+    package func drain(atMost limit: TimeAmount) -> Bool {
+        let deadline = MonotonicClock.now + limit
         return monitor.locked {
             let last = added
             return monitor.wait(until: deadline) { done >= last }

@@ -1,5 +1,6 @@
 import Dispatch
 import Glibc
+import NIOCore
 
 /// A mutex with a condition variable, whose waits can have a deadline on the monotonic clock.
 ///
@@ -40,12 +41,12 @@ final class Monitor: @unchecked Sendable {
         check(pthread_cond_wait(condition, mutex), "pthread_cond_wait")
     }
 
-    /// Waits until `isDone` returns true, or until `deadline`, in nanoseconds on ``MonotonicClock``. The caller must
-    /// hold the lock.
+    /// Waits until `isDone` returns true, or until `deadline` on ``MonotonicClock``. The caller must hold the lock.
     ///
     /// - Returns: The last result of `isDone`.
-    func wait(until deadline: UInt64, _ isDone: () -> Bool) -> Bool {
-        var time = timespec(tv_sec: Int(deadline / 1_000_000_000), tv_nsec: Int(deadline % 1_000_000_000))
+    func wait(until deadline: MonotonicInstant, _ isDone: () -> Bool) -> Bool {
+        let (seconds, nanoseconds) = deadline.nanoseconds.quotientAndRemainder(dividingBy: 1_000_000_000)
+        var time = timespec(tv_sec: Int(seconds), tv_nsec: Int(nanoseconds))
         while !isDone() {
             let code = pthread_cond_timedwait(condition, mutex, &time)
             if code == ETIMEDOUT { return isDone() }
@@ -90,7 +91,8 @@ package final class Semaphore: @unchecked Sendable {
     package func wait(timeout: DispatchTime) -> DispatchTimeoutResult {
         monitor.locked {
             // Both clocks count from boot.
-            guard monitor.wait(until: timeout.uptimeNanoseconds, { signals > 0 }) else { return .timedOut }
+            let deadline = MonotonicInstant(nanoseconds: timeout.uptimeNanoseconds)
+            guard monitor.wait(until: deadline, { signals > 0 }) else { return .timedOut }
             signals -= 1
             return .success
         }
@@ -111,9 +113,9 @@ package final class OneTimeEvent: @unchecked Sendable {
         monitor.notifyAll()
     }
 
-    /// - Returns: False if the event did not happen within this many milliseconds.
-    package func wait(milliseconds: UInt64) -> Bool {
-        let deadline = MonotonicClock.nanoseconds + milliseconds * 1_000_000
+    /// - Returns: False if the event did not happen within `limit`.
+    package func wait(atMost limit: TimeAmount) -> Bool {
+        let deadline = MonotonicClock.now + limit
         return monitor.locked { monitor.wait(until: deadline) { isReached } }
     }
 }

@@ -14,22 +14,24 @@ package final class ScratchFileSystem: FileSystem {
 
     package func open(_ path: String, _ mode: OpenMode) throws(StorageError) -> any File {
         try files.withLock { files throws(StorageError) in
-            guard (files[path] == nil) == (mode == .create) else {
-                throw .io(operation: "open", path: path, code: mode == .create ? EEXIST : ENOENT)
+            guard mode == .create else {
+                guard let file = files[path] else { throw .io(operation: "open", path: path, code: ENOENT) }
+                return ScratchFile(path: path, file: file)
             }
-            if mode == .create {
-                let name = "\(directory)/vikdb-\(String(UInt64.random(in: .min ... .max), radix: 36))"
-                files[path] = try disk.open(name, .create)
-                try disk.remove(name)
-            }
-            return ScratchFile(path: path, file: files[path]!)
+            guard files[path] == nil else { throw .io(operation: "open", path: path, code: EEXIST) }
+            let name = "\(directory)/vikdb-\(String(UInt64.random(in: .min ... .max), radix: 36))"
+            let file = try disk.open(name, .create)
+            files[path] = file
+            try disk.remove(name)
+            return ScratchFile(path: path, file: file)
         }
     }
 
     package func list(_ directory: String) -> [String] {
         let prefix = directory + "/"
-        return files.withLock { Array($0.keys) }.filter { $0.hasPrefix(prefix) }
-            .map { String($0.dropFirst(prefix.count)) }.sorted()
+        let paths = files.withLock { Array($0.keys) }
+        let pathsInDirectory = paths.filter { $0.hasPrefix(prefix) }
+        return pathsInDirectory.map { String($0.dropFirst(prefix.count)) }.sorted()
     }
 
     package func rename(_ source: String, to target: String) throws(StorageError) {
@@ -55,12 +57,14 @@ package final class ScratchFileSystem: FileSystem {
     }
 }
 
+/// Forwards to a real file, but skips the calls that only serve durability.
 private final class ScratchFile: File {
     let path: String
     private let file: any File
 
     init(path: String, file: any File) {
-        (self.path, self.file) = (path, file)
+        self.path = path
+        self.file = file
     }
 
     func size() throws(StorageError) -> UInt64 { try file.size() }

@@ -1,5 +1,6 @@
 import DequeModule
 import Glibc
+import NIOCore
 
 /// The production executor. Each lane starts with one thread, which runs until ``shutdown()``. Lanes that run jobs in
 /// any order add threads while jobs wait, up to a limit.
@@ -7,10 +8,10 @@ package final class ThreadExecutor: Executor {
     /// Indexed by the raw value of the lane.
     private let lanes: [LaneThreads]
 
-    /// - Parameter idleMilliseconds: an added thread ends after this long without a job.
-    package init(cores: Int = usableCores(), idleMilliseconds: UInt64 = 10_000) {
+    /// - Parameter idleTimeout: an added thread ends after this long without a job.
+    package init(cores: Int = usableCores(), idleTimeout: TimeAmount = .seconds(10)) {
         lanes = Lane.allCases.map { lane in
-            LaneThreads(lane, maxThreads: lane.maxThreads(cores: cores), idleMilliseconds: idleMilliseconds)
+            LaneThreads(lane, maxThreads: lane.maxThreads(cores: cores), idleTimeout: idleTimeout)
         }
     }
 
@@ -25,14 +26,14 @@ package final class ThreadExecutor: Executor {
     /// threads of a lane have exited never run.
     package func shutdown() {
         for lane in lanes { lane.stop() }
-        for lane in lanes { _ = lane.join(until: .max) }
+        for lane in lanes { _ = lane.join(until: .distantFuture) }
     }
 
-    /// Like ``shutdown()``, but waits for at most this many milliseconds, because a disk may hang.
+    /// Like ``shutdown()``, but waits for at most `limit`, because a disk may hang.
     ///
     /// - Returns: The lanes with a job that has not finished. Their threads are abandoned.
-    package func shutdown(milliseconds: UInt64) -> [Lane] {
-        let deadline = MonotonicClock.nanoseconds + milliseconds * 1_000_000
+    package func shutdown(atMost limit: TimeAmount) -> [Lane] {
+        let deadline = MonotonicClock.now + limit
         for lane in lanes { lane.stop() }
         return Lane.allCases.filter { !lanes[$0.rawValue].join(until: deadline) }
     }
@@ -49,7 +50,7 @@ private final class LaneThreads: @unchecked Sendable {
 
     private let lane: Lane
     private let maxThreads: Int
-    private let idleNanoseconds: UInt64
+    private let idleTimeout: TimeAmount
     /// Notified when a job arrives, the lane is stopping, or a thread of a stopping lane ends.
     private let queue = Monitor()
     private var jobs = Deque<Job>()
@@ -58,10 +59,10 @@ private final class LaneThreads: @unchecked Sendable {
     private var idleThreads = 1
     private var isStopping = false
 
-    init(_ lane: Lane, maxThreads: Int, idleMilliseconds: UInt64) {
+    init(_ lane: Lane, maxThreads: Int, idleTimeout: TimeAmount) {
         self.lane = lane
         self.maxThreads = maxThreads
-        idleNanoseconds = idleMilliseconds * 1_000_000
+        self.idleTimeout = idleTimeout
         check(startThread(), "pthread_create")
     }
 
@@ -73,8 +74,9 @@ private final class LaneThreads: @unchecked Sendable {
             // A job that never runs would keep the node's files open.
             guard threads > 0 else { return false }
             jobs.append(job)
-            // If the process may have no more threads, those of the lane do the work.
-            if jobs.count > idleThreads, threads < maxThreads, !isStopping, startThread() == 0 {
+            // If the system cannot create another thread, the lane's existing threads do the work.
+            let needsThread = jobs.count > idleThreads && threads < maxThreads && !isStopping
+            if needsThread, startThread() == 0 {
                 threads += 1
                 idleThreads += 1
             }
@@ -88,23 +90,19 @@ private final class LaneThreads: @unchecked Sendable {
         queue.notifyAll()
     }
 
-    /// - Returns: False if a thread still has a job at `deadline`, in nanoseconds on ``MonotonicClock``.
-    func join(until deadline: UInt64) -> Bool {
+    /// - Returns: False if a thread still has a job at `deadline` on ``MonotonicClock``.
+    func join(until deadline: MonotonicInstant) -> Bool {
         queue.locked { queue.wait(until: deadline) { threads == 0 } }
     }
 
     /// - Returns: the error code of `pthread_create`.
     private func startThread() -> Int32 {
-        var thread = pthread_t()
-        let owner = Unmanaged.passRetained(self)
-        let code = pthread_create(
-            &thread, nil,
-            { owner in
-                Unmanaged<LaneThreads>.fromOpaque(owner!).takeRetainedValue().run()
-                return nil
-            }, owner.toOpaque())
-        if code == 0 { pthread_detach(thread) } else { owner.release() }
-        return code
+        do throws(SystemCallFailure) {
+            try PosixThread.startDetached { self.run() }
+            return 0
+        } catch {
+            return error.code
+        }
     }
 
     private func run() {
@@ -141,12 +139,15 @@ private final class LaneThreads: @unchecked Sendable {
         return true
     }
 
+    /// Waits under the lock. The last thread of a lane is never spare, so it waits without a timeout.
+    ///
+    /// - Returns: whether no job has arrived for ``idleTimeout``, and the lane has another thread.
     private func isSpareAfterWaiting() -> Bool {
         guard threads > 1 else {
             queue.wait()
             return false
         }
-        let isNeeded = queue.wait(until: MonotonicClock.nanoseconds + idleNanoseconds) { !jobs.isEmpty || isStopping }
+        let isNeeded = queue.wait(until: MonotonicClock.now + idleTimeout) { !jobs.isEmpty || isStopping }
         return !isNeeded && threads > 1
     }
 }

@@ -25,7 +25,11 @@ struct ProcessTree {
             guard fields.count > 4, let state = fields[0].first, let parent = pid_t(fields[1]),
                 let group = pid_t(fields[2]), let session = pid_t(fields[3])
             else { return nil }
-            (self.id, self.parent, self.group, self.session, self.state) = (id, parent, group, session, state)
+            self.id = id
+            self.parent = parent
+            self.group = group
+            self.session = session
+            self.state = state
             name = String(decoding: line[(start + 1)..<end], as: UTF8.self)
         }
     }
@@ -78,7 +82,8 @@ struct ProcessTree {
         // A process that forks and exits during a scan can be missed by it, so one clean scan proves nothing.
         var cleanScans = 0
         while true {
-            var (running, hasKilled): ([Member], Bool) = ([], false)
+            var running: [Member] = []
+            var hasKilled: Bool = false
             for member in ProcessTree(children: isIncluded).members {
                 // A zombie may still have running threads.
                 let isDenied = kill(member.id, SIGKILL) != 0 && errno == EPERM

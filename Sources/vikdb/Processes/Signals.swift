@@ -12,15 +12,8 @@ enum Signals {
 
     /// Linux's SI_KERNEL.
     private static let sentByKernel: Int32 = 0x80
-    /// Leads from the signal handler to the thread that acts on signals.
+    /// A signal handler may do almost nothing, so it writes each signal to this pipe, and a thread acts on it.
     private static let pipeInput = Atomic<Int32>(-1)
-
-    static func set(_ numbers: [Int32]) -> sigset_t {
-        var set = sigset_t()
-        sigemptyset(&set)
-        for number in numbers { sigaddset(&set, number) }
-        return set
-    }
 
     /// Calls `handler` for each of these signals, on a thread of its own. Call it once. Signals that are ignored, as
     /// under `nohup`, stay so.
@@ -40,8 +33,7 @@ enum Signals {
         for number in numbers where !isIgnored(number) { sigaction(number, &action, nil) }
         let isStarted = DetachedThread.run { [output = ends[0]] in
             // Some parent processes leave signals blocked.
-            var signals = set(numbers)
-            pthread_sigmask(SIG_UNBLOCK, &signals, nil)
+            SignalSet(numbers).unblock()
             var received = Received(number: 0, isFromTerminal: false)
             while true {
                 if read(output, &received, MemoryLayout<Received>.size) > 0 { handler(received) }
@@ -60,18 +52,25 @@ enum Signals {
     /// Ends the process as the signal's default action would, which tells a calling shell to stop its script too.
     static func die(by number: Int32) -> Never {
         signal(number, SIG_DFL)
-        var signals = set([number])
-        pthread_sigmask(SIG_UNBLOCK, &signals, nil)
+        SignalSet([number]).unblock()
         raise(number)
-        // PID 1 is immune.
-        _exit(128 + number)
+        // PID 1 survives that, because signals have no default action for it.
+        _exit(SignalSet.exitStatus(for: number))
     }
 
     /// Makes PID 1 of a container behave like other processes. Signals have no default action for it, and it inherits
     /// orphans, which the kernel reaps if SIGCHLD is ignored.
     static func actNormallyAsFirstProcess() {
-        guard getpid() == 1 else { return }
-        for number in [SIGHUP, SIGINT, SIGQUIT, SIGTERM] where !isIgnored(number) { signal(number) { _exit(128 + $0) } }
+        guard isFirstProcess else { return }
+        for number in [SIGHUP, SIGINT, SIGQUIT, SIGTERM] where !isIgnored(number) { exitAtOnce(on: number) }
         signal(SIGCHLD, SIG_IGN)
+    }
+
+    /// Whether this is PID 1 of a container, for which signals have no default action.
+    static var isFirstProcess: Bool { getpid() == 1 }
+
+    /// Makes the signal exit the process with the status that a shell would report.
+    static func exitAtOnce(on number: Int32) {
+        signal(number) { _exit(SignalSet.exitStatus(for: $0)) }
     }
 }

@@ -1,11 +1,12 @@
 import CVikLinux
 import FoundationEssentials
 @preconcurrency import Glibc
+import NIOCore
 import VikDB
 
 /// A command that runs under a ``Supervisor``, as `vikdb lock` sees it. Thread-safe.
 final class SupervisedCommand: Sendable {
-    private static let tickMilliseconds: Int32 = 50
+    private static let tick: TimeAmount = .milliseconds(50)
 
     private let link: SupervisorLink
     private let supervisor: pid_t
@@ -97,7 +98,7 @@ final class SupervisedCommand: Sendable {
                 return SupervisorLink.Report(status: 128 + SIGKILL, hasSurvivors: !survivors.isEmpty)
             case .nothing:
                 var source = pollfd(fd: link.descriptor, events: Int16(POLLIN), revents: 0)
-                poll(&source, 1, Self.tickMilliseconds)
+                poll(&source, 1, Int32(Self.tick.wholeMilliseconds))
             }
         }
     }

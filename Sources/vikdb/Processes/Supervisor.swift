@@ -49,7 +49,7 @@ struct Supervisor {
     static func main(_ arguments: [String]) -> Never {
         let numbers = arguments.compactMap { Int32($0) }
         guard numbers.count == 2, numbers[1] > 0, fcntl(numbers[0], F_SETFD, FD_CLOEXEC) == 0 else {
-            Program.refuse("\(processName) is started by vikdb lock", status: EX_USAGE)
+            Program.reject("\(processName) is started by vikdb lock", status: EX_USAGE)
         }
         vik_set_process_name(processName)
         vik_become_subreaper()
@@ -70,7 +70,7 @@ struct Supervisor {
         if let stopSignal { report.status = 128 + stopSignal }
         report.hasExpired = SupervisorLink.Deadlines.now >= deadlines.terminate
         guard stopSignal == nil, !report.hasExpired else { return }
-        var wakingSignals = Signals.set([SIGCHLD])
+        var wakingSignals = SignalSet([SIGCHLD]).rawValue
         let signals = signalfd(-1, &wakingSignals, Int32(SFD_NONBLOCK | SFD_CLOEXEC))
         do throws(Launch.Failure) {
             command = try Launch(arguments: arguments, hasOwnGroup: !hasTerminal).start()
@@ -158,7 +158,8 @@ struct Supervisor {
         while case let process = waitpid(-1, &status, WNOHANG), process != 0 {
             guard process > 0 else { return false }
             if process == command, endTime == nil {
-                (report.status, endTime) = (Launch.exitStatus(status), SupervisorLink.Deadlines.now)
+                report.status = Launch.exitStatus(status)
+                endTime = SupervisorLink.Deadlines.now
                 hasDiedOfSignal = status & 0x7F != 0
             }
         }

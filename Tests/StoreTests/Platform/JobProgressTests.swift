@@ -5,7 +5,8 @@ import VikTestSupport
 @Suite struct JobProgressTests {
     @Test func eachFileOperationOfAJobIsAStep() throws {
         try withTemporaryDirectory { directory in
-            let (progress, fileSystem) = (JobProgress(), PosixFileSystem())
+            let progress = JobProgress()
+            let fileSystem = PosixFileSystem()
             let file = try fileSystem.open(directory + "/file", .create)
             let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 0, alignment: 1)
             defer { buffer.deallocate() }

@@ -1,4 +1,5 @@
 import Glibc
+import NIOCore
 import Synchronization
 import Testing
 import VikDB
@@ -13,7 +14,8 @@ import VikDB
         init() {
             var ends: [Int32] = [0, 0]
             precondition(pipe(&ends) == 0, "a pipe")
-            (readEnd, writeEnd) = (ends[0], ends[1])
+            readEnd = ends[0]
+            writeEnd = ends[1]
         }
 
         deinit {
@@ -61,7 +63,7 @@ import VikDB
             result.value.withLock { $0 = value }
             result.isThere.signal()
         }
-        try #require(isStarted && result.isThere.wait(milliseconds: 10_000), "whoever writes waits for the reader")
+        try #require(isStarted && result.isThere.wait(atMost: .seconds(10)), "whoever writes waits for the reader")
         return try #require(result.value.withLock { $0 })
     }
 
@@ -82,7 +84,7 @@ import VikDB
         let total = 50_000
         let isDrained = try Self.withoutWaiting {
             for number in 0..<total { writer.write(line: "line \(number)") }
-            return writer.drain(milliseconds: 50)
+            return writer.drain(atMost: .milliseconds(50))
         }
         #expect(!isDrained)
 
@@ -94,7 +96,7 @@ import VikDB
         #expect(got.last == "\(total - kept) lost")
         writer.write(line: "afterwards")
         #expect(try pipe.lines(1) == ["afterwards"])
-        #expect(writer.drain(milliseconds: 10_000))
+        #expect(writer.drain(atMost: .seconds(10)))
     }
 
     /// A pipe accepts only a part of a line that is larger than its buffer.
@@ -119,11 +121,11 @@ import VikDB
         let line = String(repeating: "x", count: 200_000)
         let isDrained = try Self.withoutWaiting {
             for _ in 0..<3 { writer.write(line: line) }
-            return writer.drain(milliseconds: 50)
+            return writer.drain(atMost: .milliseconds(50))
         }
         #expect(!isDrained)
         #expect(try pipe.lines(3) == [line, line, line])
-        #expect(writer.drain(milliseconds: 10_000))
+        #expect(writer.drain(atMost: .seconds(10)))
         #expect(fcntl(pipe.writeEnd, F_GETFL) & O_NONBLOCK != 0)
     }
 
@@ -136,7 +138,7 @@ import VikDB
         let writer = LineWriter(descriptor: ends[1]) { "\($0) lost" }
         let isDrained = try Self.withoutWaiting {
             for number in 0..<1_000 { writer.write(line: "line \(number)") }
-            return writer.drain(milliseconds: 10_000)
+            return writer.drain(atMost: .seconds(10))
         }
         #expect(isDrained)
     }

@@ -103,7 +103,8 @@ import VikWire
     }
 
     @Test func directoriesOfTwoStoresAreAnError() throws {
-        let (fileSystem, other) = (MemoryFileSystem(), MemoryFileSystem())
+        let fileSystem = MemoryFileSystem()
+        let other = MemoryFileSystem()
         _ = try open(fileSystem)
         _ = try open(other, seed: 2)
         let foreign = try fileSystem.open("/data/tables/store-id", .readWrite)

@@ -1,4 +1,5 @@
 import Glibc
+import NIOCore
 import Synchronization
 import Testing
 import VikDB
@@ -71,7 +72,7 @@ import VikDB
     }
 
     @Test func diskLaneAddsThreadsUpToItsLimitAndEndsThemWhenIdle() {
-        let executor = ThreadExecutor(idleMilliseconds: 20)
+        let executor = ThreadExecutor(idleTimeout: .milliseconds(20))
         let release = OneTimeEvent()
         let started = Atomic(0)
         let finished = Atomic(0)
@@ -79,7 +80,7 @@ import VikDB
         for _ in 0..<3 * limit {
             executor.submit(.disk) {
                 started.add(1, ordering: .relaxed)
-                _ = release.wait(milliseconds: 60_000)
+                _ = release.wait(atMost: .seconds(60))
                 finished.add(1, ordering: .relaxed)
             }
         }

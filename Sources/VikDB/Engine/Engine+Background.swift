@@ -21,7 +21,7 @@ package struct BackgroundJob: Sendable {
     fileprivate let engine: Engine
     fileprivate let kind: Kind
 
-    /// Whether the job creates files, and so finds out whether the disk has room.
+    /// Whether the job creates files, and so finds out whether the disk has space.
     package var writesFiles: Bool {
         switch kind {
         case .flush, .merge, .probe: true
@@ -61,16 +61,10 @@ extension Engine {
     package func takeBackgroundJob(probesDisk: Bool = false, reclaims: Bool = true) -> BackgroundJob? {
         published.withLock { published in
             let kind: BackgroundJob.Kind
-            // A sweep for space comes first, because a flush may need the space it frees. A sweep requested by an
-            // operator waits until all the memtables it must cover are flushed and the previous sweep is done. It does
-            // not wait for a flush that is blocked by a full disk.
             let overdue = overdueHistoryWork(&published)
             if overdue == .trim {
                 kind = .trimHistory
-            } else if let cause = published.requestedSweep,
-                cause == .space || probesDisk
-                    || published.state.sealed.isEmpty && !published.maintenance.isSweeping
-            {
+            } else if let cause = published.requestedSweep, mayBeginSweep(cause, published, isDiskFull: probesDisk) {
                 published.requestedSweep = nil
                 kind = .beginSweep(cause)
             } else if !published.state.sealed.isEmpty {
@@ -79,11 +73,7 @@ extension Engine {
                 kind = .sealTombstones
             } else if overdue == .prune {
                 kind = .mergeHistory
-            } else if published.maintenance.needsHistoryMerge,
-                // Writes wait for merges, so history goes first only if its tables pile up.
-                !published.maintenance.needsMerge
-                    || published.state.version.history.count > 2 * (options.history?.maxTables ?? 0)
-            {
+            } else if shouldMergeHistory(published) {
                 kind = .mergeHistory
             } else if published.maintenance.needsMerge {
                 kind = .merge
@@ -96,6 +86,21 @@ extension Engine {
             }
             return BackgroundJob(engine: self, kind: kind)
         }
+    }
+
+    /// A sweep for space begins at once, because a flush may need the space that it frees. An operator's sweep waits
+    /// until the memtables that it must cover are flushed and the previous sweep is done, unless the disk is full.
+    private func mayBeginSweep(_ cause: MergeCause, _ published: Published, isDiskFull: Bool) -> Bool {
+        if cause == .space || isDiskFull { return true }
+        return published.state.sealed.isEmpty && !published.maintenance.isSweeping
+    }
+
+    /// Writes wait for the merges of live tables, so history goes before those only if its tables pile up.
+    private func shouldMergeHistory(_ published: Published) -> Bool {
+        guard published.maintenance.needsHistoryMerge else { return false }
+        guard published.maintenance.needsMerge else { return true }
+        let maxTables: Int = options.history?.maxTables ?? 0
+        return published.state.version.history.count > 2 * maxTables
     }
 
     /// Requests a sweep on behalf of an operator: a flush, and merges until the tables have only the newest version of
@@ -116,9 +121,8 @@ extension Engine {
     @discardableResult
     package func requestSpace(onlyIfKeysChanged: Bool = true) -> Bool {
         published.withLock { published in
-            guard !published.maintenance.isSweeping, published.requestedSweep == nil,
-                !onlyIfKeysChanged || published.sweptChanges != keyChanges
-            else { return false }
+            guard !published.maintenance.isSweeping, published.requestedSweep == nil else { return false }
+            if onlyIfKeysChanged, published.sweptChanges == keyChanges { return false }
             published.requestedSweep = .space
             return true
         }
@@ -179,7 +183,7 @@ extension Engine {
         return true
     }
 
-    /// If not, it must stay active: deletes can then shrink it until it fits.
+    /// Whether its table would fit on the disk. If not, it must stay active, so that deletes can shrink it.
     private func canFlushActiveMemtable() throws(StorageError) -> Bool {
         let active = published.withLock { $0.state.active }
         return try FlushJob(memtable: active, storage: storage, trimsEffects: trimsEffects.load(ordering: .relaxed))
@@ -202,7 +206,8 @@ extension Engine {
         let flushes = published.withLock { published in
             // A flush must not cause a write stall that only a merge which does not fit would end.
             let isLevel0Full = published.state.version.metadata.levels[0].count + 1 >= options.level0StallTables
-            let flushes = canFlush && published.state.sealed.isEmpty && !(cause == .space && isLevel0Full)
+            let mayStall = cause == .space && isLevel0Full
+            let flushes = canFlush && published.state.sealed.isEmpty && !mayStall
             published.sweptChanges = flushes ? keyChanges : nil
             published.operatorSweptIndex = flushes && cause == .request ? appliedIndex : nil
             return flushes

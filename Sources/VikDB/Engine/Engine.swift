@@ -323,7 +323,7 @@ package final class Engine: Sendable {
             },
             blockCache: storage.blockCache.usage, openTables: storage.tableCache.usage, counters: counters,
             isSweeping: maintenance.isSweeping || isSweepRequested, idempotencyKeys: memory.count,
-            idempotencyMilliseconds: memory.count == 0 ? 0 : time.milliseconds(since: memory.oldest),
+            idempotencyKeyAge: memory.count == 0 ? .zero : time.duration(since: memory.oldest),
             historyTables: state.version.history.count, historyBytes: state.version.metadata.historyBytes)
     }
 }

@@ -18,8 +18,9 @@ package struct Headroom: Equatable, Sendable {
 
 /// The background work that the engine owes, which writes must be paced by.
 package struct EngineBacklog: Sendable {
-    /// Until a write stall; nil if no flush is due, or no merge of level 0.
+    /// What can be written until sealed memtables cause a write stall; nil if no flush is due.
     package var flush: Headroom?
+    /// What can be written until the tables of level 0 cause a write stall; nil if no merge of that level is due.
     package var merge: Headroom?
     package var isSweeping: Bool
     /// The size of the active memtable.
@@ -31,9 +32,10 @@ extension Engine {
     package var backlog: EngineBacklog {
         let memtableBytes = min(options.memtableMaxBytes, options.maxUnflushedLogBytes)
         return published.withLock { published in
-            let (sealed, level0) = (published.state.sealed, published.state.version.metadata.levels[0])
+            let sealed = published.state.sealed
+            let level0 = published.state.version.metadata.levels[0]
             let activeBytes = published.state.active.bytes
-            /// The counts are in memtables.
+            /// `left` and `capacity` are numbers of memtables. The active one has already used a part of what is left.
             func headroom(left: Int, of capacity: Int, generation: UInt64) -> Headroom {
                 Headroom(
                     bytes: max(0, left * memtableBytes - activeBytes), capacity: capacity * memtableBytes,

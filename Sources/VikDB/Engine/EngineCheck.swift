@@ -38,7 +38,8 @@ package struct EngineCheck {
     private mutating func readManifest(
         _ listing: DirectoryListing
     ) -> (metadata: VersionMetadata, number: UInt64)? {
-        let (path, fileSystem) = (path, fileSystem)
+        let path = path
+        let fileSystem = fileSystem
         let read = current.attempt { () throws(StorageError) in
             let current = try Manifest.current(in: path, fileSystem)
             if current == nil { try listing.checkWithoutCurrent() }
@@ -111,7 +112,8 @@ package struct EngineCheck {
     private mutating func checkTables(
         _ files: [(number: UInt64, metadata: TableMetadata?)], newest: LogIndex?, _ progress: CheckProgress
     ) {
-        var (entries, blocks) = (UInt64(0), 0)
+        var entries = UInt64(0)
+        var blocks = 0
         let fileSystem = fileSystem
         for (number, metadata) in files {
             let path = EngineFile.table(number).path(in: path)

@@ -11,8 +11,8 @@ package struct EngineOptions: Sendable {
     package var blockCacheBytes = 128 << 20
     /// The most recently used tables stay open.
     package var maxOpenTables = 256
-    /// The memory for filters and indexes, which make up about a sixtieth of a table of small values. Beyond it, a
-    /// table costs about a hundredth of that; see ``TableIndex``.
+    /// The memory for filters and indexes, which make up about an eightieth of a table of small values. Beyond it, a
+    /// table costs about a hundredth of that; see ``IndexMemory``.
     package var indexCacheBytes = 128 << 20
     /// A data block ends with the entry that takes it to this many bytes, or more if keys are long. So does a partition
     /// of a filter or index.
@@ -66,7 +66,7 @@ package struct EngineOptions: Sendable {
         precondition(blockBytes >= 64 && blockBytes <= Self.maxBlockBytes)
         precondition(level0MergeTables >= 1 && level0SlowdownTables >= level0MergeTables)
         precondition(level0StallTables >= level0SlowdownTables)
-        precondition(history?.maxTables ?? 1 >= 1)
+        if let history { precondition(history.maxTables >= 1) }
         precondition(minReclaimedBytes >= 1 && minGapSteps >= 1)
         precondition(level1Bytes >= 1 && levelRatio >= 2 && mergeSliceBytes >= 1 && mergeThreads >= 1)
     }
@@ -74,7 +74,8 @@ package struct EngineOptions: Sendable {
 
 /// How much history a node keeps.
 package struct HistoryOptions: Equatable, Sendable {
-    package var seconds: UInt64 = 24 * 3_600
+    /// Only its whole seconds count.
+    package var maxAge: Duration = .seconds(24 * 3_600)
     package var maxBytes: UInt64 = 1 << 30
     /// Beyond this many history tables, small ones are combined. A range of the past reads from all of them.
     package var maxTables = 32

@@ -22,7 +22,7 @@ package struct EngineStatistics: Equatable, Sendable {
     package var isSweeping: Bool
     /// The number of idempotency keys that the cluster remembers, and the age of the oldest.
     package var idempotencyKeys: UInt64
-    package var idempotencyMilliseconds: UInt64
+    package var idempotencyKeyAge: ClusterDuration
     package var historyTables: Int
     package var historyBytes: UInt64
 

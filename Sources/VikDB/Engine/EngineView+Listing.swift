@@ -26,35 +26,41 @@ extension EngineView {
     private func storedPage(_ query: ListingQuery) throws(StorageError) -> ListingPage {
         var page = ListingPage()
         var cursor = cursor(pausingAfter: Self.skippedPerStep)
-        var (room, steps) = (query.maxBytes, Self.maxSteps)
-        var (start, offset) = (query.position?.key, query.position?.valueOffset ?? 0)
+        var bytesLeft = query.maxBytes
+        var stepsLeft = Self.maxSteps
+        var start = query.position?.key
+        var offset = query.position?.valueOffset ?? 0
         for range in (query.position?.range ?? 0)..<query.ranges.count {
             let end = query.ranges[range].end
             try cursor.seek(.user, start ?? query.ranges[range].start)
-            (start, steps) = (nil, steps - 1)
+            start = nil
+            stepsLeft -= 1
             while cursor.isValid || cursor.isPaused, cursor.stem[0] == KeySpace.user.rawValue {
                 let key = [UInt8](cursor.userKey)
                 guard end.isEmpty || key.precedes(end) else { break }
-                guard room > 0, steps > 0 else {
+                guard bytesLeft > 0, stepsLeft > 0 else {
                     return page.ending(ListingPosition(index: index, range: range, key: key))
                 }
                 if cursor.isPaused {
-                    steps -= 1
+                    stepsLeft -= 1
                     try cursor.resume(over: gaps)
                     continue
                 }
-                room -= key.count + ListingPage.itemOverhead
+                bytesLeft -= key.count + ListingPage.itemOverhead
                 let rest = cursor.value.dropFirst(query.isKeysOnly ? .max : offset)
-                let piece = rest.prefix((max(room, 0) / 3 + 1) * 3)
+                // A value is split only at multiples of three bytes, so that its pieces concatenate in Base64.
+                let groups: Int = max(bytesLeft, 0) / 3 + 1
+                let piece = rest.prefix(groups * 3)
                 page.items.append(cursor.item(value: [UInt8](piece)))
                 guard piece.count == rest.count else {
                     return page.ending(
                         ListingPosition(index: index, range: range, key: key, valueOffset: offset + piece.count))
                 }
-                (room, offset) = (room - piece.count, 0)
+                bytesLeft -= piece.count
+                offset = 0
                 try cursor.next()
             }
-            if steps <= 0, range + 1 < query.ranges.count {
+            if stepsLeft <= 0, range + 1 < query.ranges.count {
                 return page.ending(
                     ListingPosition(index: index, range: range + 1, key: query.ranges[range + 1].start))
             }

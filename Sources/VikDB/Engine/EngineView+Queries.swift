@@ -1,32 +1,57 @@
 import VikWire
 
-/// Paginated range queries.
+/// Clients' reads of keys and ranges, in the present and in the past.
+///
+/// Each read takes a `point`: nil for the view's own state, or else the index of a state in its history, which must not
+/// be before ``Engine/oldestIndex(in:)``. A read at a point also searches the history tables, and reports no TTLs.
 extension EngineView {
     /// The maximum number of tombstones and old versions skipped for one page.
     private static let maxSkipped = 100_000
     /// An ascending scan checks for the end of its range each time it has skipped this many entries.
     private static let skippedAtOnce = 1_000
 
-    package func page(_ query: RangeQuery) throws(StorageError) -> RangePage {
-        var page = try page(query, from: state.cursor())
-        try makeExpiriesRelative(&page.items)
+    /// Always inlined, so that a read of the present does not even test `point`.
+    @inline(__always)
+    func value(of key: [UInt8], at point: LogIndex? = nil) throws(StorageError) -> StoredValue? {
+        var value = if let point { try findIncludingHistory(key, at: point) } else { try get(.user, key) }
+        if let expiration = value?.expiration, case .at = expiration {
+            let time = try timeForTTLs(at: point)
+            value?.expiration = time.map { expiration.relative(to: $0) }
+        }
+        return value
+    }
+
+    package func page(_ query: RangeQuery, at point: LogIndex? = nil) throws(StorageError) -> RangePage {
+        let source: EngineView
+        let runs: MergeCursor
+        if let point {
+            source = view(at: point)
+            runs = try versions(of: KeyRange(start: query.start, end: query.end), in: point...point)
+        } else {
+            source = self
+            runs = state.cursor()
+        }
+        var page = query.isDescending ? try source.descendingPage(query, runs) : try source.ascendingPage(query, runs)
+        try makeExpiriesRelative(&page.items, at: point)
         return page
     }
 
-    /// A page from the versions in `runs`, with expiries as they are stored.
-    func page(_ query: RangeQuery, from runs: MergeCursor) throws(StorageError) -> RangePage {
-        query.isDescending ? try descendingPage(query, runs) : try ascendingPage(query, runs)
+    /// Replaces deadlines with the time that remains, because clients do not know the cluster's clock.
+    func makeExpiriesRelative(_ items: inout [RangePage.Item], at point: LogIndex? = nil) throws(StorageError) {
+        let expiring = items.indices.filter { position in
+            if case .at = items[position].metadata.expiration { true } else { false }
+        }
+        guard !expiring.isEmpty else { return }
+        let time = try timeForTTLs(at: point)
+        for position in expiring {
+            let expiration = items[position].metadata.expiration
+            items[position].metadata.expiration = time.flatMap { expiration?.relative(to: $0) }
+        }
     }
 
-    /// Clients do not know the cluster's clock.
-    func makeExpiriesRelative(_ items: inout [RangePage.Item]) throws(StorageError) {
-        let mayEnd = items.indices.filter { if case .at = items[$0].metadata.expiration { true } else { false } }
-        guard !mayEnd.isEmpty else { return }
-        let time = try clock().time
-        for position in mayEnd {
-            let expiration = items[position].metadata.expiration
-            items[position].metadata.expiration = expiration?.relative(to: time)
-        }
+    /// The time from which remaining TTLs are counted; nil at a point, because history does not keep the clock.
+    private func timeForTTLs(at point: LogIndex?) throws(StorageError) -> ClusterTime? {
+        point == nil ? try clock().time : nil
     }
 
     private func ascendingPage(_ query: RangeQuery, _ runs: MergeCursor) throws(StorageError) -> RangePage {
@@ -35,20 +60,20 @@ extension EngineView {
         guard let start = gaps.beginning(of: query.start, to: query.end) else { return page.page }
         let skippedAtOnce = min(gaps.isEmpty ? .max : gaps.minSteps, Self.skippedAtOnce)
         var cursor = VisibleCursor(runs, bound: index, maxSkipped: skippedAtOnce)
-        var left = Self.maxSkipped
+        var skipsLeft = Self.maxSkipped
         try cursor.seek(.user, start)
         while cursor.isValid || cursor.isPaused {
             let stem = cursor.stem
             guard pastLast.span.withUnsafeBytes({ InternalKey.compareStems(stem, $0) < 0 }) else { break }
             if cursor.isPaused {
-                left -= skippedAtOnce
-                guard left > 0 else { return page.ending(before: [UInt8](cursor.userKey)) }
+                skipsLeft -= skippedAtOnce
+                guard skipsLeft > 0 else { return page.ending(before: [UInt8](cursor.userKey)) }
                 try cursor.resume(over: gaps)
             } else if let subfolder = query.folder?.subfolder(of: cursor.userKey) {
-                guard left > 0, page.add(subfolder) else { return page.ending(before: [UInt8](cursor.userKey)) }
+                guard skipsLeft > 0, page.add(subfolder) else { return page.ending(before: [UInt8](cursor.userKey)) }
                 let next = KeyRange(prefix: subfolder).end
                 guard !next.isEmpty else { break }
-                left -= cursor.skipped
+                skipsLeft -= cursor.skipped
                 try cursor.seek(.user, next)
             } else {
                 guard page.add(cursor) else { return page.ending(before: [UInt8](cursor.userKey)) }
@@ -100,9 +125,11 @@ private struct PageBuilder {
         self.query = query
     }
 
-    /// - Returns: false if there is no room for another item.
+    /// - Returns: false if the page is full. The first item is added whatever its size.
     mutating func add(_ cursor: borrowing VisibleCursor) -> Bool {
-        guard query.content != .count, page.count < max(query.limit, 1) else {
+        let isListed = query.content != .count && page.count < max(query.limit, 1)
+        guard isListed else {
+            // The key is only counted. This subtracts, because `limit + maxCounted` could overflow.
             guard page.count - query.maxCounted < query.limit else { return false }
             page.count += 1
             if query.measuresSize {
@@ -120,10 +147,10 @@ private struct PageBuilder {
         return true
     }
 
-    /// - Returns: false if there is no room for another subfolder.
+    /// - Returns: false if the page is full.
     mutating func add(_ subfolder: [UInt8]) -> Bool {
-        guard page.count == 0 || page.count < query.limit && bytes + subfolder.count <= query.maxBytes else {
-            return false
+        if page.count > 0 {
+            guard page.count < query.limit, bytes + subfolder.count <= query.maxBytes else { return false }
         }
         page.count += 1
         guard query.content != .count else { return true }

@@ -24,9 +24,7 @@ package struct EngineView: Sendable {
     package func execute(_ query: Query) throws(StorageError) -> QueryResult {
         switch query {
         case .get(let key):
-            let value = try get(.user, key)
-            if case .at = value?.expiration { return .value(value?.relative(to: try clock().time)) }
-            return .value(value)
+            return .value(try value(of: key))
         case .range(let range):
             return .page(try page(range))
         case .stateHash:

@@ -128,7 +128,8 @@ package enum InternalKey {
     /// 1977). That may be the whole stem, so the trailer has an index above ``WireLimits/maxIndex``, which sorts before
     /// every version.
     package static func separator(after last: UnsafeRawBufferPointer, before next: UnsafeRawBufferPointer) -> [UInt8] {
-        let (lastStem, nextStem) = (stem(last), stem(next))
+        let lastStem = stem(last)
+        let nextStem = stem(next)
         var shared = 0
         while shared < lastStem.count, lastStem[shared] == nextStem[shared] { shared += 1 }
         let prefix = UnsafeRawBufferPointer(rebasing: nextStem[...shared])

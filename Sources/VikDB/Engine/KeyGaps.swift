@@ -89,13 +89,15 @@ struct KeyGaps: Sendable {
     /// Records that `key` now exists. The parts of its gap on either side remain empty.
     mutating func fill(_ key: UnsafeRawBufferPointer, at index: LogIndex) {
         guard index < usedAt + Self.unusedEntries else {
-            (gaps, isChanged) = ([], true)
+            gaps = []
+            isChanged = true
             return
         }
         guard let position = position(around: key) else { return }
         isChanged = true
         let gap = gaps[position]
-        let (key, next) = ([UInt8](key), [UInt8](key) + [0])
+        let key = [UInt8](key)
+        let next = key + [0]
         // The deleted keys may lie on either side.
         let steps = gap.steps / 2
         var sides: [Gap] = []

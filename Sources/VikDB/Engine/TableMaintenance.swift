@@ -87,7 +87,8 @@ struct TableMaintenance {
     ///
     /// - Returns: false if history cannot have been the cause.
     mutating func giveUpHistory() -> Bool {
-        let writesHistory = history.policy?.limits.spareBytes ?? 0 > 0 && !history.isPaused
+        let spareBytes: UInt64 = history.policy?.limits.spareBytes ?? 0
+        let writesHistory = spareBytes > 0 && !history.isPaused
         guard !version.history.isEmpty || writesHistory else { return false }
         history.isPaused = true
         history.abandonMerge()
@@ -111,12 +112,12 @@ struct TableMaintenance {
         let table = try FlushJob(
             memtable: sealed.memtable, storage: storage, trimsEffects: scheduler.trimsEffects, history: historyWriter
         ).run()
-        try apply(
-            VersionEdit(
-                flushed: sealed.last, nextFileNumber: storage.nextNumber,
-                removed: outdatedEffects(except: merge.map { $0.plan.upper + $0.plan.lower } ?? []),
-                added: table.map { [VersionEdit.AddedTable(level: 0, table: $0)] } ?? []),
-            discarded: [historyWriter?.finish()].compactMap(\.self))
+        let mergeInputs: [UInt64] = merge.map { $0.plan.upper + $0.plan.lower } ?? []
+        var edit = VersionEdit(
+            flushed: sealed.last, nextFileNumber: storage.nextNumber, removed: outdatedEffects(except: mergeInputs))
+        if let table { edit.added = [VersionEdit.AddedTable(level: 0, table: table)] }
+        let discarded = historyWriter?.finish()
+        try apply(edit, discarded: [discarded].compactMap(\.self))
         history.isPaused = false
         scheduler.noteFlush()
         counters.flushes += 1
@@ -137,7 +138,7 @@ struct TableMaintenance {
     ///   be read or written. The merge is abandoned.
     mutating func runMergeSlice() throws(StorageError) -> Bool {
         try versions.renewManifestIfNeeded()
-        // History makes way as the merge fills the disk.
+        // History's space counts as available, because history is dropped as the merge fills the disk.
         let (sum, overflows) = try storage.availableBytes().addingReportingOverflow(version.metadata.historyBytes)
         let available = overflows ? .max : sum
         if merge == nil {
@@ -196,7 +197,8 @@ struct TableMaintenance {
     }
 
     private mutating func finish(_ merge: MergeJob, _ outputs: [TableMetadata]) throws(StorageError) {
-        let (plan, inputBytes) = (merge.plan, scheduler.inputBytes(of: merge.plan))
+        let plan = merge.plan
+        let inputBytes = scheduler.inputBytes(of: merge.plan)
         // History may have been enabled since the merge began.
         let unknown = HistoryWriter.Output(until: version.metadata.flushed.index)
         let discarded = merge.history.isEmpty ? [unknown] : merge.history.compactMap { $0.finish() }
@@ -227,10 +229,13 @@ struct TableMaintenance {
     /// table with keys and are dropped by merges instead.
     private func outdatedEffects(except busy: [UInt64]) -> [UInt64] {
         guard effectsFloor > 0 else { return [] }
-        return version.metadata.levels.joined().filter { table in
-            table.smallest[0] == KeySpace.effects.rawValue && !busy.contains(table.number)
-                && table.largest.withUnsafeBytes { InternalKey.index($0) } <= effectsFloor
-        }.map(\.number)
+        let outdated = version.metadata.levels.joined().filter { table in
+            // Effects sort after all other keys, and by index, so the first and the last key decide.
+            guard table.smallest[0] == KeySpace.effects.rawValue, !busy.contains(table.number) else { return false }
+            let newest = table.largest.withUnsafeBytes { InternalKey.index($0) }
+            return newest <= effectsFloor
+        }
+        return outdated.map(\.number)
     }
 
     private mutating func abandonMerge() {

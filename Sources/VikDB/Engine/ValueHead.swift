@@ -49,7 +49,10 @@ struct ValueHead: Equatable {
         guard let length = stored.first.map(Int.init), length % Self.fieldBytes == 0, length < stored.count else {
             return nil
         }
-        var (created, writes, expiration, version): (LogIndex?, UInt64?, Expiration?, LogIndex?)
+        var created: LogIndex?
+        var writes: UInt64?
+        var expiration: Expiration?
+        var version: LogIndex?
         var author: TokenID?
         for field in stride(from: 1, to: 1 + length, by: Self.fieldBytes) {
             let number = stored.loadUnaligned(fromByteOffset: field + 1, as: UInt64.self).bigEndian
@@ -61,7 +64,7 @@ struct ValueHead: Equatable {
             case .lease where expiration == nil && number != 0: expiration = .withLease(number)
             case .version where 1...WireLimits.maxIndex ~= LogIndex(rawValue: number):
                 version = LogIndex(rawValue: number)
-            case .author where field + Self.fieldBytes > length && 1...WireLimits.maxIndex.rawValue ~= number:
+            case .author where field + Self.fieldBytes > length && TokenID(rawValue: number).isValid:
                 author = TokenID(rawValue: number)
             case .deadline, .lease, .version, .author, nil: return nil
             }
@@ -79,16 +82,16 @@ struct ValueHead: Equatable {
     /// The oldest table format that can hold this value's head, judged by its number of fields and its lease.
     @inline(__always)
     static func tableVersion(of stored: UnsafeRawBufferPointer) -> UInt32 {
-        switch Int(stored[0]) / fieldBytes {
-        case ...2: TableFooter.versionWithHeads
-        case let count where stored[1 + (count - 1) * fieldBytes] == Tag.author.rawValue: TableFooter.versionWithHistory
-        case 3:
-            // No deadline is this large.
-            stored.loadUnaligned(fromByteOffset: 2 + 2 * fieldBytes, as: UInt64.self).bigEndian
-                > WireLimits.maxIndex.rawValue
-                ? TableFooter.versionWithLeaseIDs : TableFooter.versionWithLifetimes
-        default: TableFooter.versionWithCounters
-        }
+        let fieldCount = Int(stored[0]) / fieldBytes
+        // Every head has the fields `created` and `writes`.
+        if fieldCount <= 2 { return TableFooter.versionWithHeads }
+        let lastField = 1 + (fieldCount - 1) * fieldBytes
+        if stored[lastField] == Tag.author.rawValue { return TableFooter.versionWithHistory }
+        guard fieldCount == 3 else { return TableFooter.versionWithCounters }
+        // The third field is a deadline or a lease. Only an etcd id that a client has chosen can exceed every index.
+        let number = stored.loadUnaligned(fromByteOffset: lastField + 1, as: UInt64.self).bigEndian
+        let isLargeLeaseID = number > WireLimits.maxIndex.rawValue
+        return isLargeLeaseID ? TableFooter.versionWithLeaseIDs : TableFooter.versionWithLifetimes
     }
 
     /// The bytes after the head of a stored value, which must already have been validated.

@@ -64,7 +64,9 @@ package struct VisibleCursor: ~Copyable {
     package mutating func seek(_ space: KeySpace, _ key: UnsafeRawBufferPointer) throws(StorageError) {
         let target = SearchKey(space, key, bound: bound)
         try merge.seek(target.bytes)
-        (isReversed, isPaused, skipped) = (false, false, 0)
+        isReversed = false
+        isPaused = false
+        skipped = 0
         seen = UnsafeRawBufferPointer(start: stemStorage, count: 0)
         try settle()
     }
@@ -76,7 +78,8 @@ package struct VisibleCursor: ~Copyable {
 
     /// Resumes a paused forward scan until the next pause. If the cursor is in a known gap, it jumps to the gap's end.
     mutating func resume(over gaps: KeyGaps) throws(StorageError) {
-        (skipped, isPaused) = (0, false)
+        skipped = 0
+        isPaused = false
         guard let end = gaps.end(around: userKey) else { return try settle() }
         // An empty end means that nothing follows, so the cursor stays invalid.
         if !end.isEmpty { try seek(.user, end) }
@@ -205,7 +208,7 @@ extension VisibleCursor {
         guard !InternalKey.isDelete(key) else { return false }
         holdKey()
         let value = merge.value
-        if value.count > heldValueStorage?.count ?? 0 {
+        if value.count > (heldValueStorage?.count ?? 0) {
             heldValueStorage?.deallocate()
             heldValueStorage = .allocate(byteCount: 2 * value.count, alignment: 8)
         }

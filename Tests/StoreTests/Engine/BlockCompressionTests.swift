@@ -145,7 +145,7 @@ struct BlockCompressionTests {
     }
 
     @Test(arguments: Forgery.allCases)
-    func forgedBlocksAreRefused(_ forgery: Forgery) throws {
+    func forgedBlocksAreRejected(_ forgery: Forgery) throws {
         let (fileSystem, _, _) = try Self.build(.zlib)
         var table = try TableBytes(in: "/db", fileSystem)
         let block = table.dataBlocks[2]

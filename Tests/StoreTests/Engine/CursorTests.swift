@@ -108,7 +108,8 @@ struct CursorTests {
         let bytes = Self.fourEntries()
         // The block ends with two restarts and their count. Each entry has 8 bytes of lengths, a 15-byte key (one byte
         // may be shared) and a 2-byte value.
-        let (first, second) = (bytes.count - 12, bytes.count - 8)
+        let first = bytes.count - 12
+        let second = bytes.count - 8
         #expect(bytes[first + 3] == 0 && bytes[second + 3] == 49)
         for (position, offset) in [(first, 25), (second, 25), (second, 48), (second, 50)] as [(Int, UInt8)] {
             var damaged = bytes
@@ -120,16 +121,16 @@ struct CursorTests {
     }
 
     /// Random bytes are either rejected or can be walked like a block without going out of bounds.
-    @Test func anyBytesAreRefusedOrWalked() throws {
+    @Test func anyBytesAreRejectedOrWalked() throws {
         let bytes = Self.fourEntries()
-        var refused = 0
+        var rejected = 0
         var walked = 0
         for position in bytes.indices {
             for bits in [1, 2, 4, 8, 16, 32, 64, 128, 255] as [UInt8] {
                 var damaged = bytes
                 damaged[position] ^= bits
                 guard let walk = try? BlockWalk(Self.block(damaged)) else {
-                    refused += 1
+                    rejected += 1
                     continue
                 }
                 walked += 1
@@ -149,7 +150,7 @@ struct CursorTests {
                 }
             }
         }
-        #expect(refused > 100 && walked > 100, "\(refused) refused, \(walked) walked")
+        #expect(rejected > 100 && walked > 100, "\(rejected) refused, \(walked) walked")
     }
 
     private static func fourEntries() -> [UInt8] {

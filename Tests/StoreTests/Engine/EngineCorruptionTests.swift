@@ -57,14 +57,16 @@ struct EngineCorruptionTests {
         let pristine = try Self.files(fileSystem).map { ($0, fileSystem.contents(of: $0)!) }
         let tables = pristine.indices.filter { pristine[$0].0.hasSuffix(".sst") }
         try #require(tables.count == 2)
-        let (own, other) = (pristine[tables[0]].1, pristine[tables[1]].1)
+        let own = pristine[tables[0]].1
+        let other = pristine[tables[1]].1
         let firstBlock = try #require(Self.equalBlockBytes(own))
         #expect(Self.equalBlockBytes(other) == firstBlock)
-        let misplaced = [
-            other,
-            Array(other[..<firstBlock]) + own[firstBlock...],
-            Array(own[firstBlock..<2 * firstBlock]) + own[firstBlock...],
-        ]
+        let foreignBlock: [UInt8] = Array(other.prefix(firstBlock))
+        let rest: [UInt8] = Array(own.dropFirst(firstBlock))
+        let secondBlock: [UInt8] = Array(rest.prefix(firstBlock))
+        let withForeignBlock: [UInt8] = foreignBlock + rest
+        let withRepeatedBlock: [UInt8] = secondBlock + rest
+        let misplaced: [[UInt8]] = [other, withForeignBlock, withRepeatedBlock]
         for contents in misplaced {
             var files = pristine
             files[tables[0]].1 = contents

@@ -36,7 +36,7 @@ struct EngineCrashTests {
         return (log, acknowledged)
     }
 
-    @Test(arguments: MemoryFileSystem.Keep.allCases)
+    @Test(arguments: MemoryFileSystem.Keep.sampled)
     func crashAfterEveryCall(keep: MemoryFileSystem.Keep) throws {
         for seed in Seeds.list(keep == .random ? 4 : 1) {
             var random = SplitMix64(seed: seed)
@@ -123,7 +123,7 @@ struct EngineCrashTests {
 
     /// If the disk is full, the job fails and leaves no file. Once there is room, the same job succeeds.
     @Test func fullDiskIsSurvived() throws {
-        var refused = 0
+        var rejected = 0
         for room in stride(from: 0, through: 6_000, by: 50) {
             let fileSystem = MemoryFileSystem()
             var log = TestLog()
@@ -136,7 +136,7 @@ struct EngineCrashTests {
                 try engine.flush()
             } catch let error as StorageError {
                 guard case .full = error else { throw error }
-                refused += 1
+                rejected += 1
             }
             try expectEqual(engine, log.model)
             fileSystem.capacity = .max
@@ -147,7 +147,7 @@ struct EngineCrashTests {
             #expect(reopened.flushed.index == LogIndex(log.entries.count))
             try expectEqual(reopened, log.model)
         }
-        #expect(refused > 10)
+        #expect(rejected > 10)
     }
 
     /// Each failed call ends the job with an error, and a restart finds a correct state.

@@ -50,7 +50,7 @@ struct EngineForgedFilesTests {
 
     /// Tables of the previous format version, and of a future one.
     @Test(arguments: [UInt32(1), 14])
-    func anotherVersionOfTablesIsRefused(_ version: UInt32) throws {
+    func anotherVersionOfTablesIsRejected(_ version: UInt32) throws {
         let fileSystem = MemoryFileSystem()
         var log = TestLog()
         try log.put("key", "value")
@@ -90,10 +90,12 @@ struct EngineForgedFilesTests {
         let path = "/db/" + name
         let manifest = try #require(fileSystem.contents(of: path))
         // Header, record header, then the flushed position and the next file number.
-        let (record, payload) = (24, 40)
+        let record = 24
+        let payload = 40
         let field = payload + 17
         try #require(manifest[field] == 2)
-        let (length, durable): (UInt32, UInt64) = (integer(manifest, at: record), integer(manifest, at: record + 8))
+        let length: UInt32 = integer(manifest, at: record)
+        let durable: UInt64 = integer(manifest, at: record + 8)
         try #require(length == 26)
         let number = try #require(UInt64(name.dropFirst(9)))
         for next in [.max, .max - 1, 1 << 63 + 1] as [UInt64] {

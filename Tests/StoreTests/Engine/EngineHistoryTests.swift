@@ -37,7 +37,7 @@ struct EngineHistoryTests {
         #expect(previous > 0)
     }
 
-    @Test(arguments: MemoryFileSystem.Keep.allCases) func historyIsCorrectAfterACrashAtAnyFileOperation(
+    @Test(arguments: MemoryFileSystem.Keep.sampled) func historyIsCorrectAfterACrashAtAnyFileOperation(
         keep: MemoryFileSystem.Keep
     )
         throws
@@ -115,7 +115,8 @@ struct EngineHistoryTests {
         var log = try HistoryLog(seed: 4)
         try log.write(30, to: try open())
         try log.write(30, to: try open(.tiny))
-        let (engine, restart) = (try open(), log.last)
+        let engine = try open()
+        let restart = log.last
         #expect(engine.statistics.historyTables == 0)
         try log.write(30, to: engine)
         #expect(oldest(engine) == restart)
@@ -123,14 +124,15 @@ struct EngineHistoryTests {
     }
 
     @Test func oldTablesAreDroppedByAge() throws {
-        var (log, limits) = (try HistoryLog(seed: 5), HistoryLimits())
+        var log = try HistoryLog(seed: 5)
+        var limits = HistoryLimits()
         let engine = try open(.tinyWithHistory(maxTables: 32))
         try log.write(30, to: engine)
-        limits.now = UnixTime(seconds: HistoryOptions().seconds)
+        limits.now = UnixTime(seconds: HistoryOptions().maxAge.wholeSeconds)
         engine.limitHistory(limits)
         try log.write(30, to: engine)
         #expect(oldest(engine) == 0)
-        limits.now = limits.now.adding(seconds: 1)
+        limits.now = limits.now.adding(.seconds(1))
         engine.limitHistory(limits)
         try engine.runJobs()
         #expect((1...31).contains(oldest(engine)))

@@ -9,7 +9,8 @@ import VikWire
 struct EngineModelTests {
     private static let operations = 250
     private static let optionsPerSeed: UInt64 = 3
-    private static let defaultSeeds = 30
+    private static let seedsForFullCoverage = 30
+    private static let defaultSeeds = Seeds.isExhaustive ? seedsForFullCoverage : 6
 
     private static func options(_ random: inout SplitMix64) -> EngineOptions {
         var options = EngineOptions()
@@ -37,7 +38,8 @@ struct EngineModelTests {
             options.history?.maxBytes = [3_000, 40_000, 1 << 30].randomElement(using: &random)!
             options.history?.maxTables = [2, 5, 32].randomElement(using: &random)!
         }
-        (options.mergeThreads, options.mergesSerially) = ([1, 2, 8].randomElement(using: &random)!, true)
+        options.mergeThreads = [1, 2, 8].randomElement(using: &random)!
+        options.mergesSerially = true
         return options
     }
 
@@ -52,12 +54,12 @@ struct EngineModelTests {
                 Issue.record(
                     """
                     seed \(seed): \(error)
-                    replay: VIK_SEED=\(seed) swift test -c release --disable-testable-imports --filter EngineModelTests
+                    replay: VIK_SEED=\(seed) scripts/test.sh --only EngineModelTests
                     """)
             }
         }
         print("\(isReplay ? 1 : count) lists of operations covered:\n\(covered.report)")
-        if !isReplay && count >= Self.defaultSeeds {
+        if !isReplay && count >= Self.seedsForFullCoverage {
             #expect(covered.missing.isEmpty, "never happened: \(covered.missing)")
         }
     }

@@ -42,23 +42,38 @@ struct HistoryLog {
     func expectEveryState(in engine: Engine, _ comment: Comment? = nil) throws {
         try #require(try engine.violatedHistoryInvariantInTables() == nil, comment)
         let oldest = engine.oldestIndex(in: engine.view())
-        for index in max(oldest, 1) - 1...engine.appliedIndex {
+        // The state before the oldest is included, to check that it is either exact or gone.
+        let first: LogIndex = max(oldest, 1) - 1
+        for index in first...engine.appliedIndex {
             try engine.expectState(states[Int(index)], at: index, keys: Self.keys, comment)
         }
         let since = engine.oldestIndex(in: engine.view())
-        let changes = Self.keys.sorted { $0.lexicographicallyPrecedes($1) }.flatMap { key in
-            (Int(since)..<Int(engine.appliedIndex)).reversed().filter { states[$0][key] != states[$0 + 1][key] }.map {
-                VersionPage.Item(key: key, KeyVersion(version: LogIndex($0 + 1), value: states[$0 + 1][key]?.bytes))
+        let changes: [VersionPage.Item] = expectedChanges(after: Int(since), through: Int(engine.appliedIndex))
+        try #require(try engine.changes(since: since) == changes, comment)
+    }
+
+    /// The changes between two states of the model, by key and newest first.
+    private func expectedChanges(after first: Int, through last: Int) -> [VersionPage.Item] {
+        var changes: [VersionPage.Item] = []
+        for key in Self.keys.sorted(by: { $0.lexicographicallyPrecedes($1) }) {
+            for index in stride(from: last, to: first, by: -1) {
+                let before: StoredValue? = states[index - 1][key]
+                let after: StoredValue? = states[index][key]
+                guard before != after else { continue }
+                changes.append(VersionPage.Item(key: key, KeyVersion(version: LogIndex(index), value: after?.bytes)))
             }
         }
-        try #require(try engine.changes(since: since) == changes, comment)
+        return changes
     }
 }
 
 extension EngineOptions {
     static func tinyWithHistory(maxBytes: UInt64 = 1 << 30, maxTables: Int = 3) -> EngineOptions {
-        var (options, history) = (EngineOptions.tiny, HistoryOptions())
-        (history.maxBytes, history.maxTables, options.blockCacheBytes) = (maxBytes, maxTables, 0)
+        var options = EngineOptions.tiny
+        var history = HistoryOptions()
+        history.maxBytes = maxBytes
+        history.maxTables = maxTables
+        options.blockCacheBytes = 0
         options.history = history
         return options
     }
@@ -107,7 +122,8 @@ extension Engine {
         while case .found(.versions(let page), _) = try execute(HistoryQuery(.versions(query), at: nil), in: view()) {
             items += page.items
             guard let next = page.next else { break }
-            (query.keys.start, query.from) = (next.key, next.from)
+            query.keys.start = next.key
+            query.from = next.from
         }
         return items
     }

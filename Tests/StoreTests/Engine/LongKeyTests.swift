@@ -6,8 +6,10 @@ import VikWire
 @Suite struct LongKeyTests {
     @Test(arguments: [10, 5_000]) func indexOfKeysWithALongCommonPrefixStaysSmall(valueBytes: Int) throws {
         let engine = try Engine.open { options in
-            (options.memtableMaxBytes, options.maxUnflushedLogBytes) = (16 << 20, 16 << 20)
-            (options.blockBytes, options.indexCacheBytes) = (4 << 10, 128 << 20)
+            options.memtableMaxBytes = 16 << 20
+            options.maxUnflushedLogBytes = 16 << 20
+            options.blockBytes = 4 << 10
+            options.indexCacheBytes = 128 << 20
         }
         var log = TestLog()
         let keys = (1_000..<1_500).map { [UInt8](repeating: 7, count: 4_000) + "\($0)".utf8 }

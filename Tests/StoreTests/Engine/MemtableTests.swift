@@ -57,7 +57,8 @@ struct MemtableTests {
     @Test func stagingGivesTheSameListAsInsertingOneByOne() throws {
         for seed in Seeds.list(5) {
             var random = SplitMix64(seed: seed)
-            let (staged, inserted) = (Memtable(capacity: 1 << 20), Memtable(capacity: 1 << 20))
+            let staged = Memtable(capacity: 1 << 20)
+            let inserted = Memtable(capacity: 1 << 20)
             for index in 1...100 as ClosedRange<LogIndex> {
                 let isAscending = Bool.random(using: &random)
                 for ordinal in 0..<UInt32.random(in: 1...60, using: &random) {
@@ -71,7 +72,9 @@ struct MemtableTests {
                 staged.linkStaged()
                 try #require(staged.tombstones == inserted.tombstones, "seed \(seed)")
             }
-            let (walked, sought, expected) = (MemtableCursor(staged), MemtableCursor(staged), MemtableCursor(inserted))
+            let walked = MemtableCursor(staged)
+            let sought = MemtableCursor(staged)
+            let expected = MemtableCursor(inserted)
             let first = SearchKey.first()
             for cursor in [walked, expected] { try cursor.seek(first.bytes) }
             while expected.isValid {

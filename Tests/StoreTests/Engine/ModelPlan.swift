@@ -201,7 +201,8 @@ struct ModelPlan {
             let configuration = Configuration(clusterID: ClusterID(using: &random), members: [member], level: .newest)
             try log.append(configuration.encoded(), kind: .configuration)
         case 2..<10:
-            let (maxKeyBytes, ending) = (maxKeyBytes, ending)
+            let maxKeyBytes = maxKeyBytes
+            let ending = ending
             let transaction = Transaction.random(
                 on: log.model.cluster, key: { Self.randomKey(maxKeyBytes, ending, &$0) },
                 value: {

@@ -8,8 +8,11 @@ import VikWire
 @Suite struct ParallelMergeTests {
     private func open(_ disk: MemoryFileSystem, onThreads: Bool, historyBytes: UInt64 = 1 << 30) throws -> Engine {
         var options = EngineOptions.tinyWithHistory(maxBytes: historyBytes, maxTables: 8)
-        (options.blockBytes, options.maxTableBytes, options.level1Bytes) = (64, 64, 1 << 20)
-        (options.mergeThreads, options.mergesSerially) = (4, !onThreads)
+        options.blockBytes = 64
+        options.maxTableBytes = 64
+        options.level1Bytes = 1 << 20
+        options.mergeThreads = 4
+        options.mergesSerially = !onThreads
         return try Engine.open(directory: "/db", fileSystem: disk, options: options)
     }
 

@@ -295,7 +295,8 @@ struct ReclaimTests {
     @Test func rewritesMayUseTheSpaceThatMergesMustLeave() throws {
         let fileSystem = MemoryFileSystem()
         var options = Self.options()
-        (options.space, options.mergeSliceBytes) = (SpaceBudget(reserve: 160_000), 1_000)
+        options.space = SpaceBudget(reserve: 160_000)
+        options.mergeSliceBytes = 1_000
         let engine = try Engine.open(directory: "/db", fileSystem: fileSystem, options: options)
         var log = TestLog()
         try Self.fill(&log, engine)
@@ -366,7 +367,8 @@ struct ReclaimTests {
     @Test func tablesAreRewrittenOneAtATimeIfNoMergeFits() throws {
         let fileSystem = MemoryFileSystem()
         var options = Self.options()
-        (options.space, options.mergeSliceBytes) = (SpaceBudget(reserve: 160_000), 1_000)
+        options.space = SpaceBudget(reserve: 160_000)
+        options.mergeSliceBytes = 1_000
         let engine = try Engine.open(directory: "/db", fileSystem: fileSystem, options: options)
         var log = TestLog()
         try Self.fill(&log, engine)

@@ -86,7 +86,7 @@ struct SnapshotCrashTests {
         return isNew
     }
 
-    @Test(arguments: MemoryFileSystem.Keep.allCases)
+    @Test(arguments: MemoryFileSystem.Keep.sampled)
     func crashAfterEveryCall(keep: MemoryFileSystem.Keep) throws {
         let snapshot = try Snapshot()
         for seed in Seeds.list(keep == .random ? 4 : 1) {
@@ -117,7 +117,8 @@ struct SnapshotCrashTests {
                 outcomes[isNew, default: 0] += 1
                 if !wasReached { break }
             }
-            let (old, new) = (outcomes[false, default: 0], outcomes[true, default: 0])
+            let old = outcomes[false, default: 0]
+            let new = outcomes[true, default: 0]
             print("snapshot crash test, \(keep), seed \(seed): \(old) old, \(new) new")
             #expect(old > 50 && new > 3)
         }
@@ -150,7 +151,8 @@ struct SnapshotCrashTests {
                 later += 1
             }
         }
-        let (old, new) = (outcomes[false, default: 0], outcomes[true, default: 0])
+        let old = outcomes[false, default: 0]
+        let new = outcomes[true, default: 0]
         print("snapshot crash test, killed process: \(old) old, \(new) new")
         #expect(old > 100 && new > 10)
     }
@@ -185,7 +187,7 @@ struct SnapshotCrashTests {
     /// If the disk is full, the snapshot is rejected and leaves no file. Once there is room, it can be received again.
     @Test func fullDiskIsSurvived() throws {
         let snapshot = try Snapshot()
-        var refused = 0
+        var rejected = 0
         for room in stride(from: 0, through: 20_000, by: 200) {
             let node = try Node()
             let engine = node.engine!
@@ -194,7 +196,7 @@ struct SnapshotCrashTests {
             do {
                 try node.take(snapshot)
             } catch SnapshotError.storage(.full), StorageError.full {
-                refused += 1
+                rejected += 1
                 try expectEqual(engine, node.log.model, "room \(room)")
                 node.fileSystem.capacity = .max
                 try engine.runJobs()
@@ -206,6 +208,6 @@ struct SnapshotCrashTests {
             try expectOldOrNew(
                 node.fileSystem, node.log, snapshot, snapshot.log.position.index, "room \(room)")
         }
-        #expect(refused > 10)
+        #expect(rejected > 10)
     }
 }

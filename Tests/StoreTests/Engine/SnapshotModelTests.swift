@@ -72,7 +72,8 @@ struct SnapshotModelTests {
             try source.log.appendRandom(1, &random)
             try source.log.bringUp(source.engine)
             let reader = source.engine.snapshotReader()
-            let (model, position) = (source.log.model, source.log.position)
+            let model = source.log.model
+            let position = source.log.position
             let hash = try source.engine.view().stateHash()
             #expect(reader.index == position.index)
             let before = source.engine.statistics

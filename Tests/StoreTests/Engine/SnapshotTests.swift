@@ -146,16 +146,16 @@ struct SnapshotTests {
             #expect(try fileSystem.list("/db").count == files.count + 1)
         }
         #expect(try fileSystem.list("/db") == files)
-        let refused = engine.snapshotWriter(for: 9)
-        try refused.append(chunk)
-        let refusal = #expect(throws: SnapshotError.self) { try refused.append(chunk) }
-        let error = try #require(refusal)
+        let rejected = engine.snapshotWriter(for: 9)
+        try rejected.append(chunk)
+        let rejection = #expect(throws: SnapshotError.self) { try rejected.append(chunk) }
+        let error = try #require(rejection)
         #expect(try fileSystem.list("/db") == files)
-        #expect(throws: error) { try refused.append(TestRecord.chunk(TestRecord(key: [2], index: 5, value: []))) }
+        #expect(throws: error) { try rejected.append(TestRecord.chunk(TestRecord(key: [2], index: 5, value: []))) }
         try expectEqual(engine, log.model)
     }
 
-    @Test func malformedRecordsAreRefused() throws {
+    @Test func malformedRecordsAreRejected() throws {
         let fileSystem = MemoryFileSystem()
         let (engine, log) = try Self.used(fileSystem)
         let files = try fileSystem.list("/db")
@@ -180,11 +180,26 @@ struct SnapshotTests {
             record { $0.kind = 2 },
             record { $0.kind = 0 },
             // Heads that are unterminated, from the future, or about to overflow.
-            record { ($0.kind, $0.value) = (3, [9, 1]) },
-            record { ($0.kind, $0.value) = (3, head(created: 4, writes: 1)) },
-            record { ($0.kind, $0.value) = (3, head(created: 0, writes: 1)) },
-            record { ($0.kind, $0.value) = (3, head(created: 2, writes: .max)) },
-            record { ($0.kind, $0.value) = (3, head(created: 2, writes: 0)) },
+            record {
+                $0.kind = 3
+                $0.value = [9, 1]
+            },
+            record {
+                $0.kind = 3
+                $0.value = head(created: 4, writes: 1)
+            },
+            record {
+                $0.kind = 3
+                $0.value = head(created: 0, writes: 1)
+            },
+            record {
+                $0.kind = 3
+                $0.value = head(created: 2, writes: .max)
+            },
+            record {
+                $0.kind = 3
+                $0.value = head(created: 2, writes: 0)
+            },
             record { $0.index = 0 },
             record { $0.index = 10 },
             record { $0.index = .max },
@@ -224,7 +239,7 @@ struct SnapshotTests {
 
     /// Truncates a small chunk at every byte, and flips every byte. The result is accepted only if it is still a valid
     /// snapshot.
-    @Test func damagedChunksAreRefusedOrStillSnapshots() throws {
+    @Test func damagedChunksAreRejectedOrStillSnapshots() throws {
         let fileSystem = MemoryFileSystem()
         let (engine, log) = try Self.used(fileSystem)
         let files = try fileSystem.list("/db")
@@ -240,7 +255,7 @@ struct SnapshotTests {
                 damaged.append(copy)
             }
         }
-        var refused = 0
+        var rejected = 0
         for damaged in damaged {
             let records = TestRecord.decode(damaged)
             let isSnapshot = records.map { TestRecord.isSnapshot($0, of: 9) } ?? false
@@ -252,12 +267,12 @@ struct SnapshotTests {
             } catch {
                 guard case .malformed = error else { throw error }
                 #expect(!isSnapshot)
-                refused += 1
+                rejected += 1
             }
             try #require(try fileSystem.list("/db") == files)
         }
-        print("snapshot test: \(refused) of \(damaged.count) damaged chunks refused")
-        #expect(refused > damaged.count / 2)
+        print("snapshot test: \(rejected) of \(damaged.count) damaged chunks refused")
+        #expect(rejected > damaged.count / 2)
         try expectEqual(engine, log.model)
     }
 
@@ -265,7 +280,7 @@ struct SnapshotTests {
         let count = Atomic<Int>(0)
     }
 
-    @Test func mutatedChunksAreRefusedOrStillSnapshots() throws {
+    @Test func mutatedChunksAreRejectedOrStillSnapshots() throws {
         let engine = try Engine.open()
         let samples = [
             TestRecord.chunk(
@@ -274,7 +289,8 @@ struct SnapshotTests {
             TestRecord.chunk(TestRecord(key: [4, 6], index: 7, value: []), TestRecord(key: [5], index: 9, value: [6])),
         ]
         // Each writer begins a table.
-        Fuzzer.run(samples.map { Array($0.readableBytesView) }, runs: 2_000, refusal: SnapshotError.self) { input, _ in
+        Fuzzer.run(samples.map { Array($0.readableBytesView) }, runs: 2_000, rejection: SnapshotError.self) {
+            input, _ in
             let chunk = ByteBuffer(bytes: input)
             let records = TestRecord.decode(chunk)
             let isSnapshot = records.map { TestRecord.isSnapshot($0, of: 9) } ?? false

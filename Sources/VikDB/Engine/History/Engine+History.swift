@@ -2,66 +2,6 @@ import NIOCore
 import Synchronization
 import VikWire
 
-/// What an engine knows about its history besides the tables.
-struct HistoryState {
-    private static let maxUnlogged: Int = 16
-    /// A table that keeps failing for this long counts as damaged, since it blocks every list of changes.
-    private static let maxFailingSeconds: UInt64 = 60
-    /// An error after this long without one begins a new series.
-    private static let maxSecondsBetweenFailures: UInt64 = 600
-
-    /// Errors of history tables that have not been logged yet.
-    var damage: [StorageError] = []
-    /// The current series of errors that are not damage, and its first error until that is logged.
-    private var failing: (since: UnixTime, last: UnixTime)?
-    var readError: StorageError?
-    /// The file that did not fit and caused all history to be dropped, until that is logged.
-    var droppedFor: String?
-    /// Whether the level has been applied. Until then the files must stay readable by earlier builds.
-    var isEnabled = false
-    /// The index of the newest time label; 0 if there is none.
-    var lastLabel: LogIndex = 0
-    /// The steps of leaders' clocks that have not been logged yet.
-    var clockSteps: [ClockStep] = []
-    /// This node's wall clock, up to a second ago; nil if it has none.
-    var wallTime: UnixTime?
-    /// The last entry that forgot history since the engine was opened.
-    var forgottenAt: LogIndex = 0
-    var limits = HistoryLimits()
-    /// Earlier states need a table that is damaged.
-    var intactSince: LogIndex = 0
-    /// Whether the tables or any of the above have changed since history was last found within its limits.
-    var mayBeOverLimits = true
-
-    init(damage: [StorageError] = []) {
-        self.damage = damage
-    }
-
-    /// Notes an error of a history table that may pass.
-    ///
-    /// - Returns: whether such errors have lasted too long.
-    mutating func noteFailure(_ error: StorageError) -> Bool {
-        let now = limits.now
-        guard let series = failing, now <= series.last.adding(seconds: Self.maxSecondsBetweenFailures) else {
-            failing = (now, now)
-            readError = error
-            return false
-        }
-        let hasLasted = now >= series.since.adding(seconds: Self.maxFailingSeconds)
-        failing = hasLasted ? nil : (series.since, now)
-        return hasLasted
-    }
-
-    mutating func note(_ error: StorageError) {
-        if damage.count < Self.maxUnlogged, !damage.contains(error) { damage.append(error) }
-    }
-
-    mutating func noteLabel(at index: LogIndex, step: ClockStep?) {
-        lastLabel = index
-        if let step, clockSteps.count < Self.maxUnlogged { clockSteps.append(step) }
-    }
-}
-
 /// How history gets back within its limits.
 enum OverdueHistoryWork {
     /// Whole tables are dropped.
@@ -72,6 +12,7 @@ enum OverdueHistoryWork {
 
 /// The limits of history. Safe on any thread.
 extension Engine {
+    /// Replaces the limits, except that their floor never falls.
     package func limitHistory(_ limits: HistoryLimits) {
         published.withLock { published in
             let floor = max(published.history.limits.floor, limits.floor)
@@ -87,7 +28,10 @@ extension Engine {
     var hasTimeLabels: Bool {
         published.withLock { published in
             let lastLabel = published.history.lastLabel
-            return lastLabel > 0 && published.state.version.metadata.installed < lastLabel + WireLimits.minRestoreLeap
+            guard lastLabel > 0 else { return false }
+            // A restore continues at least `minRestoreLeap` entries after the last one of its backup.
+            let installed = published.state.version.metadata.installed
+            return installed < lastLabel + WireLimits.minRestoreLeap
         }
     }
 
@@ -110,9 +54,11 @@ extension Engine {
         oldestIndex(stored: view.state.version.metadata.oldest, applied: view.index)
     }
 
-    /// The same for the current state. It retains no memtable, which the node's loop could be the last to release.
+    /// The first index that can be read now. Unlike a view, this retains no memtable,
+    /// which the node's loop could be the last to release.
     var oldestIndex: LogIndex {
-        oldestIndex(stored: published.withLock { $0.state.version.metadata.oldest }, applied: appliedIndex)
+        let stored = published.withLock { $0.state.version.metadata.oldest }
+        return oldestIndex(stored: stored, applied: appliedIndex)
     }
 
     private func oldestIndex(stored: LogIndex, applied: LogIndex) -> LogIndex {
@@ -134,9 +80,12 @@ extension Engine {
         guard published.history.mayBeOverLimits else { return nil }
         let metadata = published.state.version.metadata
         if let policy = historyPolicy(published) {
-            // A full disk has no room for an edit that frees nothing.
+            // On a full disk, a manifest edit is written only if it can free space.
             let mayTrim = policy.limits.spareBytes > 0 || !metadata.history.isEmpty
-            if mayTrim, policy.oldest(from: metadata.oldest, metadata.history) > metadata.oldest { return .trim }
+            if mayTrim {
+                let oldestAfterTrimming = policy.oldest(from: metadata.oldest, metadata.history)
+                if oldestAfterTrimming > metadata.oldest { return .trim }
+            }
             let mayPrune = policy.limits.now >= published.maintenance.historyRetryTime
             if mayPrune, policy.pruning(of: metadata) != nil { return .prune }
         } else if metadata.keptSince != nil {
@@ -151,7 +100,7 @@ extension Engine {
         view.state.version.metadata.history.first { storage.path($0.table.number) == error.path }
     }
 
-    /// Gives up the states that need a table.
+    /// Abandons the states that need a damaged table, so that no read uses it and the next trim drops it.
     func noteDamage(_ error: StorageError, to table: HistoryTable) {
         published.withLock { published in
             guard table.until > published.history.intactSince else { return }

@@ -1,7 +1,7 @@
 import VikWire
 
-/// Reads earlier states, from the memtables, the live tables and the history tables together. The caller must not ask
-/// for one before ``Engine/oldestIndex(in:)``.
+/// Finds the versions of earlier states, in the memtables, the live tables and the history tables together. The caller
+/// must not read a state before ``Engine/oldestIndex(in:)``, because some of its versions may be gone.
 extension EngineView {
     /// The same view for the present only, which does not keep history tables on the disk.
     var withoutHistory: EngineView {
@@ -10,11 +10,13 @@ extension EngineView {
         return EngineView(index: index, state: state, gaps: gaps)
     }
 
-    /// All versions of `keys` that the states at `indexes` consist of, among others.
+    /// A cursor over every version of `keys` that the states at `indexes` need. It also visits other keys and versions,
+    /// which the caller must skip.
     func versions(of keys: KeyRange, in indexes: ClosedRange<LogIndex>) throws(StorageError) -> MergeCursor {
         let history = state.version.history
             .filter { $0.metadata.until > indexes.lowerBound && $0.metadata.first <= indexes.upperBound }.map(\.table)
-        guard keys.end == keys.start + [0] else {
+        let isSingleKey = keys.end == keys.start + [0]
+        guard isSingleKey else {
             return MergeCursor(state.cursors(state.access) + history.map { TableCursor($0, state.access) })
         }
         // For a single key, the filters rule out most tables.
@@ -22,34 +24,28 @@ extension EngineView {
         let stem = InternalKey.stem(target.bytes)
         let hash = Hash64.hash(stem)
         var cursors: [Cursor] = [MemtableCursor(state.active)] + state.sealed.map { MemtableCursor($0.memtable) }
-        for table in state.version.tables(covering: target) + history.filter({ $0.covers(stem) })
-        where try table.reader(state.access).mayContain(hash: hash, state.access) {
+        let covering = state.version.tables(covering: target) + history.filter { $0.covers(stem) }
+        for table in covering {
+            guard try table.reader(state.access).mayContain(hash: hash, state.access) else { continue }
             cursors.append(TableCursor(table, state.access))
         }
+        // `stem` points into `target`.
         withExtendedLifetime(target) {}
         return MergeCursor(cursors)
     }
 
-    /// The key as it was, without its TTL.
-    func get(_ key: [UInt8], at point: LogIndex) throws(StorageError) -> StoredValue? {
+    /// The stored value of a user key at `point`; nil if the key did not exist.
+    ///
+    /// ``ReadState/find(_:)`` stops at the first table that has the key. That is not possible here, because history
+    /// tables are not ordered by the age of their versions, so all candidates are merged.
+    func findIncludingHistory(_ key: [UInt8], at point: LogIndex) throws(StorageError) -> StoredValue? {
         let cursor = try versions(of: KeyRange(start: key, end: key + [0]), in: point...point)
         let target = SearchKey(.user, key, bound: point)
         try cursor.seek(target.bytes)
         guard cursor.isValid, !InternalKey.isDelete(cursor.key),
             InternalKey.compareStems(InternalKey.stem(cursor.key), InternalKey.stem(target.bytes)) == 0
         else { return nil }
-        guard var value = StoredValue(cursor.key, cursor.value) else { throw .damagedRecord("a key's metadata") }
-        if case .at = value.expiration { value.expiration = nil }
+        guard let value = StoredValue(cursor.key, cursor.value) else { throw .damagedRecord("a key's metadata") }
         return value
-    }
-
-    /// The keys as they were, without their TTLs.
-    func page(_ query: RangeQuery, at point: LogIndex) throws(StorageError) -> RangePage {
-        let runs = try versions(of: KeyRange(start: query.start, end: query.end), in: point...point)
-        var page = try view(at: point).page(query, from: runs)
-        for position in page.items.indices {
-            if case .at = page.items[position].metadata.expiration { page.items[position].metadata.expiration = nil }
-        }
-        return page
     }
 }

@@ -11,8 +11,13 @@ extension Engine {
             let tables = metadata.history
             let policy = historyPolicy(published)
             // A limit may be exceeded only while a job is due that enforces it.
-            let isSettled = policy.map { policy in
-                policy.pruning(of: metadata) == nil && policy.oldest(from: metadata.oldest, tables) == metadata.oldest
+            var isWithinSizeLimit = true
+            var hasDroppedForgotten = true
+            if let policy, policy.pruning(of: metadata) == nil,
+                policy.oldest(from: metadata.oldest, tables) == metadata.oldest
+            {
+                isWithinSizeLimit = metadata.historyBytes <= policy.options.maxBytes
+                hasDroppedForgotten = tables.allSatisfy { cutoffs.forgotten <= $0.first }
             }
             return firstViolated([
                 ("until ascends", tables.map(\.until).isAscending),
@@ -23,20 +28,14 @@ extension Engine {
                     "sample.until <= until",
                     tables.allSatisfy { table in table.samples.allSatisfy { $0.until <= table.until } }
                 ),
-                (
-                    "settled: bytes <= maxBytes",
-                    isSettled != true || metadata.historyBytes <= policy?.options.maxBytes ?? 0
-                ),
-                (
-                    "settled: forgotten <= first",
-                    isSettled != true || tables.allSatisfy { cutoffs.forgotten <= $0.first }
-                ),
+                ("settled: bytes <= maxBytes", isWithinSizeLimit),
+                ("settled: forgotten <= first", hasDroppedForgotten),
             ])
         }
     }
 
-    /// The same, and the invariant that takes reading every history table: each value there is hidden by a stored
-    /// version no later than its table's `until`. Otherwise a deleted key could come back in an earlier state.
+    /// Like ``violatedHistoryInvariant()``, but also reads every history table. Each value there must be hidden by a
+    /// stored version no later than its table's `until`. Otherwise a deleted key could come back in an earlier state.
     package func violatedHistoryInvariantInTables() throws(StorageError) -> String? {
         let version = view().state.version
         let lookup = VersionLookup(version, includesLiveTables: true)
@@ -45,8 +44,11 @@ extension Engine {
             let first = SearchKey.first()
             try cursor.seek(first.bytes)
             while cursor.isValid {
-                if !InternalKey.isDelete(cursor.key), try lookup.nextIndex(after: cursor.key) ?? .max > metadata.until {
-                    return "a value in table \(metadata.table.number) is hidden by until"
+                if !InternalKey.isDelete(cursor.key) {
+                    let hiddenAt: LogIndex = try lookup.nextIndex(after: cursor.key) ?? .max
+                    guard hiddenAt <= metadata.until else {
+                        return "a value in table \(metadata.table.number) is hidden by until"
+                    }
                 }
                 try cursor.next()
             }

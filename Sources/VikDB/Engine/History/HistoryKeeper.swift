@@ -3,8 +3,9 @@ import VikWire
 /// Keeps history in step with the live tables: it completes every manifest edit with the history tables of that edit
 /// and the oldest readable state. Used only by the background lane.
 struct HistoryKeeper {
-    /// An error that is not damage, such as a lack of descriptors, may pass. The limits cannot wait forever, though.
-    private static let retrySeconds: UInt64 = 10
+    /// An error that is not damage, such as a lack of descriptors, may be transient, so a merge is retried.
+    private static let retryDelay: Duration = .seconds(10)
+    /// After this many failures in a row the tables are dropped, because the limits cannot wait forever.
     private static let maxFailedMerges: Int = 10
 
     /// Nil while no history is kept.
@@ -44,13 +45,17 @@ struct HistoryKeeper {
         guard !writers.isEmpty else { return }
         let limits = policy?.limits ?? HistoryLimits()
         let available = try storage.availableBytes()
-        let spare = available - min(available, options.space.reserve + UInt64(needed))
-        let current = max(metadata.oldest, limits.floor)
+        let reserved = options.space.reserve + UInt64(needed)
+        let spare = available - min(available, reserved)
+        let growthPerWriter = min(spare, limits.spareBytes) / UInt64(writers.count)
+        let currentOldest = max(metadata.oldest, limits.floor)
+        // A merge that prunes looks up its versions itself, so the writer need not.
+        let checkedBefore: LogIndex = oldest > 0 ? 0 : limits.forgotten
+        let tombstoneFloor = metadata.history.reduce(currentOldest) { min($0, $1.first) }
         let slice = HistoryWriter.Slice(
-            oldest: max(current, oldest), maxGrowth: min(spare, limits.spareBytes) / UInt64(writers.count),
-            lookup: lookup, checkedBefore: oldest > 0 ? 0 : limits.forgotten,
-            tombstoneFloor: metadata.history.reduce(current) { min($0, $1.first) })
-        // A state needs the tables of all ranges.
+            oldest: max(currentOldest, oldest), maxGrowth: growthPerWriter, lookup: lookup,
+            checkedBefore: checkedBefore, tombstoneFloor: tombstoneFloor)
+        // A state needs the tables of all key ranges, so once one of them is lost, the others are useless.
         let writtenBytes = writers.reduce(0) { $0 + $1.fileBytes }
         let isLost = writers.contains(where: \.isAbandoned) || writtenBytes > limits.spareBytes
         for writer in writers {
@@ -68,8 +73,9 @@ struct HistoryKeeper {
             return
         }
         var oldest = max(metadata.oldest, edit.oldest ?? 0)
-        // The tables of one edit are dropped together.
-        let until = discarded.reduce(metadata.history.last?.until ?? 0) { max($0, $1.until) }
+        // The tables of one edit share their `until`, so that they are dropped together, and after all earlier ones.
+        let previousUntil = metadata.history.last?.until ?? 0
+        let until = discarded.reduce(previousUntil) { max($0, $1.until) }
         for output in discarded {
             oldest = max(oldest, output.oldest)
             if let table = output.table {
@@ -78,6 +84,7 @@ struct HistoryKeeper {
                         table: table, first: output.first, until: until, time: policy.limits.now,
                         samples: output.samples))
             } else {
+                // These versions were lost, and with them every state that needs one.
                 oldest = max(oldest, until)
             }
         }
@@ -89,8 +96,9 @@ struct HistoryKeeper {
 
     /// Whether a merge is under way, or there are too many tables.
     func needsMerge(_ metadata: VersionMetadata) -> Bool {
-        guard let policy, policy.limits.now >= retryTime else { return merge != nil }
-        return merge != nil || metadata.history.count > policy.options.maxTables
+        if merge != nil { return true }
+        guard let policy, policy.limits.now >= retryTime else { return false }
+        return metadata.history.count > policy.options.maxTables
     }
 
     /// Runs one slice of pruning or combining tables.
@@ -98,38 +106,51 @@ struct HistoryKeeper {
     /// - Returns: the edit after the last slice, and the error if the edit drops a table that cannot be read.
     mutating func runMergeSlice(of version: Version) throws(StorageError) -> (VersionEdit?, damage: StorageError?) {
         let metadata = version.metadata
-        if let merge, policy == nil || !merge.inputs.allSatisfy(metadata.history.contains) { abandonMerge() }
-        if merge == nil, let plan = policy?.pruning(of: metadata) ?? policy?.combination(of: metadata.history) {
-            merge = writer().map { HistoryMerge(plan, of: version, $0) }
+        if let merge {
+            let hasAllInputs = merge.inputs.allSatisfy(metadata.history.contains)
+            if policy == nil || !hasAllInputs { abandonMerge() }
         }
+        if merge == nil { beginMerge(of: version) }
         guard let merge else { return (nil, nil) }
         let others = VersionLookup(version, includesLiveTables: true, excluding: merge.inputs.map(\.table.number))
         try beginSlice([merge.writer], of: metadata, leaving: 0, lookup: others, oldest: merge.plan.oldest ?? 0)
         defer { merge.writer.endSlice() }
         do throws(StorageError) {
-            guard try merge.runSlice(bytes: options.mergeSliceBytes, others: others) else { return (nil, nil) }
+            let isFinished = try merge.runSlice(bytes: options.mergeSliceBytes, others: others)
+            guard isFinished else { return (nil, nil) }
         } catch {
             abandonMerge()
-            let edit = edit(after: error, in: merge, metadata)
-            return (edit, edit == nil ? nil : error)
+            guard let edit = edit(after: error, in: merge, metadata) else { return (nil, nil) }
+            return (edit, error)
         }
         self.merge = nil
         failedMerges = 0
         return (merge.finish(nextFileNumber: storage.nextNumber), nil)
     }
 
+    /// Begins a merge if one is due. Pruning goes first, because it enforces the limits.
+    private mutating func beginMerge(of version: Version) {
+        guard let policy else { return }
+        let plan = policy.pruning(of: version.metadata) ?? policy.combination(of: version.metadata.history)
+        guard let plan, let writer = writer() else { return }
+        merge = HistoryMerge(plan, of: version, writer)
+    }
+
     /// The edit that drops what a merge could not read; nil if the merge will be retried.
     private mutating func edit(after error: StorageError, in merge: HistoryMerge, _ metadata: VersionMetadata)
         -> VersionEdit?
     {
-        let table = metadata.history.first { storage.path($0.table.number) == error.path }
+        let failedTable = metadata.history.first { storage.path($0.table.number) == error.path }
+        let isDamagedTable = failedTable != nil && error.isDamage
         failedMerges += 1
-        guard table != nil && error.isDamage || failedMerges >= Self.maxFailedMerges else {
-            retryTime = policy?.limits.now.adding(seconds: Self.retrySeconds) ?? retryTime
+        guard isDamagedTable || failedMerges >= Self.maxFailedMerges else {
+            if let policy { retryTime = policy.limits.now.adding(Self.retryDelay) }
             return nil
         }
         failedMerges = 0
-        return VersionEdit(nextFileNumber: storage.nextNumber, oldest: (table ?? merge.inputs.last)?.until)
+        // If the error names no history table, all inputs are dropped.
+        let newestDropped = failedTable ?? merge.inputs.last
+        return VersionEdit(nextFileNumber: storage.nextNumber, oldest: newestDropped?.until)
     }
 
     mutating func abandonMerge() { merge.take()?.writer.abandon() }

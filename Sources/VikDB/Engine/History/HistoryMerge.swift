@@ -24,7 +24,8 @@ final class HistoryMerge {
     /// - Returns: whether all versions have been passed to the ``writer``.
     /// - Throws: ``StorageError`` if a table cannot be read.
     func runSlice(bytes: Int, others: VersionLookup) throws(StorageError) -> Bool {
-        if !exchange(&isStarted, with: true) {
+        if !isStarted {
+            isStarted = true
             let first = SearchKey.first()
             try cursor.seek(first.bytes)
         }
@@ -42,6 +43,7 @@ final class HistoryMerge {
         return !cursor.isValid
     }
 
+    /// Passes a version to the writer, unless only the states before the writer's oldest need it.
     private func addIfNeeded(
         _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, until: LogIndex, _ others: VersionLookup
     ) throws(StorageError) {
@@ -51,14 +53,23 @@ final class HistoryMerge {
         previous.append(contentsOf: key)
         if index > writer.oldest {
             // A later state needs a value, and the list of changes needs a tombstone.
-            return InternalKey.isDelete(key) ? writer.addTombstone(key, value) : writer.add(key, value, hiddenBy: newer)
+            if InternalKey.isDelete(key) {
+                writer.addTombstone(key, value)
+            } else {
+                writer.add(key, value, hiddenBy: newer)
+            }
+            return
         }
-        guard newer > writer.oldest, try others.newestIndex(of: key, upTo: writer.oldest) ?? 0 <= index else { return }
+        // Of the versions up to the oldest state, only the newest is needed. It may be in another table.
+        guard newer > writer.oldest else { return }
+        let newestElsewhere = try others.newestIndex(of: key, upTo: writer.oldest) ?? 0
+        guard newestElsewhere <= index else { return }
         // The older versions among the inputs are left out, so a tombstone may have nothing left to hide.
         if InternalKey.isDelete(key), try others.newestIndex(of: key, upTo: index - 1) == nil { return }
         writer.add(key, value, hiddenBy: newer)
     }
 
+    /// The index of the next newer version of the same key among the inputs. That version sorts directly before `key`.
     private func newerIndexInInputs(of key: UnsafeRawBufferPointer) -> LogIndex? {
         guard !previous.isEmpty else { return nil }
         return previous.withUnsafeBytes { previous in

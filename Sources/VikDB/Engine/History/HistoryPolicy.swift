@@ -28,18 +28,22 @@ struct HistoryMergePlan: Equatable {
 /// that were overwritten long ago together with recent ones. So a table is dropped only if the states that remain still
 /// fill ``keptBytes``, and otherwise tables are pruned.
 struct HistoryPolicy: Equatable, Sendable {
-    private static let combinedAtOnce = 4
+    /// The most tables that one combination reads.
+    private static let combinedAtOnce: Int = 4
 
     let options: HistoryOptions
     var limits: HistoryLimits
 
-    /// The free quarter delays the next pruning, and the margin above the promised half absorbs errors of sampling.
+    /// The size to which history is reduced: three quarters of the limit. The free quarter delays the next pruning.
+    /// Users are promised half of the limit, and the margin above that absorbs the errors of sampling.
     private var keptBytes: UInt64 { options.maxBytes / 4 * 3 }
 
     /// The next job's tables take space before any is dropped for them, so dropping begins below the limit.
     private var droppingBytes: UInt64 { options.maxBytes / 8 * 7 }
 
-    /// The oldest state that may be kept after dropping whole tables.
+    /// The oldest state that remains after dropping whole tables, oldest first, until history is within its limits.
+    ///
+    /// - Parameter tables: in the order of their ``HistoryTable/until``.
     func oldest(from current: LogIndex, _ tables: [HistoryTable]) -> LogIndex {
         var oldest = max(current, limits.floor)
         var bytes = tables.map(\.table).fileBytes
@@ -47,9 +51,15 @@ struct HistoryPolicy: Equatable, Sendable {
         let canPrune = tables.contains { $0.first < cutoff }
         for history in tables {
             let isUnneeded = history.until <= oldest
-            let isTooOld = history.time.adding(seconds: options.seconds) < limits.now
+            let isTooOld = history.time.adding(options.maxAge) < limits.now
             let lacksSpace = bytes > limits.spareBytes
-            let isExcess = history.until <= cutoff ? bytes > droppingBytes : bytes > options.maxBytes && !canPrune
+            let isExcess: Bool
+            if history.until <= cutoff {
+                isExcess = bytes > droppingBytes
+            } else {
+                // The table has states that should be kept, so it is dropped only if pruning cannot help.
+                isExcess = bytes > options.maxBytes && !canPrune
+            }
             guard isUnneeded || isTooOld || lacksSpace || isExcess else { break }
             oldest = max(oldest, history.until)
             bytes -= history.table.fileBytes
@@ -67,26 +77,42 @@ struct HistoryPolicy: Equatable, Sendable {
     func pruning(of metadata: VersionMetadata) -> HistoryMergePlan? {
         let tables = metadata.history
         let current = max(metadata.oldest, limits.floor)
-        let cutoff = sizeCutoff(tables, above: options.maxBytes).map { max($0, current) } ?? limits.forgotten
+        let cutoff: LogIndex
+        if let oldestThatFits = sizeCutoff(tables, above: options.maxBytes) {
+            cutoff = max(oldestThatFits, current)
+        } else {
+            cutoff = limits.forgotten
+        }
+        // A table serves the states from `first` up to `until`. One that begins before the cutoff has versions to lose.
         guard let newest = tables.last(where: { $0.first < cutoff }) else { return nil }
         // Tables with the same `until` have no order among them, so they are pruned together.
         let count = tables.count { $0.until <= newest.until }
         return HistoryMergePlan(positions: 0..<count, oldest: max(cutoff, current))
     }
 
-    /// If there are too many tables, the run that is cheapest for each table that it saves.
+    /// Nil unless there are too many tables. Chooses the adjacent tables whose combination writes the fewest bytes for
+    /// each table that it saves.
     func combination(of tables: [HistoryTable]) -> HistoryMergePlan? {
         guard tables.count > options.maxTables else { return nil }
-        func cost(_ run: Range<Int>) -> UInt64 { tables[run].map(\.table).fileBytes / UInt64(run.count - 1) }
-        return (2...min(Self.combinedAtOnce, tables.count))
-            .flatMap { count in (0...tables.count - count).map { $0..<$0 + count } }
-            .filter { run in
-                // Otherwise a version in the run could outlast its tombstone in a table that stays behind.
-                let first = tables[run.lowerBound].until
-                return run.lowerBound == 0 || tables[run.lowerBound - 1].until < first
-                    || first == tables[run.upperBound - 1].until
+        var runs: [Range<Int>] = []
+        for length in 2...min(Self.combinedAtOnce, tables.count) {
+            for start in 0...(tables.count - length) {
+                let run: Range<Int> = start..<(start + length)
+                if Self.mayCombine(run, of: tables) { runs.append(run) }
             }
-            .min { cost($0) < cost($1) }
-            .map { HistoryMergePlan(positions: $0, oldest: nil) }
+        }
+        func cost(_ run: Range<Int>) -> UInt64 { tables[run].map(\.table).fileBytes / UInt64(run.count - 1) }
+        guard let cheapest = runs.min(by: { cost($0) < cost($1) }) else { return nil }
+        return HistoryMergePlan(positions: cheapest, oldest: nil)
+    }
+
+    /// The combined table takes the `until` of its last input. That must not separate tables with the same `until`, or
+    /// a version in the run could outlast its tombstone in a table that stays behind.
+    private static func mayCombine(_ run: Range<Int>, of tables: [HistoryTable]) -> Bool {
+        guard run.lowerBound > 0 else { return true }
+        let previousUntil = tables[run.lowerBound - 1].until
+        let firstUntil = tables[run.lowerBound].until
+        let lastUntil = tables[run.upperBound - 1].until
+        return previousUntil < firstUntil || firstUntil == lastUntil
     }
 }

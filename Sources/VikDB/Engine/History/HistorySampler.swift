@@ -36,13 +36,15 @@ struct HistorySampler {
         return represented
     }
 
+    /// Records the sample of a version that ``count(bytes:)`` has picked.
+    ///
     /// - Returns: an index, if the states before it no longer fit in the size limit. Their samples are then removed,
     ///   which bounds the memory for a table of any size.
     mutating func add(_ sample: HistorySample) -> LogIndex? {
         samples.append(sample)
-        guard samples.count >= 2 * Self.samplesPerLimit, let oldest = samples.oldestState(fittingIn: maxBytes) else {
-            return nil
-        }
+        // Finding the oldest state sorts the samples, so it waits until about half of them can be removed.
+        guard samples.count >= 2 * Self.samplesPerLimit else { return nil }
+        guard let oldest = samples.oldestState(fittingIn: maxBytes) else { return nil }
         samples.removeAll { $0.until <= oldest }
         return oldest
     }

@@ -36,7 +36,7 @@ final class HistoryWriter {
     private let storage: TableStorage
     private(set) var isAbandoned: Bool = false
     @exclusivity(unchecked) private var slice: Slice
-    /// The size for which the disk has room during this slice.
+    /// The size up to which the table may grow during this slice.
     @exclusivity(unchecked) private var diskLimit: UInt64 = 0
     @exclusivity(unchecked) private var table: NewTable?
     @exclusivity(unchecked) private var output = Output()
@@ -70,15 +70,19 @@ final class HistoryWriter {
         let index = InternalKey.index(key)
         // Of several operations in one entry, only the last was ever visible.
         guard newer > oldest, newer > index, key[0] == KeySpace.user.rawValue else { return }
-        var first = slice.lookup == nil ? max(index, oldest) : index
+        // In a flush, `newer` is exact, so the version is known to be visible in the oldest state or a later one.
+        let isFlush = slice.lookup == nil
+        var first = isFlush ? max(index, oldest) : index
         if index < slice.checkedBefore, let isHidden = isHiddenInOldestState(key) {
             if isHidden { return }
             first = oldest
         }
         let sampledBytes = write(key, value, first: first, until: newer)
         guard sampledBytes > 0 else { return }
-        let next = try? slice.lookup?.nextIndex(after: key)
-        addSample(until: min(newer, next ?? newer), bytes: sampledBytes)
+        // A sample is only an estimate, so `newer` serves if the lookup fails.
+        var hiddenAt = newer
+        if let next = try? slice.lookup?.nextIndex(after: key) { hiddenAt = min(newer, next) }
+        addSample(until: hiddenAt, bytes: sampledBytes)
     }
 
     /// Adds a tombstone that no later version hides. It may still hide a value in an earlier history table.
@@ -94,7 +98,8 @@ final class HistoryWriter {
         _ = write(key, value, first: InternalKey.index(key), until: until)
     }
 
-    /// Nil if that is unknown. The version is then kept, and the next pruning decides.
+    /// Whether a newer version hides this one already in the oldest state; nil if that is unknown. The version is then
+    /// kept, and the next pruning decides.
     private func isHiddenInOldestState(_ key: UnsafeRawBufferPointer) -> Bool? {
         guard let lookup = slice.lookup else { return nil }
         do throws(StorageError) {

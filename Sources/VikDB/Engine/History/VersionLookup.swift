@@ -30,14 +30,15 @@ struct VersionLookup {
         return indexes.max()
     }
 
-    /// The index of the version that follows the internal key `key`.
+    /// The index at which the version with the internal key `key` was overwritten or deleted: that of the oldest newer
+    /// version of the same user key. Nil if these tables have none.
     func nextIndex(after key: UnsafeRawBufferPointer) throws(StorageError) -> LogIndex? {
         let stem = InternalKey.stem(key)
         let hash = Hash64.hash(stem)
         let target = SearchKey(stem: stem, bound: InternalKey.index(key))
         var indexes: [LogIndex] = []
         for table in tables(covering: stem) where try table.reader(.waiting).mayContain(hash: hash, .waiting) {
-            // Newer versions sort first.
+            // Newer versions sort first, so the last entry before `key` is the oldest of them.
             let cursor = TableCursor(table, .once)
             try cursor.seek(before: target.bytes)
             guard cursor.isValid, InternalKey.compareStems(InternalKey.stem(cursor.key), stem) == 0 else { continue }

@@ -4,7 +4,10 @@ import VikWire
 struct VersionScan {
     /// The most work for one page, in steps of the cursor.
     private static let maxSteps = 20_000
-    private static let stepsPerSeek = 8
+    /// A move to another version tries this many steps before it seeks.
+    private static let stepsBeforeSeek: Int = 8
+    /// What a seek counts towards ``maxSteps``. It repositions the cursor of every table.
+    private static let stepsPerSeek: Int = 32
     /// Reading or comparing this many bytes of values costs as much as a step.
     private static let bytesPerStep = 512
 
@@ -21,7 +24,8 @@ struct VersionScan {
     static func fill(_ page: VersionPage, _ query: VersionQuery, through last: LogIndex, from view: EngineView)
         throws(StorageError) -> VersionPage
     {
-        let states = min(page.since ?? page.extent.oldest, last)...last
+        let first = page.since ?? page.extent.oldest
+        let states = min(first, last)...last
         var scan = VersionScan(
             query: query, cursor: try view.versions(of: query.keys, in: states), states: states, page: page)
         try scan.run()
@@ -33,29 +37,39 @@ struct VersionScan {
         while cursor.isValid, cursor.key[0] == KeySpace.user.rawValue {
             let key = [UInt8](InternalKey.userKey(cursor.key))
             guard query.keys.end.isEmpty || key.precedes(query.keys.end) else { return }
-            guard hasRoom else {
+            guard canContinue else {
                 page.next = VersionPage.Position(key: key)
                 return
             }
             switch query.selection {
-            case .all: try listChanges(of: key, from: key == query.keys.start ? query.from : nil)
+            case .all:
+                let continuesPreviousPage = key == query.keys.start
+                try listChanges(of: key, from: continuesPreviousPage ? query.from : nil)
             case .deleted: try listIfDeleted(key)
             case .differences: try listIfDifferent(key)
             }
             guard page.next == nil else { return }
+            // No version has the index 0, so this moves to the next key.
             _ = try move(within: key, to: 0)
         }
     }
 
-    private var hasRoom: Bool { page.items.count < query.limit && bytes < query.maxBytes && steps < Self.maxSteps }
+    private var canContinue: Bool { page.items.count < query.limit && bytes < query.maxBytes && steps < Self.maxSteps }
 
+    /// Adds the puts and deletes of `key`, newest first, and sets the page's `next` if they do not all fit.
+    ///
+    /// - Parameter from: the version at which the previous page ended, if that was within this key.
     private mutating func listChanges(of key: [UInt8], from: LogIndex?) throws(StorageError) {
-        var hasVersion = try move(within: key, to: min(states.upperBound, max(from ?? .max, states.lowerBound)))
+        var newest = states.upperBound
+        if let from { newest = min(newest, max(from, states.lowerBound)) }
+        var hasVersion = try move(within: key, to: newest)
         // History has shrunk since the previous page, which ended after everything that is left.
-        if hasVersion, index > from ?? .max { return }
-        while hasVersion, index > states.lowerBound || page.since == nil {
-            let (written, isLast) = (index, index <= states.lowerBound)
-            guard hasRoom || written == from else {
+        if hasVersion, let from, index > from { return }
+        let includesOldestState = page.since == nil
+        while hasVersion, index > states.lowerBound || includesOldestState {
+            let written = index
+            let isLast = index <= states.lowerBound
+            guard canContinue || written == from else {
                 page.next = VersionPage.Position(key: key, from: written)
                 return
             }
@@ -65,26 +79,34 @@ struct VersionScan {
             }
             let change = try version(withValue: !query.isKeysOnly)
             hasVersion = try move(within: key, to: written - 1)
-            let isChange =
-                change.value == nil ? hasVersion && !InternalKey.isDelete(cursor.key) : change.version == written
-            if isChange { add(key, change) }
+            if change.value == nil {
+                // Deleting a missing key changes nothing.
+                let existed = hasVersion && !InternalKey.isDelete(cursor.key)
+                if existed { add(key, change) }
+            } else {
+                // A touch keeps the version of an earlier put.
+                let isTouch = change.version != written
+                if !isTouch { add(key, change) }
+            }
         }
     }
 
+    /// Adds the deletion of `key`, if it is deleted in the last state.
     private mutating func listIfDeleted(_ key: [UInt8]) throws(StorageError) {
         guard try move(within: key, to: states.upperBound), InternalKey.isDelete(cursor.key) else { return }
         if let deletion = try deletion(of: key) { add(key, deletion) }
     }
 
+    /// Adds the last change of `key`, if its value differs between the first and the last state.
     private mutating func listIfDifferent(_ key: [UInt8]) throws(StorageError) {
         guard try move(within: key, to: states.upperBound), index > states.lowerBound else { return }
         let isDeleted = InternalKey.isDelete(cursor.key)
         guard var change = isDeleted ? try deletion(of: key) : try put(of: key, withValue: true) else { return }
-        // It was only touched.
+        // The key was only touched since the first state.
         guard change.version > states.lowerBound else { return }
         let existed = try move(within: key, to: states.lowerBound) && !InternalKey.isDelete(cursor.key)
         var before = existed ? try put(of: key, withValue: true) : nil
-        steps += ((change.value?.count ?? 0) + (before?.value?.count ?? 0)) / Self.bytesPerStep
+        steps += Self.valueBytes(change, before) / Self.bytesPerStep
         guard change.value != before?.value else { return }
         if query.isKeysOnly {
             change.value?.removeAll()
@@ -132,7 +154,7 @@ struct VersionScan {
     ///
     /// - Returns: false if there is none. The cursor is then at the next key.
     private mutating func move(within key: [UInt8], to bound: LogIndex) throws(StorageError) -> Bool {
-        for _ in 0..<Self.stepsPerSeek {
+        for _ in 0..<Self.stepsBeforeSeek {
             guard isAt(key), index > bound else { return isAt(key) }
             steps += 1 + cursor.value.count / Self.bytesPerStep
             try cursor.next()
@@ -141,6 +163,7 @@ struct VersionScan {
         return isAt(key)
     }
 
+    /// Whether the cursor is at any version of the user key `key`.
     private func isAt(_ key: [UInt8]) -> Bool {
         cursor.isValid && cursor.key[0] == KeySpace.user.rawValue
             && key.withUnsafeBytes { InternalKey.compareUserKeys(InternalKey.userKey(cursor.key), $0) == 0 }
@@ -149,11 +172,18 @@ struct VersionScan {
     private mutating func seek(_ key: [UInt8], bound: LogIndex) throws(StorageError) {
         let target = SearchKey(.user, key, bound: min(bound, WireLimits.maxIndex))
         try cursor.seek(target.bytes)
-        steps += 4 * Self.stepsPerSeek + (cursor.isValid ? cursor.value.count / Self.bytesPerStep : 0)
+        steps += Self.stepsPerSeek
+        if cursor.isValid { steps += cursor.value.count / Self.bytesPerStep }
     }
 
     private mutating func add(_ key: [UInt8], _ change: KeyVersion, before: KeyVersion? = nil) {
         page.items.append(VersionPage.Item(key: key, change, before: before))
-        bytes += key.count + (change.value?.count ?? 0) + (before?.value?.count ?? 0)
+        bytes += key.count + Self.valueBytes(change, before)
+    }
+
+    private static func valueBytes(_ change: KeyVersion, _ before: KeyVersion?) -> Int {
+        let newBytes: Int = change.value?.count ?? 0
+        let oldBytes: Int = before?.value?.count ?? 0
+        return newBytes + oldBytes
     }
 }

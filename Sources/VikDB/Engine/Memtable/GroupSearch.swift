@@ -63,7 +63,8 @@ struct GroupSearch: ~Copyable {
         for number in 0..<count where advance(number, in: nodes, notBefore: 0) { unfinished += 1 }
         while unfinished > 0 {
             for number in 0..<count where searches[number].candidate != 0 {
-                let (node, candidate) = (searches[number].node, searches[number].candidate)
+                let node = searches[number].node
+                let candidate = searches[number].candidate
                 let isBefore = InternalKey.compare(nodes.key(of: candidate), nodes.key(of: node)) < 0
                 if isBefore { searches[number].position = candidate }
                 if !advance(number, in: nodes, notBefore: isBefore ? bound(of: number) : candidate) { unfinished -= 1 }
@@ -85,7 +86,8 @@ struct GroupSearch: ~Copyable {
     private func advance(_ number: Int, in nodes: SkipListNodes, notBefore bound: UInt32) -> Bool {
         let search = searches + number
         while search.pointee.level >= 0 {
-            let (position, level) = (search.pointee.position, search.pointee.level)
+            let position = search.pointee.position
+            let level = search.pointee.level
             let following = nodes.next(position, level)
             guard following == 0 || following == bound else {
                 search.pointee.candidate = following

@@ -55,7 +55,8 @@ package final class Memtable: @unchecked Sendable {
         base = UnsafeMutableRawPointer.allocate(
             byteCount: capacity, alignment: capacity < Self.hugePageBytes ? Int(getpagesize()) : Self.hugePageBytes)
         madvise(base, capacity, MADV_HUGEPAGE)
-        (nodesEnd, valuesStart) = (Self.firstFree, capacity - 1)
+        nodesEnd = Self.firstFree
+        valuesStart = capacity - 1
         memset(base, 0, Self.firstFree)
         // ``hasMemory(for:)`` relies on both ends being in use.
         base.storeBytes(of: 0, toByteOffset: capacity - 1, as: UInt8.self)
@@ -120,7 +121,8 @@ package final class Memtable: @unchecked Sendable {
         let node = nodesEnd + 4 * height
         let keyLength = 1 + key.count + InternalKey.trailerBytes
         let valueLength = head.count + (value?.count ?? 0)
-        let (end, valueOffset) = ((node + Self.headerBytes + keyLength + 3) & ~3, valuesStart - valueLength)
+        let end = (node + Self.headerBytes + keyLength + 3) & ~3
+        let valueOffset = valuesStart - valueLength
         precondition(end <= valueOffset, "the writer asked for room first")
         let target = base + node
         target.storeBytes(of: UInt32(keyLength), as: UInt32.self)
@@ -131,7 +133,8 @@ package final class Memtable: @unchecked Sendable {
             kind: value == nil ? .delete : head.isEmpty ? .put : .putWithHead)
         if !head.isEmpty { memcpy(base + valueOffset, head, head.count) }
         if let source = value?.baseAddress { memcpy(base + valueOffset + head.count, source, valueLength - head.count) }
-        (nodesEnd, valuesStart) = (end, valueOffset)
+        nodesEnd = end
+        valuesStart = valueOffset
         publishedBytes.store(end + capacity - 1 - valueOffset, ordering: .relaxed)
         if group.count == 0, isAscending || space == .effects, belongsAtEnd(UInt32(node)) {
             for level in 0..<height { link(UInt32(node), level, Place(before: last[level], after: 0)) }
@@ -167,7 +170,8 @@ package final class Memtable: @unchecked Sendable {
 
     private func countTombstones(adding node: UInt32) {
         // Load and store need not be one atomic step, since there is one writer.
-        let (count, isDelete) = (deletes.load(ordering: .relaxed), InternalKey.isDelete(nodes.key(of: node)))
+        let count = deletes.load(ordering: .relaxed)
+        let isDelete = InternalKey.isDelete(nodes.key(of: node))
         guard isDelete || count > 0 else { return }
         let change = (isDelete ? 1 : 0) - (hasDeleteBefore(node) ? 1 : 0)
         if change != 0 { deletes.store(count + change, ordering: .relaxed) }

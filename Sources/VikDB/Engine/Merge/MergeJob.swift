@@ -22,8 +22,9 @@ final class MergeJob {
         self.storage = storage
         self.options = options
         let lower = Set(plan.lower)
-        let boundaries: [[UInt8]?] = Self.boundaries(
-            among: version.metadata.levels[plan.outputLevel].filter { lower.contains($0.number) }, options)
+        let lowerTables = version.metadata.levels[plan.outputLevel].filter { lower.contains($0.number) }
+        let boundaries: [[UInt8]?] = Self.boundaries(among: lowerTables, options)
+        // The first range has no start, and the last one no end.
         ranges = zip([nil] + boundaries, boundaries + [nil]).map { start, end in
             RangeMerge(
                 plan, from: start, to: end, in: version, storage, options, effectsFloor: effectsFloor,
@@ -34,23 +35,28 @@ final class MergeJob {
     /// The stems that divide the output level's tables into runs of about equal size. Each range ends with a partly
     /// filled table, so there are no more of them than full tables.
     private static func boundaries(among tables: [TableMetadata], _ options: EngineOptions) -> [[UInt8]] {
-        let total = tables.fileBytes
-        let count = min(UInt64(options.mergeThreads), total / options.maxTableBytes)
+        let totalBytes = tables.fileBytes
+        let rangeCount = min(UInt64(options.mergeThreads), totalBytes / options.maxTableBytes)
         var stems: [[UInt8]] = []
-        var before: UInt64 = 0
+        var bytesBefore: UInt64 = 0
         for table in tables {
-            let next = UInt64(stems.count + 1)
-            if next < count, before > 0, before + table.fileBytes / 2 >= total * next / count {
+            let nextRange = UInt64(stems.count + 1)
+            guard nextRange < rangeCount else { break }
+            // The next range begins with the first table whose middle is at or past the ideal boundary.
+            let idealBoundary: UInt64 = totalBytes * nextRange / rangeCount
+            let middle: UInt64 = bytesBefore + table.fileBytes / 2
+            if bytesBefore > 0, middle >= idealBoundary {
                 stems.append(table.smallest.dropLast(InternalKey.trailerBytes))
             }
-            before += table.fileBytes
+            bytesBefore += table.fileBytes
         }
         return stems
     }
 
     var rangeCount: Int { ranges.count }
-    /// The entries so far, and those of them that are still needed, before compression.
+    /// The uncompressed size of the entries read so far.
     var readBytes: UInt64 { ranges.reduce(0) { $0 + $1.readBytes } }
+    /// The part of ``readBytes`` that is still needed.
     var keptBytes: UInt64 { ranges.reduce(0) { $0 + $1.keptBytes } }
     /// Empty if no history was kept when the merge began.
     var history: [HistoryWriter] { ranges.compactMap(\.history) }
@@ -64,14 +70,16 @@ final class MergeJob {
     func runSlice(writingAtMost maxBytes: UInt64) throws(StorageError) -> [TableMetadata]? {
         let unfinished = ranges.filter { $0.tables == nil }
         let count = UInt64(unfinished.count)
-        let (reading, writing) = (max(1, UInt64(options.mergeSliceBytes) / count), max(1, maxBytes / count))
+        let reading = max(1, UInt64(options.mergeSliceBytes) / count)
+        let writing = max(1, maxBytes / count)
         let errors = ForkJoin.run(unfinished, onThreads: !options.mergesSerially) { range throws(StorageError) in
             try range.runSlice(reading: reading, writingAtMost: writing)
         }
         // A full disk is survivable, so it must not hide another range's failed sync (invariant 23).
         let fatal = errors.first { if case .full = $0 { false } else { true } }
         if let error = fatal ?? errors.first { throw error }
-        return ranges.allSatisfy { $0.tables != nil } ? ranges.flatMap { $0.tables ?? [] } : nil
+        guard ranges.allSatisfy({ $0.tables != nil }) else { return nil }
+        return ranges.flatMap { $0.tables ?? [] }
     }
 
     /// Removes the new tables. Not to be called once ``runSlice(writingAtMost:)`` has returned them.

@@ -5,17 +5,23 @@ import VikWire
 extension MergePicker {
     /// The tables that may hold garbage, oldest first: a tombstone can be dropped only after what it hides.
     func rewriteCandidates(_ levels: [[TableMetadata]], effectsFloor: LogIndex) -> [UInt64] {
-        levels.indices.reversed().flatMap { level in
-            levels[level].reversed().filter { table in
-                table.tombstones > 0 || mayDropEffects(of: table, through: effectsFloor)
-                    || isBelowAnother(table, on: level, levels)
-            }.map(\.number)
+        var numbers: [UInt64] = []
+        for level in levels.indices.reversed() {
+            for table in levels[level].reversed() {
+                let hasOwnGarbage = table.tombstones > 0 || mayDropEffects(of: table, through: effectsFloor)
+                if hasOwnGarbage || isBelowAnother(table, on: level, levels) { numbers.append(table.number) }
+            }
         }
+        return numbers
     }
 
+    /// Whether a newer table overlaps `table`, and so may hide some of its versions.
     private func isBelowAnother(_ table: TableMetadata, on level: Int, _ levels: [[TableMetadata]]) -> Bool {
-        let newer = levels[0].filter { level > 0 || $0.number > table.number }.map { [$0] }
-        return (newer + levels[..<level].dropFirst()).contains { !overlap(of: [table], with: $0).isEmpty }
+        // The tables of level 0 overlap each other, so each is a sorted run of its own.
+        let newerOnLevel0 = levels[0].filter { level > 0 || $0.number > table.number }
+        var newerRuns: [[TableMetadata]] = newerOnLevel0.map { [$0] }
+        newerRuns += levels[..<level].dropFirst()
+        return newerRuns.contains { run in !overlap(of: [table], with: run).isEmpty }
     }
 
     /// Combines the smallest tables of a full level 0 into one, so that frequent small flushes cause no write stall.
@@ -25,11 +31,13 @@ extension MergePicker {
     func level0Consolidation(_ levels: [[TableMetadata]], maxBytes: UInt64) -> MergePlan? {
         guard levels[0].count >= level0Tables else { return nil }
         var chosen: [TableMetadata] = []
-        for table in levels[0].sorted(by: { ($0.fileBytes, $0.number) < ($1.fileBytes, $1.number) }) {
+        let smallestFirst = levels[0].sorted { ($0.fileBytes, $0.number) < ($1.fileBytes, $1.number) }
+        for table in smallestFirst {
             guard chosen.fileBytes + table.fileBytes <= maxBytes else { break }
             // While there are few tables, a large one is not rewritten for each small one that arrives.
             let isUrgent = levels[0].count - chosen.count >= 2 * level0Tables
-            guard chosen.isEmpty || isUrgent || table.fileBytes <= 2 * chosen.fileBytes else { break }
+            let isOfSimilarSize = chosen.isEmpty || table.fileBytes <= 2 * chosen.fileBytes
+            guard isUrgent || isOfSimilarSize else { break }
             chosen.append(table)
         }
         return chosen.count < 2 ? nil : MergePlan(rewriting: chosen, on: 0, .size)

@@ -2,8 +2,8 @@ import VikWire
 
 /// Decides which merge runs next: first those that the picker reports as due, then the next step of a sweep.
 ///
-/// A merge starts only if there is space for a copy of its input. Where
-/// there is not, a sweep rewrites one table at a time, after a dry run has measured how much of it is still needed.
+/// A merge starts only if there is space for a copy of its input. Where there is not, a sweep rewrites one table at a
+/// time, after a dry run has measured how much of it is still needed.
 struct MergeScheduler {
     /// A pass over all tables that removes old versions and tombstones.
     private enum Sweep {
@@ -13,6 +13,11 @@ struct MergeScheduler {
         /// Rewrites the tables with these numbers. They are chosen at the first step, after the sweep's flush.
         case rewriting(ArraySlice<UInt64>?)
     }
+
+    /// Bounds ``copies``, so that multiplying an input's size by it cannot overflow.
+    private static let maxCopies: UInt64 = 1 << 10
+    /// A rewrite that frees one in this many bytes of its table is always worthwhile.
+    private static let worthwhileGainDivisor: UInt64 = 16
 
     private var picker: MergePicker
     private let budget: SpaceBudget
@@ -63,8 +68,10 @@ struct MergeScheduler {
     }
 
     private func spareBytes(_ available: UInt64, isRewrite: Bool) -> UInt64 {
-        available
-            - (isRewrite ? min(available - available / 4, budget.rewriteFloor) : min(available, budget.mergeFloor))
+        guard isRewrite else { return available - min(available, budget.mergeFloor) }
+        // A rewrite frees space, so even below its floor it may use a quarter of what is left.
+        let aboveFloor = available - min(available, budget.rewriteFloor)
+        return max(aboveFloor, available / 4)
     }
 
     /// Starts a sweep, or restarts the one in progress.
@@ -74,7 +81,9 @@ struct MergeScheduler {
 
     /// Forgets all work on the current tables, which are about to be replaced.
     mutating func reset() {
-        (sweep, postponedBytes, copies) = (nil, nil, 1)
+        sweep = nil
+        postponedBytes = nil
+        copies = 1
     }
 
     /// The next merge. One whose cause is ``MergeCause/space`` needs a dry run, and then ``accepts(_:_:)``.
@@ -84,18 +93,19 @@ struct MergeScheduler {
         let spare = spareBytes(available, isRewrite: true)
         if let due {
             if fits(due, available) { return due }
-            if let plan = picker.candidates(levels).first(where: { fits($0, available) })
-                ?? picker.level0Consolidation(levels, maxBytes: spare / copies)
-            {
-                return plan
-            }
+            if let other = picker.candidates(levels).first(where: { fits($0, available) }) { return other }
+            if let consolidation = picker.level0Consolidation(levels, maxBytes: spare / copies) { return consolidation }
             if sweep == nil { sweep = .rewriting(nil) }
         }
-        while sweep != nil || postponedBytes.map({ $0 <= spare }) == true {
-            if sweep == nil { (hasNewGarbage, sweep) = (true, .rewriting(nil)) }
+        while true {
+            if sweep == nil {
+                // A rewrite that was postponed starts another pass once it fits.
+                guard let postponedBytes, postponedBytes <= spare else { return nil }
+                hasNewGarbage = true
+                sweep = .rewriting(nil)
+            }
             if let plan = advanceSweep(available: available, effectsFloor: effectsFloor) { return plan }
         }
-        return nil
     }
 
     /// - Returns: nil if this step has nothing to merge.
@@ -114,7 +124,8 @@ struct MergeScheduler {
             sweep = .merging(level: level, last: last, hasSkipped: hasSkipped || !isPossible)
             if isPossible { return plan }
         case .rewriting(nil) where hasNewGarbage:
-            (hasNewGarbage, postponedBytes) = (false, nil)
+            hasNewGarbage = false
+            postponedBytes = nil
             sweep = .rewriting(picker.rewriteCandidates(levels, effectsFloor: effectsFloor)[...])
         case .rewriting(var numbers?) where !numbers.isEmpty:
             let number = numbers.removeFirst()
@@ -130,13 +141,18 @@ struct MergeScheduler {
         return nil
     }
 
-    /// A rewrite that ran out of space is tried again once a copy of its input would fit.
+    /// Records that a merge ran out of space. A sweep's rewrite is retried once a copy of its input would fit, and any
+    /// other merge requires twice as much space from now on.
     mutating func noteAbandoned(_ plan: MergePlan) {
         guard plan.cause == .space else {
-            copies = min(2 * copies, 1 << 10)
+            copies = min(2 * copies, Self.maxCopies)
             return
         }
-        postponedBytes = min(inputBytes(of: plan), postponedBytes ?? .max)
+        postponeRewrite(needing: inputBytes(of: plan))
+    }
+
+    private mutating func postponeRewrite(needing bytes: UInt64) {
+        postponedBytes = min(bytes, postponedBytes ?? .max)
     }
 
     mutating func noteFinished(_ plan: MergePlan) {
@@ -145,13 +161,16 @@ struct MergeScheduler {
 
     /// Whether the rewrite that a finished dry run has measured is worthwhile and fits.
     mutating func accepts(_ dryRun: MergeJob, _ available: UInt64) -> Bool {
-        let (input, spare) = (inputBytes(of: dryRun.plan), spareBytes(for: dryRun.plan, available))
+        let input = inputBytes(of: dryRun.plan)
+        let spare = spareBytes(for: dryRun.plan, available)
         let output = UInt64(Double(input) * Double(dryRun.keptBytes) / Double(dryRun.readBytes))
         // The garbage that is not worth a rewrite adds up to at most a quarter of the spare space.
-        let minGain = min(input / 16, spare / UInt64(4 * levels.joined().count))
+        let tableCount = UInt64(levels.joined().count)
+        let toleratedPerTable: UInt64 = spare / 4 / tableCount
+        let minGain = min(input / Self.worthwhileGainDivisor, toleratedPerTable)
         guard dryRun.keptBytes < dryRun.readBytes, input - output >= minGain else { return false }
         guard output > spare else { return true }
-        postponedBytes = min(output, postponedBytes ?? .max)
+        postponeRewrite(needing: output)
         return false
     }
 

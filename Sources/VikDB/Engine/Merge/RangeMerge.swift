@@ -9,8 +9,9 @@ import VikWire
 final class RangeMerge {
     /// A dry run writes nothing. It only counts ``readBytes`` and ``keptBytes``.
     private let isDryRun: Bool
-    /// The entries so far, and those of them that are still needed, before compression.
+    /// The uncompressed size of the entries read so far.
     private(set) var readBytes: UInt64 = 0
+    /// The part of ``readBytes`` that is still needed.
     private(set) var keptBytes: UInt64 = 0
     /// Receives the versions that are not needed.
     let history: HistoryWriter?
@@ -44,7 +45,8 @@ final class RangeMerge {
         self.end = end
         self.isDryRun = isDryRun
         isRewrite = plan.isRewrite
-        let (upper, lower) = (Set(plan.upper), Set(plan.lower))
+        let upper = Set(plan.upper)
+        let lower = Set(plan.lower)
         let lowerTables = version.levels[plan.outputLevel].filter { lower.contains($0.metadata.number) }
         var cursors: [Cursor] = version.levels[plan.level]
             .filter { upper.contains($0.metadata.number) }
@@ -57,9 +59,11 @@ final class RangeMerge {
         } else {
             others = Array(version.levels.dropFirst(plan.outputLevel + 1))
         }
-        output =
-            plan.outputLevel == 0 && !isDryRun
-            ? MultiTableWriter(forLevel0: storage) : MultiTableWriter(storage, maxTableBytes: options.maxTableBytes)
+        if plan.outputLevel == 0, !isDryRun {
+            output = MultiTableWriter(forLevel0: storage)
+        } else {
+            output = MultiTableWriter(storage, maxTableBytes: options.maxTableBytes)
+        }
         self.effectsFloor = effectsFloor
         self.trimsEffects = trimsEffects
         seen = UnsafeRawBufferPointer(start: stemStorage, count: 0)
@@ -77,18 +81,25 @@ final class RangeMerge {
             try cursor.seek(first.bytes)
             isStarted = true
         }
-        var (read, kept): (UInt64, UInt64) = (0, 0)
+        var read: UInt64 = 0
+        var kept: UInt64 = 0
         while hasEntry && read < sliceBytes && (kept < maxBytes || isDryRun) {
-            let (key, value) = (cursor.key, cursor.value)
+            let key = cursor.key
+            let value = cursor.value
             let overhead = UInt64(key.count) + TableProperties.entryBytes
             read += overhead + UInt64(value.count)
-            if try isNeeded(key, value) { kept += overhead + UInt64(try write(key, value)) }
+            if try isNeeded(key, value) {
+                let writtenValueBytes = try write(key, value)
+                kept += overhead + UInt64(writtenValueBytes)
+            }
             try cursor.next()
         }
-        (readBytes, keptBytes) = (readBytes + read, keptBytes + kept)
+        readBytes += read
+        keptBytes += kept
         if !hasEntry { tables = try output.finish() }
     }
 
+    /// Whether the cursor is at an entry before the end of the range.
     private var hasEntry: Bool {
         guard cursor.isValid, let end else { return cursor.isValid }
         return end.withUnsafeBytes { InternalKey.compareStems(InternalKey.stem(cursor.key), $0) < 0 }
@@ -111,9 +122,12 @@ final class RangeMerge {
         return trimmed.count
     }
 
-    /// Passes a version that is not needed on to ``history``.
+    /// Whether the output must keep this version. If not, the version goes to ``history``.
+    ///
+    /// It must be called once for every entry, in order, because it compares each with the one before.
     private func isNeeded(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) throws(StorageError) -> Bool {
-        let (stem, index) = (InternalKey.stem(key), InternalKey.index(key))
+        let stem = InternalKey.stem(key)
+        let index = InternalKey.index(key)
         defer { newer = index }
         if !seen.isEmpty, InternalKey.compareStems(stem, seen) == 0 {
             history?.add(key, value, hiddenBy: newer)
@@ -124,13 +138,17 @@ final class RangeMerge {
         if key[0] == KeySpace.effects.rawValue { return index > effectsFloor }
         if isRewrite, let other = try newestOtherVersion(of: stem) {
             if other > index { history?.add(key, value, hiddenBy: other) }
+            // If the other version is older, this one is kept even if it is a tombstone, to go on hiding it.
             return other < index
         }
-        guard InternalKey.isDelete(key), isRewrite || !mayExistBelow(key, stem) else { return true }
+        guard InternalKey.isDelete(key) else { return true }
+        // A tombstone is needed while it may hide something. A rewrite has just found that it does not.
+        if !isRewrite, mayExistBelow(key, stem) { return true }
         history?.addTombstone(key, value)
         return false
     }
 
+    /// The index of the newest version of a key in the tables outside the plan.
     private func newestOtherVersion(of stem: UnsafeRawBufferPointer) throws(StorageError) -> LogIndex? {
         // With a higher bound it could equal an index block's separator, and lead to the block before the key.
         let target = SearchKey(stem: stem, bound: WireLimits.maxIndex)
@@ -143,6 +161,7 @@ final class RangeMerge {
         return nil
     }
 
+    /// Whether the key range of a table below the output level includes the key. No table is read.
     private func mayExistBelow(_ key: UnsafeRawBufferPointer, _ stem: UnsafeRawBufferPointer) -> Bool {
         others.contains { level in
             // Older versions sort after `key`, so a table that ends with one of them is found too.

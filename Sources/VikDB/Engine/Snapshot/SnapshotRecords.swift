@@ -87,7 +87,7 @@ package struct SnapshotRecords {
         case .put: valueBytes = value.count
         case .putWithHead where key[0] == KeySpace.user.rawValue:
             guard let head = ValueHead(of: value), 1...InternalKey.index(key) ~= head.created,
-                1...WireLimits.maxIndex.rawValue ~= head.writes, head.version ?? 0 < InternalKey.index(key)
+                1...WireLimits.maxIndex.rawValue ~= head.writes, (head.version ?? 0) < InternalKey.index(key)
             else { throw malformed("a damaged head") }
             valueBytes = ValueHead.value(of: value).count
         case .putWithHead, .delete, nil: throw malformed("a version of kind \(key[key.count - 1])")

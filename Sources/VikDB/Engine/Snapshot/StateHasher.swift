@@ -30,7 +30,8 @@ package final class StateHasher: @unchecked Sendable {
         var bytes = 0
         while cursor.isValid {
             guard bytes < targetBytes else { return nil }
-            let (stem, value) = (cursor.stem, cursor.storedValue)
+            let stem = cursor.stem
+            let value = cursor.storedValue
             for word in [Hash64.hash(stem), cursor.index.rawValue, Hash64.hash(value)] {
                 hash = Hash64.fold(hash ^ word)
             }

@@ -29,32 +29,6 @@ package final class Block: @unchecked Sendable {
         self.offset = offset
     }
 
-    /// Makes a block of entries that have been checked as part of another one. The first has a whole key.
-    convenience init(addingRestartsTo entries: Block) {
-        let source = entries.bytes
-        func forEachRestart(_ body: (Int) -> Void) {
-            var offset = 0
-            while offset < source.count {
-                let header = EntryHeader(source.baseAddress! + offset)
-                if header.shared == 0 { body(offset) }
-                offset += EntryHeader.encodedBytes + header.unshared + header.valueLength
-            }
-        }
-        var count = 0
-        forEachRestart { _ in count += 1 }
-        let copy = UnsafeMutableRawPointer.allocate(byteCount: source.count + 4 * count + 4, alignment: 8)
-        copy.copyMemory(from: source.baseAddress!, byteCount: source.count)
-        var end = source.count
-        func append(_ number: Int) {
-            copy.storeBytes(of: UInt32(number).bigEndian, toByteOffset: end, as: UInt32.self)
-            end += 4
-        }
-        forEachRestart(append)
-        append(count)
-        self.init(adopting: copy, count: end, path: entries.path, offset: entries.offset)
-        locateRestarts()
-    }
-
     deinit {
         bytes.deallocate()
     }

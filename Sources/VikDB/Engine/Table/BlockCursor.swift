@@ -37,10 +37,21 @@ package struct BlockCursor: ~Copyable {
 
     package mutating func open(_ block: Block) {
         precondition(block.restartCount > 0, "a block's entries are checked before they are read")
+        open(block, entriesEnd: block.entriesEnd)
+    }
+
+    /// Opens entries that have been checked as part of another block, for moving forwards only. The first has a whole
+    /// key.
+    mutating func open(withoutRestarts entries: Block) {
+        open(entries, entriesEnd: entries.bytes.count)
+    }
+
+    @inline(__always)
+    private mutating func open(_ block: Block, entriesEnd: Int) {
         isValid = false
         bytes = block.bytes.baseAddress!
         restartCount = block.restartCount
-        limit = block.entriesEnd
+        limit = entriesEnd
         nextOffset = 0
         // No entry ends at 0, so the entries kept from another block are ignored.
         previousEnd = 0

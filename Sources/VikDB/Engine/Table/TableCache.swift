@@ -10,8 +10,8 @@ final class TableCache: Sendable {
     final class Slot: Sendable {
         /// Writers also hold the ring's lock; readers do not.
         fileprivate let reader = Mutex<TableReader?>(nil)
-        /// Outlasts the reader, so that opening the table again is cheap. Locked while the table is being opened.
-        fileprivate let index = Mutex<TableIndex?>(nil)
+        /// These outlast the reader, so that opening the table again is cheap. Locked while the table is being opened.
+        fileprivate let loaded = Mutex<(filter: TableFilter, index: TableIndex)?>(nil)
         fileprivate let wasUsed = Atomic<Bool>(false)
     }
 
@@ -44,12 +44,13 @@ final class TableCache: Sendable {
             return reader
         }
         guard mayWait else { throw .wouldWait }
-        return try slot.index.withLock { index throws(StorageError) in
+        return try slot.loaded.withLock { loaded throws(StorageError) in
             if let reader = slot.reader.withLock({ $0 }) { return reader }
             let file = try open()
-            let known = if let index { index } else { try TableIndex(file, in: memory) }
-            index = known
-            return admit(TableReader(file, known, cache: blockCache), slot)
+            let index = if let loaded { loaded.index } else { try TableIndex(file, in: memory) }
+            let filter = if let loaded { loaded.filter } else { try TableFilter(file, in: memory) }
+            loaded = (filter, index)
+            return admit(TableReader(file, filter, index, cache: blockCache), slot)
         }
     }
 

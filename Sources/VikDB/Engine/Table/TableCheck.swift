@@ -145,7 +145,7 @@ struct TableCheck {
             guard ValueHead(of: value) != nil else { throw block.damaged("the head of a value is damaged") }
         }
         let version = InternalKey.index(key)
-        guard version >= 1, version <= newest ?? WireLimits.maxIndex else {
+        guard version >= 1, version <= (newest ?? WireLimits.maxIndex) else {
             throw block.damaged("a key was written by entry \(version), which the tables do not hold")
         }
     }

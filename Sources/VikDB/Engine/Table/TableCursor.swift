@@ -5,8 +5,10 @@ final class TableCursor: Cursor {
     @exclusivity(unchecked) private var reader: TableReader?
     /// Invalid unless the index is partitioned.
     @exclusivity(unchecked) private var partitions = BlockCursor()
-    /// In the current partition, or the whole index.
-    @exclusivity(unchecked) private var index = BlockCursor()
+    /// The current partition, or the whole index.
+    @exclusivity(unchecked) private var index: BlockIndex?
+    /// The position in `index` of the block that `data` is in.
+    @exclusivity(unchecked) private var position: Int = 0
     @exclusivity(unchecked) private var data = BlockCursor()
 
     init(_ table: Table, _ access: TableAccess) {
@@ -15,11 +17,10 @@ final class TableCursor: Cursor {
     }
 
     override func seek(_ target: UnsafeRawBufferPointer) throws(StorageError) {
-        guard try seekIndex(target) else {
+        guard try openBlock(for: target) else {
             isValid = false
             return
         }
-        try openBlock()
         data.seek(target)
         try settle()
     }
@@ -31,8 +32,7 @@ final class TableCursor: Cursor {
 
     override func seek(before target: UnsafeRawBufferPointer) throws(StorageError) {
         // No block after the one that may have the target has a smaller key.
-        guard try seekIndex(target) else { return try seekToLast() }
-        try openBlock()
+        guard try openBlock(for: target) else { return try seekToLast() }
         data.seek(before: target)
         try settleBackward()
     }
@@ -40,10 +40,9 @@ final class TableCursor: Cursor {
     override func seekToLast() throws(StorageError) {
         if try openTable() {
             partitions.seekToLast()
-            try openPartition()
+            _ = try openPartition()
         }
-        index.seekToLast()
-        try openBlock()
+        guard try openLastBlock() else { preconditionFailure("an index is never empty") }
         data.seekToLast()
         try settleBackward()
     }
@@ -55,50 +54,71 @@ final class TableCursor: Cursor {
 
     /// - Returns: whether the index is partitioned.
     private func openTable() throws(StorageError) -> Bool {
-        if let reader { return reader.index.isPartitioned }
-        let opened = try table.reader(access)
-        if opened.index.isPartitioned { partitions.open(opened.index.top) } else { index.open(opened.index.top) }
+        let opened = if let reader { reader } else { try table.reader(access) }
         reader = opened
-        return opened.index.isPartitioned
-    }
-
-    /// - Returns: false if all keys are before `target`.
-    private func seekIndex(_ target: UnsafeRawBufferPointer) throws(StorageError) -> Bool {
-        if try openTable() {
-            partitions.seek(target)
-            guard try openPartition() else { return false }
+        switch opened.index.form {
+        case .whole(let whole):
+            index = whole
+            return false
+        case .partitioned(let directory):
+            partitions.open(directory)
+            return true
         }
-        index.seek(target)
-        return index.isValid
     }
 
     /// - Returns: false if there is no current partition.
-    @discardableResult
     private func openPartition() throws(StorageError) -> Bool {
         guard let reader, partitions.isValid else { return false }
-        index.open(try reader.index.indexPartition(partitions.value, of: reader.file, access))
+        index = try reader.index.partition(partitions.value, of: reader.file, access)
         return true
     }
 
-    /// Opens the data block that the current index entry points to.
-    private func openBlock() throws(StorageError) {
-        guard let reader else { preconditionFailure("the table is open once it was searched") }
-        data.open(try reader.dataBlock(index.value, access))
+    /// - Returns: false if all keys are before `target`.
+    private func openBlock(for target: UnsafeRawBufferPointer) throws(StorageError) -> Bool {
+        guard try openTable() else { return try openBlock(index?.find(target)) }
+        partitions.seek(target)
+        guard try openPartition(), let index else { return false }
+        // Taking this for the end of the table would make a merge drop the rest.
+        guard let place = index.find(target) else { throw index.encoded.damaged("the index is out of order") }
+        return try openBlock(place)
+    }
+
+    /// - Returns: false if there is no such block.
+    private func openBlock(_ place: BlockIndex.Place?) throws(StorageError) -> Bool {
+        guard let reader, let place else { return false }
+        position = place.position
+        data.open(try reader.dataBlock(place.handle, access))
+        return true
+    }
+
+    /// Opens the last block of the current partition.
+    private func openLastBlock() throws(StorageError) -> Bool {
+        try openBlock(index.flatMap { $0.place(at: $0.count - 1) })
+    }
+
+    /// - Returns: false at the end of the table.
+    private func openNextBlock() throws(StorageError) -> Bool {
+        if try openBlock(index?.place(at: position + 1)) { return true }
+        if partitions.isValid { partitions.next() }
+        guard try openPartition() else { return false }
+        return try openBlock(index?.place(at: 0))
+    }
+
+    /// - Returns: false at the start of the table.
+    private func openPreviousBlock() throws(StorageError) -> Bool {
+        if try openBlock(index?.place(at: position - 1)) { return true }
+        if partitions.isValid { partitions.previous() }
+        guard try openPartition() else { return false }
+        return try openLastBlock()
     }
 
     /// Moves on to the next block if this one is exhausted, and publishes the position.
     private func settle() throws(StorageError) {
         while !data.isValid {
-            index.next()
-            if !index.isValid, partitions.isValid {
-                partitions.next()
-                if try openPartition() { index.seekToFirst() }
-            }
-            guard index.isValid else {
+            guard try openNextBlock() else {
                 isValid = false
                 return
             }
-            try openBlock()
             data.seekToFirst()
         }
         publish()
@@ -107,16 +127,10 @@ final class TableCursor: Cursor {
     /// Moves back to the previous block if this one is exhausted, and publishes the position.
     private func settleBackward() throws(StorageError) {
         while !data.isValid {
-            index.previous()
-            if !index.isValid, partitions.isValid {
-                partitions.previous()
-                if try openPartition() { index.seekToLast() }
-            }
-            guard index.isValid else {
+            guard try openPreviousBlock() else {
                 isValid = false
                 return
             }
-            try openBlock()
             data.seekToLast()
         }
         publish()

@@ -169,8 +169,13 @@ struct TableProperties: Equatable, Sendable {
     /// Estimated bytes that tombstones take up in a file of `fileBytes`, if their keys are as long as the others.
     func tombstoneBytes(of fileBytes: UInt64) -> UInt64 {
         guard tombstones > 0 else { return 0 }
-        let keys = Double(keyBytes) + Double(Self.entryBytes) * Double(entries)
-        return UInt64(Double(fileBytes) * Double(tombstones) / Double(entries) * keys / (keys + Double(valueBytes)))
+        let entryCount: Double = Double(entries)
+        let overhead: Double = Double(Self.entryBytes) * entryCount
+        let bytesWithoutValues: Double = Double(keyBytes) + overhead
+        let bytesWithValues: Double = bytesWithoutValues + Double(valueBytes)
+        // This would be the tombstones' part of the file if they had values like the other entries.
+        let proportionalBytes: Double = Double(fileBytes) * Double(tombstones) / entryCount
+        return UInt64(proportionalBytes * bytesWithoutValues / bytesWithValues)
     }
 
     /// Nil if `bytes` have the wrong length.

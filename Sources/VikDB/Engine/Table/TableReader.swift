@@ -2,33 +2,23 @@ import NIOCore
 import Synchronization
 import VikWire
 
-/// An open table: its file, and its filter and index. Immutable and safe on any thread.
+/// An open table: its file, and its filter and index. Safe on any thread.
 final class TableReader: Sendable {
     let file: TableFile
+    let filter: TableFilter
     let index: TableIndex
     let cache: BlockCache
 
-    init(_ file: TableFile, _ index: TableIndex, cache: BlockCache) {
+    init(_ file: TableFile, _ filter: TableFilter, _ index: TableIndex, cache: BlockCache) {
         self.file = file
+        self.filter = filter
         self.index = index
         self.cache = cache
     }
 
     /// False if the table certainly has no version of the key with this hash.
     func mayContain(hash: UInt64, _ access: TableAccess) throws(StorageError) -> Bool {
-        try index.mayContain(hash: hash, in: file, access)
-    }
-
-    /// Moves `cursor` to the index entry of the data block that may have `target`; it is invalid if there is none.
-    @inline(__always)
-    private func seek(_ cursor: inout BlockCursor, to target: UnsafeRawBufferPointer, _ access: TableAccess)
-        throws(StorageError)
-    {
-        cursor.open(index.top)
-        cursor.seek(target)
-        guard index.isPartitioned, cursor.isValid else { return }
-        cursor.open(try index.indexPartition(cursor.value, of: file, access))
-        cursor.seek(target)
+        try filter.mayContain(hash: hash, in: file, access)
     }
 
     /// Finds the newest version of `target`'s key within its bound.
@@ -36,17 +26,10 @@ final class TableReader: Sendable {
     /// - Parameter hash: the hash of the target's stem.
     /// - Throws: ``StorageError`` if the data block cannot be read or is damaged.
     func find(_ target: borrowing SearchKey, hash: UInt64, _ access: TableAccess) throws(StorageError) -> Lookup {
-        guard try mayContain(hash: hash, access) else { return .absent }
-        var index = BlockCursor()
-        try seek(&index, to: target.bytes, access)
-        guard index.isValid else { return .absent }
         var data = BlockCursor()
-        let block = try dataBlock(index.value, valueBytes: target.valueBytes, access)
-        data.open(block)
-        data.seek(target.bytes)
-        guard data.isValid,
-            InternalKey.compareStems(InternalKey.stem(data.key), InternalKey.stem(target.bytes)) == 0
-        else { return .absent }
+        guard let block = try seek(&data, to: target.bytes, hash: hash, valueBytes: target.valueBytes, access) else {
+            return .absent
+        }
         if InternalKey.isDelete(data.key) { return .deleted }
         guard let value = StoredValue(data.key, data.value, atMost: target.valueBytes) else {
             throw block.damaged("the head of a value is damaged")
@@ -58,24 +41,38 @@ final class TableReader: Sendable {
     ///
     /// - Throws: ``StorageError`` if the data block cannot be read or is damaged.
     func index(of target: borrowing SearchKey, hash: UInt64) throws(StorageError) -> LogIndex? {
-        guard try mayContain(hash: hash, .waiting) else { return nil }
-        var index = BlockCursor()
-        try seek(&index, to: target.bytes, .waiting)
-        guard index.isValid else { return nil }
         var data = BlockCursor()
-        data.open(try dataBlock(index.value, valueBytes: 0, .waiting))
-        data.seek(target.bytes)
-        guard data.isValid, InternalKey.compareStems(InternalKey.stem(data.key), InternalKey.stem(target.bytes)) == 0
-        else { return nil }
+        guard try seek(&data, to: target.bytes, hash: hash, valueBytes: 0, .waiting) != nil else { return nil }
         return InternalKey.index(data.key)
     }
 
-    /// The data block that an index entry points to, from the cache or from the file.
+    /// Moves `data` to the newest version of `target`'s key within its bound.
     ///
-    /// - Parameter encodedHandle: the value of that entry.
+    /// - Returns: the block of that version; nil if there is none.
+    @inline(__always)
+    private func seek(
+        _ data: inout BlockCursor, to target: UnsafeRawBufferPointer, hash: UInt64, valueBytes: Int,
+        _ access: TableAccess
+    ) throws(StorageError) -> Block? {
+        var found: Block?
+        let mayHaveKey = filter.isWorthReading ? try mayContain(hash: hash, access) : true
+        if mayHaveKey, let handle = try index.block(for: target, in: file, access) {
+            let block = try dataBlock(handle, valueBytes: valueBytes, access)
+            data.open(block)
+            data.seek(target)
+            if data.isValid, InternalKey.compareStems(InternalKey.stem(data.key), InternalKey.stem(target)) == 0 {
+                found = block
+            }
+        }
+        filter.recordSearch(foundKey: found != nil)
+        return found
+    }
+
+    /// A data block, from the cache or from the file.
+    ///
     /// - Throws: ``StorageError`` if the block cannot be read or is damaged.
-    func dataBlock(_ encodedHandle: UnsafeRawBufferPointer, _ access: TableAccess) throws(StorageError) -> Block {
-        try dataBlock(try file.dataHandle(encodedHandle), access, fillsCache: access != .once)
+    func dataBlock(_ handle: BlockHandle, _ access: TableAccess) throws(StorageError) -> Block {
+        try dataBlock(handle, access, fillsCache: access != .once)
     }
 
     private func dataBlock(
@@ -100,14 +97,10 @@ extension TableReader {
     /// The number of bytes of each value that an outline keeps.
     private static let valueBytes = 256
 
-    /// The data block that an index entry points to, or its outline if no more than `valueBytes` of a value are needed.
+    /// A data block, or its outline if no more than `valueBytes` of a value are needed.
     ///
-    /// - Parameter encodedHandle: the value of that entry.
     /// - Throws: ``StorageError`` if the block cannot be read or is damaged.
-    func dataBlock(
-        _ encodedHandle: UnsafeRawBufferPointer, valueBytes: Int, _ access: TableAccess
-    ) throws(StorageError) -> Block {
-        let handle = try file.dataHandle(encodedHandle)
+    func dataBlock(_ handle: BlockHandle, valueBytes: Int, _ access: TableAccess) throws(StorageError) -> Block {
         guard valueBytes <= Self.valueBytes, handle.length >= Self.minOutlinedBytes else {
             return try dataBlock(handle, access, fillsCache: true)
         }

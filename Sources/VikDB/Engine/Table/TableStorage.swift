@@ -179,7 +179,8 @@ struct MultiTableWriter {
     /// Writes a single table. Level 0 is ordered by number, so the number is taken now, before that of any later flush.
     init(forLevel0 storage: TableStorage) {
         self.init(storage, maxTableBytes: .max)
-        (singleNumber, isAtEffects) = (storage.takeNumber(), true)
+        singleNumber = storage.takeNumber()
+        isAtEffects = true
     }
 
     /// Adds an internal key, whose stem must be greater than the previous key's.
@@ -209,7 +210,10 @@ struct MultiTableWriter {
     ///   ``abandon()``.
     mutating func finish() throws(StorageError) -> [TableMetadata] {
         try finishTable()
-        defer { (finished, isAtEffects) = ([], false) }
+        defer {
+            finished = []
+            isAtEffects = false
+        }
         return finished
     }
 

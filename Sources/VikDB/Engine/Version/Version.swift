@@ -49,7 +49,8 @@ final class Version: Sendable {
 
     /// The live tables whose key ranges include `target`'s key.
     func tables(covering target: borrowing SearchKey) -> [Table] {
-        let (key, stem) = (target.bytes, InternalKey.stem(target.bytes))
+        let key = target.bytes
+        let stem = InternalKey.stem(target.bytes)
         let sorted = sortedLevels.compactMap { $0.dropFirst($0.firstTable(endingNotBefore: key)).first }
         return (level0 + sorted).filter { $0.covers(stem) }
     }

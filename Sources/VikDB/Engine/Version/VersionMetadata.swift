@@ -53,7 +53,8 @@ struct VersionMetadata: Equatable, Sendable {
         for (level, tables) in levels.enumerated() {
             edit.added += tables.map { VersionEdit.AddedTable(level: level, table: $0) }
         }
-        (edit.oldest, edit.addedHistory) = (keptSince, history)
+        edit.oldest = keptSince
+        edit.addedHistory = history
         return edit
     }
 
@@ -84,12 +85,14 @@ struct VersionMetadata: Equatable, Sendable {
             guard added.table.number < nextFileNumber else { return "a table number has not been allocated yet" }
             levels[added.level].append(added.table)
         }
-        guard edit.oldest ?? .max >= keptSince ?? 0 else { return "the oldest state goes back" }
+        if let oldest = edit.oldest, let keptSince, oldest < keptSince { return "the oldest state goes back" }
         guard edit.addedHistory.allSatisfy({ $0.table.number < nextFileNumber }) else {
             return "a table number has not been allocated yet"
         }
         keptSince = edit.oldest
-        history = (history + edit.addedHistory).filter { $0.until > edit.oldest ?? .max }
+        // An edit without an oldest state drops all history.
+        let oldestKept: LogIndex = edit.oldest ?? .max
+        history = (history + edit.addedHistory).filter { $0.until > oldestKept }
             .sorted { ($0.until, $0.table.number) < ($1.until, $1.table.number) }
         levels[0].sort { $0.number > $1.number }
         for level in levels.indices.dropFirst() {

@@ -12,7 +12,7 @@ import VikWire
         let before = "\(subject.core)"
         // The message is rejected the second time, too.
         for _ in 0..<2 {
-            #expect(subject.refusal(of: message, from: from) == violation, sourceLocation: location)
+            #expect(subject.rejection(of: message, from: from) == violation, sourceLocation: location)
             #expect("\(subject.core)" == before, sourceLocation: location)
         }
     }
@@ -48,7 +48,9 @@ import VikWire
 
     /// A few messages cannot use up all terms, whoever sends them.
     @Test func aLeapToTheEndOfAllTerms() {
-        let (elected, leap, last) = (WireLimits.maxElectedTerm, Int(WireLimits.maxTermLeap), WireLimits.maxTerm)
+        let elected = WireLimits.maxElectedTerm
+        let leap = Int(WireLimits.maxTermLeap)
+        let last = WireLimits.maxTerm
         var subject = RaftSubject(terms: [1, 1])
         for term in [elected + leap + 1, last - 1, last] {
             let violation = PeerViolation.leapsAhead(to: term, from: 1)
@@ -172,7 +174,7 @@ import VikWire
                 let message = Bool.random(using: &random) ? forged : late.randomElement(using: &random)!
                 let commit = subject.core.commit
                 for _ in 0..<Int.random(in: 1...2, using: &random) {
-                    _ = subject.refusal(of: message, from: Int.random(in: 2...3, using: &random))
+                    _ = subject.rejection(of: message, from: Int.random(in: 2...3, using: &random))
                 }
                 #expect(subject.core.commit >= commit && subject.core.commit <= subject.core.lastIndex, "seed \(seed)")
             }

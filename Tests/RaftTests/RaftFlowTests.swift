@@ -140,12 +140,15 @@ extension RaftPaperTests {
         let afterAnswer = stream.acknowledge(1)
         #expect(afterAnswer == [3, 4])
         // Reads at that member need every committed entry.
-        let (held, forReads) = (stream.propose(), stream.read())
+        let held = stream.propose()
+        let forReads = stream.read()
         #expect(held == [] && forReads == [5])
         // There is no point in holding back enough entries to fill an append.
-        let (small, large) = (stream.propose(), stream.propose(bytes: stream.leader.core.options.appendBytes))
+        let small = stream.propose()
+        let large = stream.propose(bytes: stream.leader.core.options.appendBytes)
         #expect(small == [] && large == [6, 7])
-        let (last, forTransfer) = (stream.propose(), stream.transfer())
+        let last = stream.propose()
+        let forTransfer = stream.transfer()
         #expect(last == [] && forTransfer == [8])
     }
 

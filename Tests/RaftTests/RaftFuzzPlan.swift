@@ -35,9 +35,18 @@ struct RaftFuzzPlan {
 
     /// A plan without faults or load.
     private init(healing plan: RaftFuzzPlan) {
-        (members, voters) = (plan.members, plan.voters)
-        (loss, duplication, maxDelay, maxDiskDelay) = (0, 0, 1, 0)
-        (crashes, cuts, pauses, wipes, proposals, forgeries) = (0, 0, 0, 0, 0, 0)
+        members = plan.members
+        voters = plan.voters
+        loss = 0
+        duplication = 0
+        maxDelay = 1
+        maxDiskDelay = 0
+        crashes = 0
+        cuts = 0
+        pauses = 0
+        wipes = 0
+        proposals = 0
+        forgeries = 0
     }
 
     var healed: RaftFuzzPlan { RaftFuzzPlan(healing: self) }
@@ -48,7 +57,7 @@ enum RaftFuzzEvent: Int, CaseIterable {
     case leaderElected, leaderDeposed, messageLost, messageDuplicated, staleTermDelivered
     case crashed, voteLostInCrash, groupTorn, diskWiped, storeRecorded, writeOvertaken
     case logTruncated, appendRejected, fetchServed, commandApplied, readConfirmed, readConfirmedByFollower
-    case forgeryRefused
+    case forgeryRejected
 }
 
 /// How often each event happened.

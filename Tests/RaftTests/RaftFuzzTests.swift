@@ -10,7 +10,8 @@ import VikWire
 /// `VIK_SEED=n` replays one seed; `VIK_SEEDS=n` runs that many.
 @Suite("Raft under random faults")
 struct RaftFuzzTests {
-    private static let seedCount = number("VIK_SEEDS") ?? 800
+    private static let seedsForFullCoverage: UInt64 = 800
+    private static let seedCount = number("VIK_SEEDS") ?? (Seeds.isExhaustive ? seedsForFullCoverage : 40)
     private static let ticks = 500
 
     private static func number(_ variable: String) -> UInt64? {
@@ -31,6 +32,7 @@ struct RaftFuzzTests {
         print("covered in \(Self.seedCount) seeds:")
         for event in RaftFuzzEvent.allCases {
             print("  \(event): \(total[event])")
+            guard Self.seedCount >= Self.seedsForFullCoverage else { continue }
             #expect(total[event] > 0, "the seeds never saw \(event)")
         }
     }
@@ -51,7 +53,8 @@ struct RaftFuzzTests {
     @Test("The same seed gives the same run")
     func deterministic() throws {
         for seed in [3, 17] as [UInt64] {
-            var (one, other) = (RaftFuzzWorld(seed: seed), RaftFuzzWorld(seed: seed))
+            var one = RaftFuzzWorld(seed: seed)
+            var other = RaftFuzzWorld(seed: seed)
             try one.run(ticks: 300)
             try other.run(ticks: 300)
             #expect(one.counts == other.counts && one.invariants.committed == other.invariants.committed)

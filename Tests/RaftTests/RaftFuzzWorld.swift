@@ -238,17 +238,18 @@ struct RaftFuzzWorld {
     /// guarantee; all others must have no effect.
     private mutating func forge(_ flight: Flight) throws(RaftInvariants.Violation) {
         guard let forged = ForgedMessages.random(flight.message, using: &random) else { return }
-        let (sender, before) = (Names.member(flight.from + 1), members[flight.to].node)
+        let sender = Names.member(flight.from + 1)
+        let before = members[flight.to].node
         var trial = before
         _ = trial.step(forged, from: sender, store: flight.store, takingReady: false)
-        guard let refusal = trial.takeRefusals().first else { return }
-        count(.forgeryRefused)
+        guard let rejection = trial.takeRejections().first else { return }
+        count(.forgeryRejected)
         if "\(trial.core)" != "\(before.core)" {
-            try fail("member \(flight.to + 1) is changed by what it refuses: \(refusal)")
+            try fail("member \(flight.to + 1) is changed by what it refuses: \(rejection)")
         }
         try run(flight.to) { node in
             let sent = node.step(forged, from: sender, store: flight.store)
-            return node.takeRefusals() == [refusal] ? sent : []
+            return node.takeRejections() == [rejection] ? sent : []
         }
     }
 

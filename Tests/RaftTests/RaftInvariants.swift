@@ -47,8 +47,8 @@ struct RaftInvariants {
         let member = members[index]
         let core = member.node.core
         if let violation = member.node.violations.first { try fail(violation) }
-        if let refusal = member.node.refusals.first {
-            try fail("member \(index + 1) refuses an honest message: \(refusal)")
+        if let rejection = member.node.rejections.first {
+            try fail("member \(index + 1) refuses an honest message: \(rejection)")
         }
         if core.term < member.seenTerm { try fail("member \(index + 1): the term went down") }
         if core.commit < member.seenCommit { try fail("member \(index + 1): the commit index went down") }
@@ -140,7 +140,8 @@ struct RaftInvariants {
     func checkLogMatching(_ members: [RaftFuzzWorld.Member]) throws(Violation) {
         for left in members.indices {
             for right in members.indices where right > left {
-                let (one, other) = (members[left].node.core, members[right].node.core)
+                let one = members[left].node.core
+                let other = members[right].node.core
                 var isEqual = false
                 for index in stride(from: min(one.lastIndex, other.lastIndex), to: 0, by: -1) {
                     let same = one.termOfEntry(at: index) == other.termOfEntry(at: index)

@@ -143,17 +143,18 @@ struct RaftMajorityTests {
         let combinations = (1..<voters).reduce(1) { product, _ in product * 3 }
         for combination in 0..<combinations {
             var candidate = subject
-            var (granted, refused) = (1, 0)
+            var granted = 1
+            var rejected = 0
             var rest = combination
             for voter in 2...voters {
                 let answer = rest % 3
                 rest /= 3
                 guard answer > 0, candidate.core.role == .candidate else { continue }
                 candidate.step(.vote(2, granted: answer == 1), from: voter)
-                if answer == 1 { granted += 1 } else { refused += 1 }
+                if answer == 1 { granted += 1 } else { rejected += 1 }
                 #expect(
                     candidate.core.isLeader == Self.isMajority(granted, of: voters), "\(combination) after \(voter)")
-                if Self.isMajority(refused, of: voters) { #expect(candidate.core.role == .follower) }
+                if Self.isMajority(rejected, of: voters) { #expect(candidate.core.role == .follower) }
                 #expect(candidate.core.term == 2 && candidate.vote == Names.member(1))
             }
         }

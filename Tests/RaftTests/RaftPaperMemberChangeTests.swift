@@ -11,7 +11,7 @@ extension RaftPaperTests {
     func changeWaitsForOwnTerm() throws {
         var subject = RaftSubject(terms: [1, 1, 1, 1], commit: 4)
         subject.elect()
-        #expect(subject.refusal(of: .remove(Names.member(3)))?.isBusy == true)
+        #expect(subject.rejection(of: .remove(Names.member(3)))?.isBusy == true)
         #expect(subject.core.lastIndex == 5)
         subject.match(5, from: 2)
         #expect(try subject.propose(.remove(Names.member(3))) == 6)
@@ -24,7 +24,7 @@ extension RaftPaperTests {
         for change in [
             MembershipChange.remove(Names.member(4)), .add(nodeName: "new", address: "new:1", becomesVoter: true),
         ] {
-            #expect(subject.refusal(of: change)?.isBusy == true)
+            #expect(subject.rejection(of: change)?.isBusy == true)
         }
         // Recording a replaced disk is a membership change too, so it also has to wait.
         subject.identify(4, generation: 2)
@@ -38,7 +38,7 @@ extension RaftPaperTests {
     @Test("Only a leader changes the members")
     func followerChangesNothing() {
         var subject = RaftSubject()
-        #expect(subject.refusal(of: .remove(Names.member(3))) == .notLeader)
+        #expect(subject.rejection(of: .remove(Names.member(3))) == .notLeader)
     }
 
     // MARK: Quorums
@@ -170,20 +170,20 @@ extension RaftPaperTests {
         try #require(subject.core.commit == 12)
         // The learner is silent for longer than an election timeout, then five entries behind, then three.
         subject.tick(40, answeredBy: [2, 3])
-        #expect(subject.refusal(of: .promote(Names.member(6)))?.isBusy == true)
+        #expect(subject.rejection(of: .promote(Names.member(6)))?.isBusy == true)
         for match in [7, 9] as [LogIndex] {
             subject.match(match, from: 6)
             subject.tick(10, answeredBy: [2, 3, 6])
             #expect(subject.core.lastIndex == 12)
-            #expect(subject.refusal(of: .promote(Names.member(6)))?.isBusy == true)
+            #expect(subject.rejection(of: .promote(Names.member(6)))?.isBusy == true)
         }
         subject.match(10, from: 6)
         subject.tick(5)
         #expect(subject.core.lastIndex == 13)
         #expect(subject.core.configuration?.member(Names.member(6))?.role == .voter)
-        #expect(subject.refusal(of: .promote(Names.member(6)))?.isBusy == true)
+        #expect(subject.rejection(of: .promote(Names.member(6)))?.isBusy == true)
         subject.matchAll(by: [2, 3, 6])
-        #expect(subject.refusal(of: .promote(Names.member(6)))?.isImpossible == true)
+        #expect(subject.rejection(of: .promote(Names.member(6)))?.isImpossible == true)
     }
 
     @Test("A learner that has not shown a store, or does not hold the entry with it, is not promoted")
@@ -193,17 +193,17 @@ extension RaftPaperTests {
         subject.matchAll(by: [2, 3])
         // The new member's id is the index of its entry, and its store is not known yet.
         #expect(subject.core.configuration?.member(Names.member(6))?.store == .zero)
-        #expect(subject.refusal(of: .promote(Names.member(6)))?.isBusy == true)
+        #expect(subject.rejection(of: .promote(Names.member(6)))?.isBusy == true)
         subject.identify(6)
         subject.match(6, from: 6)
-        #expect(subject.refusal(of: .promote(Names.member(6)))?.isBusy == true)
+        #expect(subject.rejection(of: .promote(Names.member(6)))?.isBusy == true)
         subject.tick(5)
         #expect(subject.core.configuration?.member(Names.member(6))?.store == Names.store(6))
         subject.matchAll(by: [2, 3])
         // Recorded by the others, but not yet in its own log.
         subject.tick(10, answeredBy: [2, 3, 6])
         #expect(subject.core.lastIndex == 7)
-        #expect(subject.refusal(of: .promote(Names.member(6)))?.isBusy == true)
+        #expect(subject.rejection(of: .promote(Names.member(6)))?.isBusy == true)
         subject.match(7, from: 6)
         subject.tick(5)
         #expect(subject.core.configuration?.member(Names.member(6))?.role == .voter)
@@ -287,15 +287,15 @@ extension RaftPaperTests {
         #expect(subject.tick(20, answeredBy: [2]).to(3).isEmpty)
     }
 
-    // MARK: Refusals
+    // MARK: Rejections
 
     @Test("A change after which those that answer are no majority is refused: it would stop the cluster")
     func changeThatLosesTheMajority() throws {
         var subject = RaftSubject.leader()
         subject.tick(60, answeredBy: [2])
-        #expect(subject.refusal(of: .remove(Names.member(2)))?.isImpossible == true)
+        #expect(subject.rejection(of: .remove(Names.member(2)))?.isImpossible == true)
         // Nor can this node remove itself and leave only the other two.
-        #expect(subject.refusal(of: .remove(Names.member(1)))?.isImpossible == true)
+        #expect(subject.rejection(of: .remove(Names.member(1)))?.isImpossible == true)
         #expect(subject.core.lastIndex == 5)
         subject.answerHeartbeat(from: 3)
         #expect(try subject.propose(.remove(Names.member(2))) == 6)
@@ -305,7 +305,7 @@ extension RaftPaperTests {
     func moveNeedsTheOthers() throws {
         var subject = RaftSubject.leader()
         subject.tick(60, answeredBy: [2])
-        #expect(subject.refusal(of: .move(Names.member(2), address: "other:1"))?.isImpossible == true)
+        #expect(subject.rejection(of: .move(Names.member(2), address: "other:1"))?.isImpossible == true)
         subject.answerHeartbeat(from: 3)
         #expect(try subject.propose(.move(Names.member(2), address: "other:1")) == 6)
     }
@@ -315,7 +315,7 @@ extension RaftPaperTests {
         var subject = RaftSubject.leader()
         subject.identify(3, generation: 2)
         subject.match(5, from: 3, generation: 2)
-        #expect(subject.refusal(of: .remove(Names.member(2)))?.isImpossible == true)
+        #expect(subject.rejection(of: .remove(Names.member(2)))?.isImpossible == true)
         #expect(try subject.propose(.remove(Names.member(3))) == 6)
     }
 
@@ -333,19 +333,19 @@ extension RaftPaperTests {
             .move(Names.member(6), address: "NODE2.:7000"),
         ]
         for change in impossible {
-            #expect(subject.refusal(of: change)?.isImpossible == true, "\(change)")
+            #expect(subject.rejection(of: change)?.isImpossible == true, "\(change)")
         }
         #expect(try subject.propose(.move(Names.member(6), address: "other:1")) == 8)
 
         var last = RaftSubject(members: 1)
         last.tick(60)
         try #require(last.core.isLeader && last.core.commit == 2)
-        #expect(last.refusal(of: .remove(Names.member(1)))?.isImpossible == true)
+        #expect(last.rejection(of: .remove(Names.member(1)))?.isImpossible == true)
         for index in 2...WireLimits.maxMembers {
             try last.propose(.add(nodeName: "node\(index)", address: "node\(index):1", becomesVoter: false))
         }
         #expect(
-            last.refusal(of: .add(nodeName: "more", address: "more:1", becomesVoter: false))?.isImpossible == true)
+            last.rejection(of: .add(nodeName: "more", address: "more:1", becomesVoter: false))?.isImpossible == true)
     }
 }
 
@@ -367,8 +367,8 @@ extension RaftSubject {
     }
 
     /// Returns the reason why the change is rejected, or nil if it was proposed.
-    fileprivate mutating func refusal(of change: MembershipChange) -> MembershipRefusal? {
-        do throws(MembershipRefusal) {
+    fileprivate mutating func rejection(of change: MembershipChange) -> MembershipRejection? {
+        do throws(MembershipRejection) {
             try propose(change)
             return nil
         } catch {
@@ -377,7 +377,7 @@ extension RaftSubject {
     }
 }
 
-extension MembershipRefusal {
+extension MembershipRejection {
     fileprivate var isBusy: Bool { if case .busy = self { true } else { false } }
     fileprivate var isImpossible: Bool { if case .impossible = self { true } else { false } }
 }

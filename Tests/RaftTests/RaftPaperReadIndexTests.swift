@@ -150,8 +150,8 @@ extension RaftPaperTests {
         func answer(term: Term = 1, context: UInt64) -> Message {
             .readIndexReply(ReadIndexReply(term: term, context: context, index: 9))
         }
-        let refusal = subject.refusal(of: answer(context: read.context), from: 3)
-        #expect(refusal == .secondLeader(term: 1, leader: Names.member(2)))
+        let rejection = subject.rejection(of: answer(context: read.context), from: 3)
+        #expect(rejection == .secondLeader(term: 1, leader: Names.member(2)))
         subject.step(answer(context: read.context + 1), from: 2)
         subject.step(answer(term: 0, context: read.context), from: 2)
         #expect(subject.confirmedReads().isEmpty)
@@ -223,7 +223,7 @@ extension RaftPaperTests {
     func answerFromTheFuture() {
         var subject = RaftSubject.newLeader()
         let answer = Message.heartbeatReply(HeartbeatReply(term: 2, round: 1_000, verified: 2))
-        #expect(subject.refusal(of: answer, from: 2) == .confirmsUnknown(round: 1_000, newest: 0))
+        #expect(subject.rejection(of: answer, from: 2) == .confirmsUnknown(round: 1_000, newest: 0))
         _ = subject.read()
         #expect(subject.confirmedReads().isEmpty)
     }

@@ -38,7 +38,7 @@ extension RaftPaperTests {
         // Duplicate and late acknowledgements have no effect. Nor do claims beyond the end of the log, which are
         // rejected.
         subject.match(3, from: 3)
-        #expect(subject.refusal(of: .matched(900, term: 2), from: 5) == .acknowledgesUnknown(900, last: 6))
+        #expect(subject.rejection(of: .matched(900, term: 2), from: 5) == .acknowledgesUnknown(900, last: 6))
         #expect(subject.core.commit == 6 && subject.core.applicable == 6)
     }
 
@@ -328,8 +328,8 @@ extension RaftPaperTests {
         subject.propose(bytes: 1_000)
         #expect(subject.core.unsettledBytes == 1_000 + Entry.headerBytes)
         subject.input { core in
-            let refused = core.propose([Proposal(.command, ByteBuffer(string: "x"))])
-            #expect(refused == nil)
+            let rejected = core.propose([Proposal(.command, ByteBuffer(string: "x"))])
+            #expect(rejected == nil)
         }
         subject.match(3, from: 2)
         #expect(subject.core.unsettledBytes == 0)

@@ -304,7 +304,7 @@ extension RaftPaperTests {
         var subject = RaftSubject(terms: [1, 1])
         subject.holdsDisk = true
         subject.step(.append(term: 1, after: (2, 1), [1, 1]), from: 2)
-        subject.refuseWrite()
+        subject.rejectWrite()
         #expect(subject.core.isLogQuiet && subject.core.isLogFull)
         subject.input { $0.beginInstalling() }
         subject.input { $0.logHasRoom() }

@@ -12,15 +12,15 @@ extension RaftPaperTests {
         return options
     }
 
-    private func refusal(
+    private func rejection(
         _ subject: inout RaftSubject, of number: Int, generation: Int = 2, state: StoreState
-    ) -> RaftCore.StoreRefusal? {
-        var refusal: RaftCore.StoreRefusal?
+    ) -> RaftCore.StoreRejection? {
+        var rejection: RaftCore.StoreRejection?
         subject.input {
-            refusal = $0.refusal(
+            rejection = $0.rejection(
                 of: Names.store(number, generation: generation), state: state, as: Names.member(number))
         }
-        return refusal
+        return rejection
     }
 
     private func recordedStore(_ subject: RaftSubject, of number: Int) -> StoreID? {
@@ -30,22 +30,22 @@ extension RaftPaperTests {
     // MARK: A store that differs from the recorded one
 
     @Test("While the store on record is heard, a leader talks to no other; then to an empty one, later to a used one")
-    func otherStoreIsRefused() {
+    func otherStoreIsRejected() {
         var subject = RaftSubject.leader(options: Self.options)
-        #expect(refusal(&subject, of: 2, generation: 1, state: .entries) == nil)
-        for state in StoreState.allCases { #expect(refusal(&subject, of: 2, state: state) == .recordedIsHeard) }
+        #expect(rejection(&subject, of: 2, generation: 1, state: .entries) == nil)
+        for state in StoreState.allCases { #expect(rejection(&subject, of: 2, state: state) == .recordedIsHeard) }
         subject.tick(59, answeredBy: [3])
-        #expect(refusal(&subject, of: 2, state: .empty) == .recordedIsHeard)
+        #expect(rejection(&subject, of: 2, state: .empty) == .recordedIsHeard)
         subject.tick(1, answeredBy: [3])
-        #expect(refusal(&subject, of: 2, state: .empty) == nil)
-        for state in [StoreState.entries, .voted] { #expect(refusal(&subject, of: 2, state: state) == .isUsed) }
+        #expect(rejection(&subject, of: 2, state: .empty) == nil)
+        for state in [StoreState.entries, .voted] { #expect(rejection(&subject, of: 2, state: state) == .isUsed) }
         subject.tick(539, answeredBy: [3])
-        #expect(refusal(&subject, of: 2, state: .entries) == .isUsed)
+        #expect(rejection(&subject, of: 2, state: .entries) == .isUsed)
         subject.tick(1, answeredBy: [3])
-        #expect(refusal(&subject, of: 2, state: .entries) == nil)
+        #expect(rejection(&subject, of: 2, state: .entries) == nil)
         // The member is heard from again, on any connection.
         subject.answerHeartbeat(from: 2)
-        #expect(refusal(&subject, of: 2, state: .entries) == .recordedIsHeard)
+        #expect(rejection(&subject, of: 2, state: .entries) == .recordedIsHeard)
     }
 
     @Test("A new leader waits for an answer of the store on record before it talks to another")
@@ -53,31 +53,32 @@ extension RaftPaperTests {
         var subject = RaftSubject(options: Self.options)
         subject.tick(20)
         subject.elect(by: [3])
-        #expect(refusal(&subject, of: 2, state: .empty) == .recordedIsHeard)
+        #expect(rejection(&subject, of: 2, state: .empty) == .recordedIsHeard)
         subject.tick(60, answeredBy: [3])
-        #expect(refusal(&subject, of: 2, state: .empty) == nil && refusal(&subject, of: 2, state: .entries) == .isUsed)
+        #expect(
+            rejection(&subject, of: 2, state: .empty) == nil && rejection(&subject, of: 2, state: .entries) == .isUsed)
         subject.tick(540, answeredBy: [3])
-        #expect(refusal(&subject, of: 2, state: .entries) == nil)
+        #expect(rejection(&subject, of: 2, state: .entries) == nil)
     }
 
     @Test("A follower that hears the store on record, because it leads, talks to no other")
-    func followerRefusesItsLeadersOldStore() {
+    func followerRejectsItsLeadersOldStore() {
         var subject = RaftSubject(options: Self.options)
         subject.step(.heartbeat(1), from: 2)
-        #expect(refusal(&subject, of: 2, state: .entries) == .recordedIsHeard)
+        #expect(rejection(&subject, of: 2, state: .entries) == .recordedIsHeard)
         subject.tick(60)
-        #expect(refusal(&subject, of: 2, state: .empty) == nil)
+        #expect(rejection(&subject, of: 2, state: .empty) == nil)
         // This node has never heard from the other member, which has no reason to contact it.
-        #expect(refusal(&subject, of: 3, state: .empty) == nil)
+        #expect(rejection(&subject, of: 3, state: .empty) == nil)
     }
 
     @Test(
         "A node that hears no leader refuses nobody: it may have been away while the store that it knows was replaced")
-    func nodeThatWasAwayRefusesNobody() {
+    func nodeThatWasAwayRejectsNobody() {
         var subject = RaftSubject(options: Self.options)
         // The store that this node has on record is a zombie, which asks it for votes.
         subject.step(.voteRequest(2, last: (1, 1), isPreVote: true), from: 2)
-        #expect(refusal(&subject, of: 2, state: .entries) == nil)
+        #expect(rejection(&subject, of: 2, state: .entries) == nil)
         // The replacement leads.
         subject.input { $0.identified(Names.member(2), store: Names.store(2, generation: 2), state: .entries) }
         subject.step(.heartbeat(3), from: 2, generation: 2)
@@ -134,7 +135,7 @@ extension RaftPaperTests {
         subject.tick(65, answeredBy: [3])
         let store = Names.store(2, generation: 2)
         subject.input { $0.identified(Names.member(2), store: store, state: .empty) }
-        #expect(refusal(&subject, of: 2, state: .entries) == nil)
+        #expect(rejection(&subject, of: 2, state: .entries) == nil)
         subject.input { $0.identified(Names.member(2), store: store, state: .entries) }
         subject.tick(10, answeredBy: [3])
         #expect(recordedStore(subject, of: 2) == store)
@@ -149,9 +150,9 @@ extension RaftPaperTests {
         subject.match(subject.core.lastIndex, from: 3)
         #expect(subject.core.isOnRecord(Names.store(2, generation: 2), of: Names.member(2)))
         subject.tick(60, answeredBy: [3])
-        #expect(refusal(&subject, of: 2, generation: 1, state: .entries) == .isUsed)
+        #expect(rejection(&subject, of: 2, generation: 1, state: .entries) == .isUsed)
         subject.tick(600, answeredBy: [3])
-        #expect(refusal(&subject, of: 2, generation: 1, state: .entries) == nil)
+        #expect(rejection(&subject, of: 2, generation: 1, state: .entries) == nil)
         subject.input { $0.identified(Names.member(2), store: Names.store(2), state: .entries) }
         subject.tick(5, answeredBy: [3])
         subject.match(subject.core.lastIndex, from: 3)

@@ -103,7 +103,7 @@ extension RaftPaperTests {
     func transferAndChange() throws {
         var subject = RaftSubject.leader()
         #expect(subject.transferLeadership(to: 2) == true)
-        #expect(throws: MembershipRefusal.self) { try subject.propose(.remove(Names.member(3))) }
+        #expect(throws: MembershipRejection.self) { try subject.propose(.remove(Names.member(3))) }
         // Nor is a lost disk recorded, nor a learner promoted.
         subject.identify(3, generation: 2)
         subject.tick(29, answeredBy: [2])
@@ -152,14 +152,14 @@ extension RaftPaperTests {
         var subject = RaftSubject(term: 3)
         subject.step(.heartbeat(3), from: 2)
         for term in [2, 1] as [Term] { #expect(subject.step(.timeoutNow(term), from: 2).isEmpty) }
-        #expect(subject.refusal(of: .timeoutNow(3), from: 3) == .secondLeader(term: 3, leader: Names.member(2)))
+        #expect(subject.rejection(of: .timeoutNow(3), from: 3) == .secondLeader(term: 3, leader: Names.member(2)))
         #expect(subject.core.role == .follower && subject.core.term == 3)
         // If the message is from a term with no known leader, the node follows but does not campaign.
         #expect(subject.step(.timeoutNow(4), from: 3).isEmpty)
         #expect(subject.core.role == .follower && subject.core.term == 4)
 
         var leader = RaftSubject.leader()
-        #expect(leader.refusal(of: .timeoutNow(2), from: 2) == .secondLeader(term: 2, leader: Names.member(1)))
+        #expect(leader.rejection(of: .timeoutNow(2), from: 2) == .secondLeader(term: 2, leader: Names.member(1)))
         #expect(leader.core.isLeader && leader.core.term == 2)
     }
 
@@ -216,7 +216,7 @@ extension RaftPaperTests {
         var subject = RaftSubject.leader()
         subject.holdsDisk = true
         subject.propose()
-        subject.refuseWrite()
+        subject.rejectWrite()
         #expect(subject.core.isLogFull && subject.node.pending == nil)
         subject.match(6, from: 3)
         #expect(subject.core.commit == 5, "this node's disk does not count")
@@ -238,7 +238,7 @@ extension RaftPaperTests {
         var subject = RaftSubject()
         subject.holdsDisk = true
         subject.step(.append(term: 1, after: (1, 1), [1]), from: 2)
-        #expect(subject.refuseWrite().isEmpty)
+        #expect(subject.rejectWrite().isEmpty)
         #expect(subject.step(.append(term: 1, after: (2, 1), [1]), from: 2).isEmpty && subject.core.lastIndex == 2)
         #expect(subject.step(.heartbeat(1), from: 2).to(2).count == 1)
         #expect(subject.step(.timeoutNow(1), from: 2).isEmpty)
@@ -275,17 +275,17 @@ extension RaftPaperTests {
         case .isLogFull:
             subject.holdsDisk = true
             subject.step(.append(term: 1, after: (1, 1), [1]), from: 2)
-            subject.refuseWrite()
+            subject.rejectWrite()
             subject.holdsDisk = false
         }
         #expect(subject.step(.voteRequest(2, last: (2, 1), isPreVote: true), from: 3).isEmpty)
         subject.tick(60)
-        let refused = (60..<200).filter { _ in
+        let rejected = (60..<200).filter { _ in
             let answers = subject.step(.voteRequest(2, last: (2, 1), isPreVote: true), from: 3)
             #expect(subject.tick().isEmpty && subject.core.role == .follower)
             return answers.to(3) != [.vote(2, granted: true, isPreVote: true)]
         }
-        #expect(refused == [], "after this many ticks without a leader")
+        #expect(rejected == [], "after this many ticks without a leader")
     }
 
     @Test("A candidate asks for no vote with a log that found no room")
@@ -297,7 +297,7 @@ extension RaftPaperTests {
         subject.step(.append(term: 1, after: (2, 1), [1]), from: 2)
         #expect(subject.step(.timeoutNow(1), from: 2).isEmpty && subject.core.role == .candidate)
         #expect(subject.persist().isEmpty)
-        #expect(subject.refuseWrite().isEmpty)
+        #expect(subject.rejectWrite().isEmpty)
         #expect(subject.core.role == .follower && subject.core.term == 2 && subject.vote == Names.member(1))
         #expect(subject.node.disk.hardState.vote == Names.member(1) && subject.node.disk.lastIndex == 2)
         subject.input { $0.logHasRoom() }

@@ -112,20 +112,23 @@ struct RaftScriptWorld {
             input(index) { isTaken = $0.propose([Proposal(.command, ByteBuffer(string: words.last!))]) != nil }
             if !isTaken { output.append("\(index + 1) refuses") }
         case "remove", "promote":
-            let (index, member) = (try member(words), Names.member(try number(words, 1)))
+            let index = try member(words)
+            let member = Names.member(try number(words, 1))
             let change = command == "remove" ? MembershipChange.remove(member) : .promote(member)
-            var refusal: MembershipRefusal?
+            var rejection: MembershipRejection?
             input(index) { core in
-                do throws(MembershipRefusal) { _ = try core.propose(change) } catch { refusal = error }
+                do throws(MembershipRejection) { _ = try core.propose(change) } catch { rejection = error }
             }
-            if let refusal { output.append("\(index + 1) refuses: \(refusal)") }
+            if let rejection { output.append("\(index + 1) refuses: \(rejection)") }
         case "transfer":
-            let (index, target) = (try member(words), Names.member(try number(words, 1)))
+            let index = try member(words)
+            let target = Names.member(try number(words, 1))
             var isBegun = false
             input(index) { isBegun = $0.transferLeadership(to: target) }
             if !isBegun { output.append("\(index + 1) refuses") }
         case "read":
-            let (index, context) = (try member(words), UInt64(try number(words, 1)))
+            let index = try member(words)
+            let context = UInt64(try number(words, 1))
             input(index) { $0.requestReadIndex(context) }
         case "slow": slow.insert(try member(words))
         case "fast": slow.remove(try member(words))
@@ -173,7 +176,8 @@ struct RaftScriptWorld {
 
     private mutating func connect(_ index: Int) {
         for other in nodes.indices where other != index && !down.contains(other) {
-            let (own, others) = (nodes[index].disk.store, nodes[other].disk.store)
+            let own = nodes[index].disk.store
+            let others = nodes[other].disk.store
             input(index) { $0.identified(Names.member(other + 1), store: others) }
             input(other) { $0.identified(Names.member(index + 1), store: own) }
         }
@@ -261,7 +265,7 @@ struct RaftScriptWorld {
         }
         if core.configuration?.member(nodes[index].id)?.role == .learner { text += " learner" }
         for violation in nodes[index].violations { text += " VIOLATION \(violation)" }
-        for refusal in nodes[index].refusals { text += " REFUSAL \(refusal)" }
+        for rejection in nodes[index].rejections { text += " REFUSAL \(rejection)" }
         return text
     }
 

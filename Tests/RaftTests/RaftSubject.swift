@@ -78,14 +78,14 @@ struct RaftSubject {
     @discardableResult
     mutating func step(_ message: Message, from: Int, generation: Int = 1) -> [Outgoing] {
         let sent = stepAny(message, from: from, generation: generation)
-        #expect(node.takeRefusals() == [])
+        #expect(node.takeRejections() == [])
         return sent
     }
 
     /// - Returns: the reason why the core rejected the message, or nil if it was accepted.
-    mutating func refusal(of message: Message, from: Int) -> PeerViolation? {
+    mutating func rejection(of message: Message, from: Int) -> PeerViolation? {
         _ = stepAny(message, from: from)
-        return node.takeRefusals().first
+        return node.takeRejections().first
     }
 
     private mutating func stepAny(_ message: Message, from: Int, generation: Int = 1) -> [Outgoing] {
@@ -111,8 +111,8 @@ struct RaftSubject {
 
     /// Fails the pending write because there is no space for its entries.
     @discardableResult
-    mutating func refuseWrite() -> [Outgoing] {
-        let sent = node.refuseWrite()
+    mutating func rejectWrite() -> [Outgoing] {
+        let sent = node.rejectWrite()
         #expect(node.violations.isEmpty)
         return sent
     }
@@ -176,10 +176,10 @@ struct RaftSubject {
     ///
     /// - Returns: the index of its entry.
     @discardableResult
-    mutating func propose(_ change: MembershipChange) throws(MembershipRefusal) -> LogIndex {
-        var outcome: Result<LogIndex, MembershipRefusal>?
+    mutating func propose(_ change: MembershipChange) throws(MembershipRejection) -> LogIndex {
+        var outcome: Result<LogIndex, MembershipRejection>?
         input { core in
-            do throws(MembershipRefusal) {
+            do throws(MembershipRejection) {
                 outcome = .success(try core.propose(change).index)
             } catch {
                 outcome = .failure(error)

@@ -4,7 +4,8 @@ import VikDB
 @Suite struct ReadPacerTests {
     /// A pacer whose rounds took these numbers of ticks, and which has just begun another.
     private func pacer(after durations: [Int]) -> (ReadPacer, now: NodeInstant) {
-        var (pacer, now) = (ReadPacer(), NodeInstant.start)
+        var pacer = ReadPacer()
+        var now = NodeInstant.start
         for (round, ticks) in zip(UInt64(1)..., durations) {
             pacer.begin(round: round, at: now)
             now += .ticks(ticks)

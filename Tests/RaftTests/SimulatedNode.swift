@@ -22,7 +22,7 @@ struct SimulatedNode {
     /// Claims that were not durable when they were sent.
     private(set) var violations: [String] = []
     /// The violations of Raft found in received messages.
-    private(set) var refusals: [PeerViolation] = []
+    private(set) var rejections: [PeerViolation] = []
 
     init(id: MemberID, disk: SimulatedDisk, options: RaftOptions, seed: UInt64) {
         self.id = id
@@ -45,14 +45,14 @@ struct SimulatedNode {
         do throws(PeerViolation) {
             if try core.step(message, from: from, store: store) { snapshotMessages.append(message) }
         } catch {
-            refusals.append(error)
+            rejections.append(error)
         }
         return takingReady ? takeReady() : []
     }
 
-    mutating func takeRefusals() -> [PeerViolation] {
-        defer { refusals = [] }
-        return refusals
+    mutating func takeRejections() -> [PeerViolation] {
+        defer { rejections = [] }
+        return rejections
     }
 
     mutating func takeReady() -> [Outgoing] {
@@ -80,11 +80,11 @@ struct SimulatedNode {
     }
 
     /// The disk has no room for the entries of the pending write; its hard state is saved.
-    mutating func refuseWrite() -> [Outgoing] {
+    mutating func rejectWrite() -> [Outgoing] {
         guard let group = pending else { return [] }
         pending = nil
         disk.write(group, entryLimit: 0)
-        return input { $0.persistenceRefused(group.sequence) }
+        return input { $0.persistenceRejected(group.sequence) }
     }
 
     /// Replaces the state and log with a received snapshot.

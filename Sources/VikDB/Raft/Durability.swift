@@ -75,7 +75,7 @@ struct Durability {
     }
 
     /// The hard state of group `sequence` is durable, its entries are not.
-    mutating func refuseGroup(_ sequence: UInt64, term: Term) {
+    mutating func rejectGroup(_ sequence: UInt64, term: Term) {
         _ = endGroup(sequence)
         // A vote request claims a log that did not become durable, even if it waits for a later group. All other
         // messages claim only term and vote.
@@ -170,7 +170,7 @@ extension Message {
         switch (self, other) {
         case (.heartbeatReply, .heartbeatReply): true
         case (.voteRequest(let new), .voteRequest(let old)): new.isPreVote == old.isPreVote
-        // A refusal may answer an older request.
+        // A rejection may answer an older request.
         case (.voteReply(let new), .voteReply(let old)):
             new.isPreVote == old.isPreVote && (new.isGranted || !old.isGranted)
         case (.appendReply(let new), .appendReply(let old)):
@@ -180,7 +180,7 @@ extension Message {
             }
         case (.snapshotReply(let new), .snapshotReply(let old)):
             switch (new.outcome, old.outcome) {
-            case (.wants, .wants), (.installed, .installed), (.refused, .refused): true
+            case (.wants, .wants), (.installed, .installed), (.rejected, .rejected): true
             default: false
             }
         default: false

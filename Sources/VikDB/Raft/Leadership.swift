@@ -139,6 +139,7 @@ struct LeadershipTransfer {
 
     mutating func passOn(to other: MemberID) {
         unwilling.append(target)
-        (target, toldAt) = (other, nil)
+        target = other
+        toldAt = nil
     }
 }

@@ -48,6 +48,8 @@ struct Progress {
     /// The tick before which no snapshot is sent, and how many transfers in a row have failed.
     private var snapshotRetryAt: NodeInstant = .start
     private var snapshotFailures = 0
+    /// The pause after a failed transfer grows to at most 64 times its first length.
+    private static let maxBackoffDoublings: Int = 6
 
     /// Set for a removed member, which receives the log until it learns of its removal; nil for a current member.
     var departure: Departure?
@@ -221,7 +223,8 @@ struct Progress {
     /// - Returns: whether to send an append without entries, to find out where the logs agree.
     mutating func answered(_ reply: HeartbeatReply, lastIndex: LogIndex, commit: LogIndex) -> Bool {
         isPaused = false
-        (isDiskFull, health) = (reply.isDiskFull, reply.health)
+        isDiskFull = reply.isDiskFull
+        health = reply.health
         defer { matchAtHeartbeat = match }
         switch mode {
         case .installing:
@@ -299,7 +302,8 @@ struct Progress {
         } else {
             probe(from: match + 1)
             isPaused = true
-            snapshotRetryAt = now + (1 << min(snapshotFailures, 6)) * pause
+            let backoffFactor: Int = 1 << min(snapshotFailures, Self.maxBackoffDoublings)
+            snapshotRetryAt = now + backoffFactor * pause
             snapshotFailures += 1
         }
     }

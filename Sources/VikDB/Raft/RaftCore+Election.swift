@@ -154,6 +154,24 @@ extension RaftCore {
         enqueueOwnRead()
     }
 
+    /// Counts how long some voter has had all the entries that this leader is still writing.
+    private mutating func timeLagBehindVoters() {
+        let isBehindVoter = hasPeer { isResponsive($0) && $0.match > log.stable && $0.match >= log.emitted }
+        if isBehindVoter {
+            leadership?.timeBehindVoter += .tick
+        } else {
+            leadership?.timeBehindVoter = .zero
+        }
+    }
+
+    /// Whether a voter has been ahead of this leader's log for so long that its disk must be much faster.
+    private var isFarBehindVoter: Bool {
+        guard let timeBehind = leadership?.timeBehindVoter else { return false }
+        // An equally slow log can be ahead by a write or two.
+        let threeWrites = 3 * durability.lastWriteTime
+        return timeBehind >= max(options.electionTimeouts.upperBound, threeWrites)
+    }
+
     mutating func tickLeader() {
         if leadership?.tick(interval: options.heartbeatInterval) == true {
             broadcastHeartbeat()
@@ -163,11 +181,8 @@ extension RaftCore {
         leadership?.endDepartures(
             commit: commit, patience: 2 * options.electionTimeouts.upperBound, at: now)
         abandonLateTransfer()
-        let isBehindVoter = hasPeer { isResponsive($0) && $0.match > log.stable && $0.match >= log.emitted }
-        let timeBehind = isBehindVoter ? (leadership?.timeBehindVoter ?? .zero) + .tick : .zero
-        leadership?.timeBehindVoter = timeBehind
-        // An equally slow log can be ahead by a write or two.
-        if isDiskStalled, timeBehind >= max(options.electionTimeouts.upperBound, 3 * durability.lastWriteTime) {
+        timeLagBehindVoters()
+        if isDiskStalled, isFarBehindVoter {
             // Nothing that is proposed here can be acknowledged, and another member's disk is much faster (invariant
             // 28).
             resign()
@@ -222,11 +237,18 @@ extension RaftCore {
     /// The responsive voter with the most complete log, a healthy one if possible, or only `wanted` if that is given;
     /// nil if there is none, or if this node does not lead.
     private func successor(_ wanted: MemberID? = nil, besides others: [MemberID] = []) -> MemberID? {
-        func rank(_ peer: Progress) -> Int { peer.health.isUnhealthy ? 0 : 1 }
-        return leadership?.peers
-            .filter { counts($0.member) && isResponsive($0) && (wanted == nil || $0.member == wanted) }
-            .filter { !others.contains($0.member) }
-            .max { (rank($0), $0.match, $1.member) < (rank($1), $1.match, $0.member) }?.member
+        func isEligible(_ peer: Progress) -> Bool {
+            guard counts(peer.member), isResponsive(peer), !others.contains(peer.member) else { return false }
+            return wanted == nil || peer.member == wanted
+        }
+        func isWorse(_ peer: Progress, than other: Progress) -> Bool {
+            if peer.health.isUnhealthy != other.health.isUnhealthy { return peer.health.isUnhealthy }
+            if peer.match != other.match { return peer.match < other.match }
+            // Among equals the lowest id wins.
+            return other.member < peer.member
+        }
+        guard let eligible = leadership?.peers.filter(isEligible) else { return nil }
+        return eligible.max { isWorse($0, than: $1) }?.member
     }
 
     /// Whether something arrived from the member within the longest election timeout.

@@ -43,8 +43,8 @@ package struct Relocation: Equatable, Sendable {
     }
 }
 
-/// Why a membership change was refused.
-package enum MembershipRefusal: Error, Equatable, Sendable {
+/// Why a membership change was rejected.
+package enum MembershipRejection: Error, Equatable, Sendable {
     case notLeader
     /// An earlier change, or an entry of this leader's term, is not committed yet: retry.
     case busy(String)
@@ -65,11 +65,12 @@ extension RaftCore {
     /// Proposes a change.
     ///
     /// - Returns: index and term of its entry; the change is made once that is committed.
-    /// - Throws: ``MembershipRefusal/notLeader`` if this node does not lead, ``MembershipRefusal/busy(_:)`` while an
-    ///   earlier change is not committed or the learner has not caught up, and ``MembershipRefusal/impossible(_:)`` if
-    ///   the change itself is wrong.
-    package mutating func propose(_ change: MembershipChange) throws(MembershipRefusal) -> (index: LogIndex, term: Term)
-    {
+    /// - Throws: ``MembershipRejection/notLeader`` if this node does not lead, ``MembershipRejection/busy(_:)`` while
+    ///   an earlier change is not committed or the learner has not caught up, and
+    ///   ``MembershipRejection/impossible(_:)`` if the change itself is wrong.
+    package mutating func propose(_ change: MembershipChange) throws(MembershipRejection) -> (
+        index: LogIndex, term: Term
+    ) {
         guard isLeader, let current = membership.latest else { throw .notLeader }
         guard mayChangeMembers else {
             throw .busy("another change of the members, or the election of this leader, is not committed yet")
@@ -89,7 +90,7 @@ extension RaftCore {
 
     private func configuration(
         _ current: Configuration, after change: MembershipChange, at index: LogIndex
-    ) throws(MembershipRefusal) -> Configuration {
+    ) throws(MembershipRejection) -> Configuration {
         switch change {
         case .add(let nodeName, let address, let becomesVoter):
             if let member = current.members.first(where: { $0.nodeName == nodeName }) {
@@ -144,7 +145,7 @@ extension RaftCore {
 
     /// The level is raised only while every member responds, because an offline member may come back with an older
     /// build.
-    private func requireAll(of changed: Configuration) throws(MembershipRefusal) {
+    private func requireAll(of changed: Configuration) throws(MembershipRejection) {
         let silent = changed.members.first { member in
             // A newly elected leader assumes that every member is responsive.
             member.id != id && !(leadership?[member.id].map { $0.wasHeard && isResponsive($0) } ?? false)
@@ -152,12 +153,12 @@ extension RaftCore {
         if let silent { throw .busy("\(silent.nodeName) is not responding") }
     }
 
-    private func member(_ id: MemberID, of current: Configuration) throws(MembershipRefusal) -> Member {
+    private func member(_ id: MemberID, of current: Configuration) throws(MembershipRejection) -> Member {
         guard let member = current.member(id) else { throw .impossible("no member has the id \(id)") }
         return member
     }
 
-    private func requireFree(_ address: String, in current: Configuration) throws(MembershipRefusal) {
+    private func requireFree(_ address: String, in current: Configuration) throws(MembershipRejection) {
         if let member = current.members.first(where: { HostPort.areSame($0.address, address) }) {
             let owner =
                 member.nodeName.isEmpty
@@ -166,11 +167,11 @@ extension RaftCore {
         }
     }
 
-    /// Refuses a change after which the responsive voters would not be a majority, because it would stop the cluster.
+    /// Rejects a change after which the responsive voters would not be a majority, because it would stop the cluster.
     ///
     /// - Parameter moved: a member that gets another address. It does not count as responsive, because the address may
     ///   be mistyped. Only the others could then correct it.
-    private func requireMajority(of changed: Configuration, without moved: MemberID?) throws(MembershipRefusal) {
+    private func requireMajority(of changed: Configuration, without moved: MemberID?) throws(MembershipRejection) {
         let voters = changed.voters
         // A single voter is its own majority.
         if voters.count == 1, voters.first?.id == id { return }

@@ -43,8 +43,8 @@ extension RaftCore {
 
     /// The log store has no room for the entries of group `sequence`; its hard state is saved. The entries are handed
     /// out again after ``logHasRoom()``.
-    package mutating func persistenceRefused(_ sequence: UInt64) {
-        durability.refuseGroup(sequence, term: term)
+    package mutating func persistenceRejected(_ sequence: UInt64) {
+        durability.rejectGroup(sequence, term: term)
         log.takeBackUnstable()
         if logIsFullSince == nil { logIsFullSince = now }
         if candidacy?.ownVoteSequence != nil { becomeFollower(term: term, leader: nil) }

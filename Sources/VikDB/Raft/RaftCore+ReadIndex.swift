@@ -45,7 +45,8 @@ extension RaftCore {
         guard ownReads != nil, !isLeader else { return }
         ownReads?.elapsed += .tick
         guard let ownReads else { return }
-        if ownReads.askedLeader != leader || ownReads.elapsed >= options.electionTimeouts.lowerBound / 2 { askLeader() }
+        let retryInterval = options.electionTimeouts.lowerBound / 2
+        if ownReads.askedLeader != leader || ownReads.elapsed >= retryInterval { askLeader() }
     }
 
     /// Called when a heartbeat arrives, which proves that the leader can reach this node. If a request has been pending

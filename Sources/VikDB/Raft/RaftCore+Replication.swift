@@ -112,23 +112,27 @@ extension RaftCore {
     package var paceOfMajority: UInt32? { reachedByMajority(\.pace) { _ in true } }
 
     /// The highest ``HealthReport/reservePercent`` that enough followers have; nil if their disks are not full. The
-    /// room of a follower that cannot keep up is of no use, since commits then rest on the others.
+    /// space of a follower that cannot keep up is of no use, since commits then rest on the others.
     package var reservePercentOfMajority: UInt8? {
         reachedByMajority(\.reservePercent) { peer in
-            let isInTrouble = peer.health.isUnhealthy || peer.mode == .installing
-            return !isInTrouble || peer.match >= commit
+            let mayLag = peer.health.isUnhealthy || peer.mode == .installing
+            return !mayLag || peer.match >= commit
         }
     }
 
-    /// The highest value of a measurement that enough of some followers reach to form a majority with this leader, so a
-    /// minority sets no limit. Followers that report nothing count as unlimited, and so does the result nil.
+    /// The highest value of a measurement that enough followers reach to form a majority with this leader, so that a
+    /// minority sets no limit. Only responsive voters for which `isIncluded` holds are considered.
+    ///
+    /// - Returns: nil for no limit. A follower that reports nothing counts as unlimited.
     private func reachedByMajority<Value: FixedWidthInteger>(
         _ measure: (HealthReport) -> Value?, among isIncluded: (Progress) -> Bool
     ) -> Value? {
         guard let peers = leadership?.peers, peers.contains(where: { measure($0.health) != nil }) else { return nil }
         let included = peers.filter { counts($0.member) && isResponsive($0) && isIncluded($0) }
         let values = included.map { measure($0.health) ?? .max }
-        let lowest = values.sorted(by: >).prefix(quorum - (isVoter(id) ? 1 : 0)).last
+        let followersNeeded = isVoter(id) ? quorum - 1 : quorum
+        let best = values.sorted(by: >).prefix(followersNeeded)
+        let lowest = best.last
         return lowest == .max ? nil : lowest
     }
 

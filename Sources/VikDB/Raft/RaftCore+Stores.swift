@@ -7,8 +7,8 @@ import VikWire
 /// may a volume that was unmounted for a while. As long as this node hears from the store on record, it rejects any
 /// other, so that the two do not keep replacing each other.
 extension RaftCore {
-    /// Why a store other than the one on record is refused for now.
-    package enum StoreRefusal: Equatable, Sendable {
+    /// Why a store other than the one on record is rejected for now.
+    package enum StoreRejection: Equatable, Sendable {
         /// The store on record was heard from within the longest election timeout.
         case recordedIsHeard
         /// It has been used, and the one on record has not been silent for ``RaftOptions/usedStoreTimeout``.
@@ -37,7 +37,8 @@ extension RaftCore {
         // The usual case, because the store on record rarely changes.
         if stores.heardAgain(member, store: store, at: now) { return }
         guard isOnRecord(store, of: member) else { return }
-        let (membership, commit) = (membership, commit)
+        let membership = membership
+        let commit = commit
         stores.heardFirst(member, store: store, at: now) { store, member in
             membership.storeOnRecord(of: member, commit: commit) == store
         }
@@ -51,19 +52,20 @@ extension RaftCore {
     /// How long the store on record has been silent. Counts from this leader's election at the
     /// earliest, because the store had no reason to contact this node before then.
     private func silenceOfRecorded(_ member: MemberID, since election: NodeInstant) -> NodeDuration {
-        now - max(recordedHeardAt(member) ?? .start, election)
+        let heardAt: NodeInstant = recordedHeardAt(member) ?? .start
+        return now - max(heardAt, election)
     }
 
     // MARK: Stores that are not on record
 
-    /// Why this node refuses `store` as `member` for now; nil if it accepts it.
+    /// Why this node rejects `store` as `member` for now; nil if it accepts it.
     ///
     /// Only a leader knows for certain which store is on record; a follower in contact with a leader is nearly certain.
     /// Any other node may have been offline while the store that it has on record was replaced, perhaps by the current
     /// leader's store.
     ///
     /// - Parameter state: the state that the store reports.
-    package func refusal(of store: StoreID, state: StoreState, as member: MemberID) -> StoreRefusal? {
+    package func rejection(of store: StoreID, state: StoreState, as member: MemberID) -> StoreRejection? {
         guard storeOnRecord(of: member) != nil, !mayBeStore(store, of: member) else { return nil }
         let timeout = options.electionTimeouts.upperBound
         if let election = leadership?.since {
@@ -89,10 +91,9 @@ extension RaftCore {
         let silence = silenceOfRecorded(member, since: election)
         if stores.isUsed(store, state: .empty) { return silence >= options.usedStoreTimeout }
         // When this leader accepted the store, the one on record had been silent for long enough, and it still is.
-        if let shownAt = stores.newcomerShownAt(store, as: member), shownAt >= election,
-            recordedHeardAt(member).map({ $0 <= shownAt }) ?? true
-        {
-            return true
+        if let shownAt = stores.newcomerShownAt(store, as: member), shownAt >= election {
+            let heardAt: NodeInstant = recordedHeardAt(member) ?? .start
+            if heardAt <= shownAt { return true }
         }
         return silence >= options.electionTimeouts.upperBound
     }

@@ -128,8 +128,18 @@ package struct RaftCore {
         guard let elapsed = leadership?.heartbeatElapsed else {
             return max(1, (electionTimeout - electionElapsed).ticks)
         }
-        return max(
-            1, min(options.heartbeatInterval - elapsed, options.electionTimeouts.lowerBound - electionElapsed).ticks)
+        let untilHeartbeat = options.heartbeatInterval - elapsed
+        let untilQuorumCheck = options.electionTimeouts.lowerBound - electionElapsed
+        return max(1, min(untilHeartbeat, untilQuorumCheck).ticks)
+    }
+
+    /// Whether a node that does not lead should stand for election now.
+    private var isElectionDue: Bool {
+        // A node that is behind waits longer, so that a fitter one goes first.
+        let extraWait: NodeDuration = isBehind ? options.electionTimeouts.lowerBound : .zero
+        if electionElapsed >= electionTimeout + extraWait { return true }
+        // The only member has nobody to wait for.
+        return isOnlyMember && candidacy == nil
     }
 
     // MARK: Inputs
@@ -142,9 +152,7 @@ package struct RaftCore {
             tickLeader()
         } else if candidacy?.ownVoteSequence != nil {
             // This node's own vote is still being written to a slow disk. A higher term would only queue behind it.
-        } else if electionElapsed >= electionTimeout + (isBehind ? options.electionTimeouts.lowerBound : .zero)
-            || (isOnlyMember && candidacy == nil)
-        {
+        } else if isElectionDue {
             campaignIfAllowed()
         }
         tickOwnRead()
@@ -184,7 +192,7 @@ package struct RaftCore {
         }
         heard(from, store: sender)
         if case .voteRequest(let request) = message {
-            // Vote requests come first, because this node may refuse one without adopting its term.
+            // Vote requests come first, because this node may reject one without adopting its term.
             stepVoteRequest(request, from: from)
             return false
         }

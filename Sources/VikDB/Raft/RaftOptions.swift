@@ -17,7 +17,7 @@ package struct RaftOptions: Sendable {
     package var maxInflightBytes = 16 << 20
     /// The maximum bytes of entries per append. A larger entry is sent on its own. Frames have room for 1 MiB.
     package var appendBytes = 256 << 10
-    /// Proposals are refused while at least this many bytes wait to be committed.
+    /// Proposals are rejected while at least this many bytes wait to be committed.
     package var maxUncommittedBytes = 64 << 20
     /// How many entries a learner may lack and still become a voter.
     package var maxPromotionLag: UInt64 = 1_024

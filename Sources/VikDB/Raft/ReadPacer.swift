@@ -10,6 +10,7 @@ package struct ReadPacer {
     /// Nodes count as distant after this many samples in a row have outlasted their tick. Single ones do so by chance.
     private static let distantSamples: Int = 4
 
+    /// The tick at which the newest round began.
     private var newestSince: NodeInstant = .start
     /// The round that is being timed.
     private var sample: (round: UInt64, since: NodeInstant)?
@@ -17,19 +18,26 @@ package struct ReadPacer {
 
     package init() {}
 
+    private var areNodesDistant: Bool { slowSamples == Self.distantSamples }
+
+    /// Whether another round may begin while this many are in flight.
     package func mayOverlap(inFlight: Int, at now: NodeInstant) -> Bool {
-        now > newestSince && inFlight < Self.maxInFlight
-            || slowSamples == Self.distantSamples && inFlight < Self.maxEagerRounds
+        let isFirstOfTick = now > newestSince
+        if isFirstOfTick, inFlight < Self.maxInFlight { return true }
+        return areNodesDistant && inFlight < Self.maxEagerRounds
     }
 
+    /// Records that a round has begun, and times it unless another one is being timed.
     package mutating func begin(round: UInt64, at now: NodeInstant) {
         newestSince = now
         if sample == nil { sample = (round, now) }
     }
 
+    /// Records that all rounds up to this one are confirmed.
     package mutating func finish(through round: UInt64, at now: NodeInstant) {
         guard let timed = sample, timed.round <= round else { return }
-        slowSamples = now > timed.since ? min(slowSamples + 1, Self.distantSamples) : 0
+        let hasOutlastedTick = now > timed.since
+        slowSamples = hasOutlastedTick ? min(slowSamples + 1, Self.distantSamples) : 0
         sample = nil
     }
 }

@@ -30,7 +30,8 @@ struct ReadRounds {
     var oldest: Round? { inFlight.first }
 
     func canBegin(at now: NodeInstant) -> Bool {
-        !waiting.isEmpty && (inFlight.isEmpty || pacer.mayOverlap(inFlight: inFlight.count, at: now))
+        guard !waiting.isEmpty else { return false }
+        return inFlight.isEmpty || pacer.mayOverlap(inFlight: inFlight.count, at: now)
     }
 
     /// A reply also confirms earlier requests, so each request replaces that member's previous one.
@@ -49,6 +50,7 @@ struct ReadRounds {
     }
 
     mutating func finishOldest(at now: NodeInstant) {
-        pacer.finish(through: inFlight.removeFirst().number, at: now)
+        let finished = inFlight.removeFirst()
+        pacer.finish(through: finished.number, at: now)
     }
 }

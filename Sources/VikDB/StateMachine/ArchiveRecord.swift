@@ -20,7 +20,8 @@ package struct ArchiveRecord: Equatable, Sendable {
         index = max(index, min(through, entry))
         guard var reported else { return }
         reported.index = min(reported.index, entry)
-        if reported.index >= backup?.index ?? 0 { backup = reported }
+        if let backup, backup.index > reported.index { return }
+        backup = reported
     }
 
     var bytes: [UInt8] {

@@ -7,9 +7,9 @@ package enum ClusterRecord: Equatable {
     /// The newest configuration.
     case configuration
     /// A key attached to a lease. If the key is deleted or overwritten, the record remains until a ``CleanupEntry``.
-    case leasedKey(LogIndex, [UInt8])
+    case leasedKey(LeaseID, [UInt8])
     /// A ``LeaseRecord``.
-    case lease(LogIndex)
+    case lease(LeaseID)
     /// What is added to the index of a grant to give the lease's id. It survives a restore, so ids keep rising.
     case leaseOffset
     /// A ``ClusterClock``.
@@ -109,33 +109,31 @@ package enum ClusterRecord: Equatable {
     /// Returns nil if this build knows no record with this key.
     package init?(key: UnsafeRawBufferPointer) {
         func bytes(from offset: Int) -> UnsafeRawBufferPointer { UnsafeRawBufferPointer(rebasing: key[offset...]) }
-        func index(at offset: Int) -> LogIndex {
-            LogIndex(rawValue: key.loadUnaligned(fromByteOffset: offset, as: UInt64.self).bigEndian)
-        }
+        func number(at offset: Int) -> UInt64 { key.loadUnaligned(fromByteOffset: offset, as: UInt64.self).bigEndian }
         switch key.first.flatMap(Tag.init) {
         case .configuration where key.elementsEqual(Self.configurationKey): self = .configuration
         case .clock where key.count == 1: self = .clock
         case .deadline:
             guard let deadline = Deadline(bytes(from: 1)) else { return nil }
             self = .deadline(deadline)
-        case .lease where key.count == 9: self = .lease(index(at: 1))
+        case .lease where key.count == 9: self = .lease(LeaseID(rawValue: number(at: 1)))
         case .leaseOffset where key.count == 1: self = .leaseOffset
         case .leasedKey where 10...9 + WireLimits.maxKeyBytes ~= key.count:
-            self = .leasedKey(index(at: 1), [UInt8](bytes(from: 9)))
+            self = .leasedKey(LeaseID(rawValue: number(at: 1)), [UInt8](bytes(from: 9)))
         case .firstRun where 2...1 + IdempotencyKey.maxBytes ~= key.count: self = .firstRun([UInt8](bytes(from: 1)))
-        case .idempotencyKey where key.count == 9: self = .idempotencyKey(index(at: 1))
+        case .idempotencyKey where key.count == 9: self = .idempotencyKey(LogIndex(rawValue: number(at: 1)))
         case .idempotencyMemory where key.count == 1: self = .idempotencyMemory
         case .ownedFirstRun where 10...9 + IdempotencyKey.maxBytes ~= key.count:
-            self = .ownedFirstRun(index(at: 1), [UInt8](bytes(from: 9)))
+            self = .ownedFirstRun(TokenID(rawValue: number(at: 1)), [UInt8](bytes(from: 9)))
         case .ownedIdempotencyKey where key.count == 17:
-            self = .ownedIdempotencyKey(index(at: 1), index(at: 9))
-        case .idempotencyShare where key.count == 9: self = .idempotencyShare(index(at: 1))
+            self = .ownedIdempotencyKey(TokenID(rawValue: number(at: 1)), LogIndex(rawValue: number(at: 9)))
+        case .idempotencyShare where key.count == 9: self = .idempotencyShare(TokenID(rawValue: number(at: 1)))
         case .token where Token.isValid(name: bytes(from: 1)):
             self = .token(String(decoding: bytes(from: 1), as: UTF8.self))
         case .tokenPolicy where key.count == 1: self = .tokenPolicy
-        case .deletedToken where key.count == 9: self = .deletedToken(index(at: 1))
+        case .deletedToken where key.count == 9: self = .deletedToken(TokenID(rawValue: number(at: 1)))
         case .historyCutoffs where key.count == 1: self = .historyCutoffs
-        case .timeLabel where key.count == 9: self = .timeLabel(index(at: 1).rawValue)
+        case .timeLabel where key.count == 9: self = .timeLabel(number(at: 1))
         case .labelRange where key.count == 1: self = .labelRange
         case .labelRuns where key.count == 1: self = .labelRuns
         case .archivedIndex where key.count == 1: self = .archivedIndex
@@ -236,24 +234,24 @@ package struct ClusterClock: Equatable, Sendable {
     package private(set) var time = ClusterTime.start
     /// The term and the serving time of the last entry that advanced the clock.
     private var term: Term = 0
-    private var served: UInt64 = 0
+    private var served: ClusterDuration = .zero
 
     init() {}
 
     /// The clock's value once the leader of `term` has logged a serving time of `served`.
-    package func time(after served: UInt64, in term: Term) -> ClusterTime {
-        let known = term == self.term ? min(served, self.served) : 0
-        return min(time.adding(milliseconds: served - known), .latest)
+    package func time(after served: ClusterDuration, in term: Term) -> ClusterTime {
+        let known = term == self.term ? min(served, self.served) : .zero
+        return min(time + (served - known), .latest)
     }
 
-    mutating func advance(to served: UInt64, in term: Term) {
+    mutating func advance(to served: ClusterDuration, in term: Term) {
         time = time(after: served, in: term)
         self.served = term == self.term ? max(served, self.served) : served
         self.term = term
     }
 
     var bytes: [UInt8] {
-        [UInt8](bigEndian: time.rawValue, term.rawValue, served)
+        [UInt8](bigEndian: time.rawValue, term.rawValue, served.milliseconds)
     }
 
     /// Returns nil if the encoding is invalid.
@@ -264,7 +262,9 @@ package struct ClusterClock: Equatable, Sendable {
             let served: UInt64 = buffer.readInteger(),
             time <= .latest, served <= WireLimits.maxTime
         else { return nil }
-        (self.time, self.term, self.served) = (time, term, served)
+        self.time = time
+        self.term = term
+        self.served = .milliseconds(served)
     }
 }
 

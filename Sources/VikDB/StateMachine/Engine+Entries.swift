@@ -26,9 +26,8 @@ extension Engine {
             let announced: UInt32 = payload.getInteger(at: payload.readerIndex) ?? 0
             let operations = min(Int(announced), WireLimits.maxOperationsPerCommand)
             let heads = entry.author.map { AuthorHeads($0, at: entry.index) }
-            makeRoom(
-                payloadBytes: payload.readableBytes + operations * (heads?.put.count ?? 0), operations: operations,
-                &writer)
+            let headBytes = operations * (heads?.put.count ?? 0)
+            makeRoom(payloadBytes: payload.readableBytes + headBytes, operations: operations, &writer)
             let memtable = writer.memtable
             defer { memtable.linkStaged() }
             do throws(WireError) {
@@ -47,67 +46,44 @@ extension Engine {
                 throw unreadable(entry, error)
             }
         case .transaction:
-            let transaction: Transaction
-            do throws(WireError) {
-                transaction = try Transaction(from: payload)
-            } catch {
-                throw unreadable(entry, error)
-            }
+            let transaction = try decode(entry) { () throws(WireError) in try Transaction(from: payload) }
             return try apply(transaction, along[entry.index], at: entry.index, by: entry.author, &writer, &reads)
         case .clock:
-            let clock: ClockEntry
-            do throws(WireError) {
-                clock = try ClockEntry(from: payload)
-            } catch {
-                throw unreadable(entry, error)
-            }
+            let clock = try decode(entry) { () throws(WireError) in try ClockEntry(from: payload) }
             try apply(clock, at: entry.index, entry.term, &writer, &reads)
             return nil
         case .lease:
-            let (command, prefixes): (LeaseCommand, (principal: Principal?, key: IdempotencyKey?))
-            do throws(WireError) {
-                var rest = payload
-                (command, prefixes) = (try LeaseCommand(from: payload), try LeaseCommand.removePrefixes(from: &rest))
-            } catch {
-                throw unreadable(entry, error)
+            let command = try decode(entry) { () throws(WireError) in try LeaseCommand(from: payload) }
+            var rest = payload
+            let prefixes: (principal: Principal?, key: IdempotencyKey?) = try decode(entry) { () throws(WireError) in
+                try LeaseCommand.removePrefixes(from: &rest)
             }
             return try apply(
                 command, prefixes.key, of: prefixes.principal, at: entry.index, by: entry.author, &writer, &reads)
         case .token:
-            let command: TokenCommand
-            do throws(WireError) {
-                command = try TokenCommand(from: payload)
-            } catch {
-                throw unreadable(entry, error)
-            }
+            let command = try decode(entry) { () throws(WireError) in try TokenCommand(from: payload) }
             return try apply(command, at: entry.index, &writer)
         case .cleanup:
-            let cleanup: CleanupEntry
-            do throws(WireError) {
-                cleanup = try CleanupEntry(from: payload)
-            } catch {
-                throw unreadable(entry, error)
-            }
+            let cleanup = try decode(entry) { () throws(WireError) in try CleanupEntry(from: payload) }
             try apply(cleanup, at: entry.index, &writer, &reads)
             return nil
         case .history:
-            let command: HistoryCommand
-            do throws(WireError) {
-                command = try HistoryCommand(from: payload)
-            } catch {
-                throw unreadable(entry, error)
-            }
+            let command = try decode(entry) { () throws(WireError) in try HistoryCommand(from: payload) }
             try apply(command, at: entry.index, &writer)
             return .applied(operations: 0)
         case .archive:
-            let command: ArchiveCommand
-            do throws(WireError) {
-                command = try ArchiveCommand(from: payload)
-            } catch {
-                throw unreadable(entry, error)
-            }
+            let command = try decode(entry) { () throws(WireError) in try ArchiveCommand(from: payload) }
             try apply(command, at: entry.index, &writer)
             return .applied(operations: 0)
+        }
+    }
+
+    /// Runs `body`, which decodes a part of `entry`, and reports its failure as an entry that cannot be applied.
+    func decode<Value>(_ entry: Entry, _ body: () throws(WireError) -> Value) throws(StorageError) -> Value {
+        do throws(WireError) {
+            return try body()
+        } catch {
+            throw unreadable(entry, error)
         }
     }
 

@@ -19,20 +19,25 @@ extension EngineView {
     /// The keys that applying an entry looks up, except for those in a transaction's ranges.
     package func lookups(of kind: EntryKind, _ payload: ByteBuffer) throws(StorageError) -> [KeyLookup] {
         switch kind {
-        case .transaction: return (try? Transaction(from: payload)).map(Self.lookups) ?? []
-        case .clock: return try lookups(of: (try? ClockEntry(from: payload))?.due ?? [])
+        case .transaction:
+            guard let transaction = try? Transaction(from: payload) else { return [] }
+            return Self.lookups(of: transaction)
+        case .clock:
+            guard let entry = try? ClockEntry(from: payload) else { return [] }
+            return try lookups(of: entry.due)
         case .lease:
             guard case .end(let id)? = try? LeaseCommand(from: payload) else { return [] }
             return try lookups(ofLease: id)
         case .cleanup:
             guard let entry = try? CleanupEntry(from: payload) else { return [] }
             var evaluation = TransactionEvaluation(state, at: index + 1, .newest)
-            return try evaluation.storedRecords(in: entry).compactMap { $0.attachment.map { KeyLookup(key: $0.key) } }
+            let attachments = try evaluation.storedRecords(in: entry).compactMap(\.attachment)
+            return attachments.map { KeyLookup(key: $0.key) }
         case .noOp, .command, .configuration, .token, .history, .archive: return []
         }
     }
 
-    /// The same for a client's write, whose reads are not part of its entry.
+    /// The keys that a client's write looks up, including its reads, which are not part of its entry.
     func lookups(of proposal: Proposal) throws(StorageError) -> [KeyLookup] {
         let reads = proposal.reads.map { $0.then + $0.otherwise } ?? []
         return try lookups(of: proposal.kind, proposal.payload) + reads.map { KeyLookup(key: $0.key) }
@@ -55,7 +60,7 @@ extension EngineView {
         return lookups
     }
 
-    private func lookups(ofLease id: LogIndex) throws(StorageError) -> [KeyLookup] {
+    private func lookups(ofLease id: LeaseID) throws(StorageError) -> [KeyLookup] {
         var evaluation = TransactionEvaluation(state, at: index + 1, .newest)
         let start = ClusterRecord.leasedKey(id, []).key
         let records = try evaluation.storedRecords(from: start) { $0.starts(with: start) }
@@ -101,7 +106,6 @@ extension EngineView {
         var evaluation = TransactionEvaluation(state, at: index + 1, .newest, time: try clock().time)
         evaluation.gaps = gaps
         _ = try evaluation.decide(transaction, proposal.reads)
-        let bytes = evaluation.writes.reduce(0) { $0 + $1.key.count + ($1.value?.bytes.count ?? 0) }
-        return MeasuredWork(keys: evaluation.reads, bytes: bytes)
+        return MeasuredWork(keys: evaluation.reads, bytes: evaluation.writtenBytes)
     }
 }

@@ -24,7 +24,8 @@ import VikWire
 
         /// The entries that one pass would propose.
         func findStale() throws -> [CleanupEntry] {
-            var (entries, position): ([CleanupEntry], [UInt8]?) = ([], StaleRecordScan.start)
+            var entries: [CleanupEntry] = []
+            var position: [UInt8]? = StaleRecordScan.start
             while let start = position {
                 let scan = try StaleRecordScan(engine.view(), from: start, limit: 10)
                 if !scan.ranges.isEmpty { entries.append(CleanupEntry(scan.ranges)) }
@@ -38,31 +39,33 @@ import VikWire
 
     @Test func dueLeaseExpiresAheadOfABacklogOfKeys() throws {
         let store = try Store()
-        for round in 0..<5 { try store.put(round * 1_000..<(round + 1) * 1_000, .limited(1_000 + UInt64(round))) }
-        try store.apply(Proposal(LeaseCommand.grant(milliseconds: 2_000)))
-        try store.apply(Proposal(LeaseCommand.grant(milliseconds: 9_000)))
-        let scan = try DeadlineScan(store.engine.view(), from: .init(), after: 3_000, in: 1, limit: 100)
+        for round in 0..<5 {
+            try store.put(round * 1_000..<(round + 1) * 1_000, .limited(.milliseconds(1_000 + UInt64(round))))
+        }
+        try store.apply(Proposal(LeaseCommand.grant(ttl: .seconds(2))))
+        try store.apply(Proposal(LeaseCommand.grant(ttl: .seconds(9))))
+        let scan = try DeadlineScan(store.engine.view(), from: .init(), after: .seconds(3), in: 1, limit: 100)
         #expect(scan.due.first == Deadline(2_000, .lease(6)))
         #expect(scan.due.dropFirst().map(\.subject) == (0..<99).map { .key(Store.key($0)) })
-        #expect(scan.isCut && scan.lateness == 2_000)
+        #expect(scan.isCut && scan.lateness == .seconds(2))
     }
 
     @Test func smallLeaseExpiresAheadOfABacklogOfLargeLeases() throws {
         let store = try Store()
         for lease in 0..<3 {
-            try store.apply(Proposal(LeaseCommand.grant(milliseconds: 1_000)))
-            try store.put(lease * 1_000..<(lease + 1) * 1_000, .leased(store.engine.appliedIndex))
+            try store.apply(Proposal(LeaseCommand.grant(ttl: .seconds(1))))
+            try store.put(lease * 1_000..<(lease + 1) * 1_000, .leased(LeaseID(grantedAt: store.engine.appliedIndex)))
         }
-        try store.apply(Proposal(LeaseCommand.grant(milliseconds: 2_000)))
-        let first = try DeadlineScan(store.engine.view(), from: .init(), after: 3_000, in: 1, limit: 100)
-        try store.apply(Proposal(ClockEntry(served: 3_000, due: first.due)))
-        let second = try DeadlineScan(store.engine.view(), from: first.start, after: 3_000, in: 1, limit: 100)
+        try store.apply(Proposal(LeaseCommand.grant(ttl: .seconds(2))))
+        let first = try DeadlineScan(store.engine.view(), from: .init(), after: .seconds(3), in: 1, limit: 100)
+        try store.apply(Proposal(ClockEntry(served: .seconds(3), due: first.due)))
+        let second = try DeadlineScan(store.engine.view(), from: first.start, after: .seconds(3), in: 1, limit: 100)
         #expect(second.hasBacklog && second.due.map(\.subject) == [.lease(7), .lease(3), .lease(5)])
     }
 
     @Test func cleanupDoesNotLetALeaseExceedItsKeyLimit() throws {
         let store = try Store()
-        try store.apply(Proposal(LeaseCommand.grant(milliseconds: 60_000)))
+        try store.apply(Proposal(LeaseCommand.grant(ttl: .seconds(60))))
         try store.put(0..<1_000, .leased(1))
         let swap = Transaction(then: [.delete(key: Store.key(0)), .put(key: Store.key(1_000), value: [], .leased(1))])
         try store.apply(Proposal(swap))
@@ -74,13 +77,13 @@ import VikWire
     @Test func successiveScansExpireEverythingThatIsDue() throws {
         let store = try Store()
         for round in 0..<30 {
-            try store.put(round * 20..<(round + 1) * 20, .limited(1_000 + UInt64(round)))
-            try store.apply(Proposal(LeaseCommand.grant(milliseconds: 1_000 + UInt64(round))))
+            try store.put(round * 20..<(round + 1) * 20, .limited(.milliseconds(1_000 + UInt64(round))))
+            try store.apply(Proposal(LeaseCommand.grant(ttl: .milliseconds(1_000 + UInt64(round)))))
         }
         var start = DeadlineScan.Start()
         for _ in 0..<100 {
-            let scan = try DeadlineScan(store.engine.view(), from: start, after: 3_000, in: 1, limit: 8)
-            try store.apply(Proposal(ClockEntry(served: 3_000, due: scan.due)))
+            let scan = try DeadlineScan(store.engine.view(), from: start, after: .seconds(3), in: 1, limit: 8)
+            try store.apply(Proposal(ClockEntry(served: .seconds(3), due: scan.due)))
             start = scan.start
         }
         // Only the clock is left.
@@ -88,10 +91,10 @@ import VikWire
         #expect(try store.engine.view().items().isEmpty)
     }
 
-    @Test(arguments: [Lifetime.limited(60_000), .leased(1)])
+    @Test(arguments: [Lifetime.limited(.seconds(60)), .leased(1)])
     func recordsOfDeletedAndOverwrittenKeysAreRemoved(lifetime: Lifetime) throws {
         let store = try Store()
-        try store.apply(Proposal(LeaseCommand.grant(milliseconds: 60_000)))
+        try store.apply(Proposal(LeaseCommand.grant(ttl: .seconds(60))))
         let baseline = try store.records
         try store.put(0..<50, lifetime)
         try store.apply(Proposal(Transaction(then: [.deleteRange(start: [], end: Store.key(25), limit: nil)])))
@@ -103,23 +106,23 @@ import VikWire
         #expect(store.engine.statistics.counters.staleRecords == 27)
     }
 
-    @Test(arguments: [Lifetime.limited(60_000), .leased(1)])
+    @Test(arguments: [Lifetime.limited(.seconds(60)), .leased(1)])
     func cleanupKeepsARecordThatWasReusedSinceTheScan(lifetime: Lifetime) throws {
         let store = try Store()
-        try store.apply(Proposal(LeaseCommand.grant(milliseconds: 60_000)))
+        try store.apply(Proposal(LeaseCommand.grant(ttl: .seconds(60))))
         try store.put(0..<1, lifetime)
         try store.apply(Proposal(.command, Command.delete(key: Store.key(0))))
         let entry = try #require(try store.findStale().first)
         try store.put(0..<1, lifetime)
         try store.apply(Proposal(entry))
-        let due = try DeadlineScan(store.engine.view(), from: .init(), after: 70_000, in: 1, limit: 10).due
-        try store.apply(Proposal(ClockEntry(served: 70_000, due: due)))
+        let due = try DeadlineScan(store.engine.view(), from: .init(), after: .seconds(70), in: 1, limit: 10).due
+        try store.apply(Proposal(ClockEntry(served: .seconds(70), due: due)))
         #expect(try store.engine.view().items().isEmpty)
     }
 
     @Test func aCleanupEntryExaminesAtMostAThousandRecords() throws {
         let store = try Store()
-        for first in [0, 1_000] { try store.put(first..<first + 1_000, .limited(60_000)) }
+        for first in [0, 1_000] { try store.put(first..<first + 1_000, .limited(.seconds(60))) }
         for _ in 0..<2 {
             try store.apply(Proposal(Transaction(then: [.deleteRange(start: [], end: [], limit: 1_000)])))
         }

@@ -33,10 +33,10 @@ import VikWire
             return decision
         }
 
-        /// Advances the leader's clock to `milliseconds` and expires everything that is due.
-        func wait(until milliseconds: UInt64) throws {
-            let due = try DeadlineScan(engine.view(), from: .init(), after: milliseconds, in: 1, limit: 1_000).due
-            _ = try apply(.clock, ClockEntry(served: milliseconds, due: due).encoded())
+        /// Advances the leader's clock to `served` and expires everything that is due.
+        func wait(until served: ClusterDuration) throws {
+            let due = try DeadlineScan(engine.view(), from: .init(), after: served, in: 1, limit: 1_000).due
+            _ = try apply(.clock, ClockEntry(served: served, due: due).encoded())
         }
 
         var value: String? { get throws { try engine.get(String(decoding: [1], as: UTF8.self)) } }
@@ -79,7 +79,8 @@ import VikWire
         let store = try Store()
         _ = try store.apply(.transaction, Self.marked(Self.colliding[0], at: first))
         var replay = Decision(.then)
-        (replay.firstRun, replay.isExactReplay) = (1, first == .cleanup && retry == .cleanup)
+        replay.firstRun = 1
+        replay.isExactReplay = first == .cleanup && retry == .cleanup
         #expect(try store.apply(.transaction, Self.marked(Self.colliding[0], at: retry)) == .decided(replay, []))
     }
 
@@ -93,7 +94,7 @@ import VikWire
 
     @Test func aRetriedGrantCreatesOneLease() throws {
         let store = try Store()
-        let grant = LeaseCommand.grant(milliseconds: 5_000).encoded()
+        let grant = LeaseCommand.grant(ttl: .seconds(5)).encoded()
         for _ in 0..<2 { _ = try store.apply(.lease, IdempotencyKey("key", fingerprinting: grant).marking(grant)) }
         #expect(try ClusterModel(of: store.engine).leases.keys.sorted() == [1])
     }
@@ -130,13 +131,13 @@ import VikWire
     @Test func retryOfAnExpiredKeyIsRejectedIfItStatesItsStart() throws {
         let store = try Store()
         #expect(try store.put("a", "first") == Decision(.then))
-        try store.wait(until: 24 * 3_600_000)
+        try store.wait(until: .seconds(24 * 3_600))
         #expect(try store.put("a", "first").firstRun == 1)
-        try store.wait(until: 24 * 3_600_000 + 200_000)
+        try store.wait(until: .seconds(24 * 3_600 + 200))
         #expect(store.engine.statistics.idempotencyKeys == 0)
         #expect(try store.put("b", "second", since: 3) == Decision(.then))
         #expect(try store.put("a", "first", since: 0) == Decision(.then))
-        try store.wait(until: 50 * 3_600_000)
+        try store.wait(until: .seconds(50 * 3_600))
         #expect(try store.put("b", "second", since: 3) == Decision(.keyForgotten))
         #expect(try store.value == "a")
     }
@@ -146,7 +147,7 @@ import VikWire
         for number in 0..<10 { #expect(try store.put("\(number)", "\(number)").outcome == .then) }
         #expect(try store.put("x", "x") { $0.maxKeys = 10 } == Decision(.tooManyKeys))
         #expect(try store.put("3", "3") { $0.maxKeys = 10 }.firstRun == 4)
-        try store.wait(until: 11 * 60_000)
+        try store.wait(until: .seconds(11 * 60))
         #expect(try store.put("x", "x") { $0.maxKeys = 10 } == Decision(.then))
         // Each new key evicts two old ones, so the count shrinks.
         #expect(store.engine.statistics.idempotencyKeys == 9)

@@ -27,24 +27,25 @@ import VikWire
         }
 
         /// Nil if the chosen id is taken.
-        func grant(choosing etcdID: UInt64? = nil) throws -> LogIndex? {
+        func grant(choosing etcdID: UInt64? = nil) throws -> LeaseID? {
             let command: LeaseCommand =
-                etcdID.map { .grantChosen(etcdID: $0, milliseconds: 9_000) } ?? .grant(milliseconds: 9_000)
+                etcdID.map { .grantChosen(etcdID: $0, ttl: .seconds(9)) } ?? .grant(ttl: .seconds(9))
             guard case .leased(.granted(let id)) = try apply(.lease, command.encoded()) else { return nil }
-            return id ?? engine.appliedIndex
+            return id ?? LeaseID(grantedAt: engine.appliedIndex)
         }
     }
 
     @Test func clustersWithTheSameHistoryGrantDifferentIDs() throws {
         let ids = try (1...5).map { try #require(try Store(cluster: $0).grant()) }.sorted()
-        #expect(zip(ids, ids.dropFirst()).allSatisfy { $1 - $0 > 1_000_000 } && ids[4] < LogIndex(1 << 53))
+        #expect(zip(ids, ids.dropFirst()).allSatisfy { $1.rawValue - $0.rawValue > 1_000_000 })
+        #expect(ids[4] < LeaseID(rawValue: 1 << 53))
     }
 
     @Test func leasesFromBeforeTheUpgradeKeepTheirIDs() throws {
         let store = try Store(level: .tokens)
         #expect(try store.grant() == 2)
         try store.configure(cluster: 1)
-        #expect(try #require(try store.grant()) > LogIndex(1 << 40))
+        #expect(try #require(try store.grant()) > LeaseID(rawValue: 1 << 40))
         #expect(try store.apply(.lease, LeaseCommand.end(2).encoded()) == .leased(.ended(keys: 0)))
     }
 
@@ -53,23 +54,24 @@ import VikWire
         let store = try Store()
         let first = try #require(try store.grant())
         try store.configure(cluster: 2)
-        #expect(try store.grant() == first + 2)
+        #expect(try store.grant()?.rawValue == first.rawValue + 2)
     }
 
     @Test func generatedIDSkipsOneThatAClientHasChosen() throws {
         let store = try Store()
         let first = try #require(try store.grant())
-        #expect(try store.grant(choosing: first.rawValue + 2) == first + 2)
+        let chosen = LeaseID(rawValue: first.rawValue + 2)
+        #expect(try store.grant(choosing: chosen.rawValue) == chosen)
         let next = try #require(try store.grant())
-        #expect(next > first + 2)
-        #expect(try store.grant() == next + 1)
+        #expect(next > chosen)
+        #expect(try store.grant()?.rawValue == next.rawValue + 1)
         #expect(try store.grant(choosing: next.rawValue) == nil)
     }
 
     /// Stored ids depend on these functions.
     @Test func idsFollowTheSpecification() {
-        #expect(LeaseID.from(etcdID: (1 << 53) - 1).rawValue == (1 << 53) - 1)
-        #expect(LeaseID.from(etcdID: .max) == 4_598_144_520_928_635)
+        #expect(LeaseID(etcdID: (1 << 53) - 1).rawValue == (1 << 53) - 1)
+        #expect(LeaseID(etcdID: .max) == 4_598_144_520_928_635)
         #expect(LeaseID.firstOffset(in: ClusterID(high: 1, low: 2)) == 39_408_947_973_867)
     }
 }

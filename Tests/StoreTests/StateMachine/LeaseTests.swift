@@ -26,7 +26,7 @@ import VikWire
             }
             return decision.outcome
         }
-        _ = try apply(.lease, LeaseCommand.grant(milliseconds: 60_000).encoded())
+        _ = try apply(.lease, LeaseCommand.grant(ttl: .seconds(60)).encoded())
         let member = Member(id: MemberID(rawValue: 1), store: .zero, address: "a:1", nodeName: "a")
         _ = try apply(
             .configuration,
@@ -51,7 +51,7 @@ import VikWire
 
     /// A store without expiring keys keeps the older table format, so that an earlier build can read it.
     @Test func onlyStoresWithExpiringKeysNeedVersion4Tables() throws {
-        for (payload, version) in [(Self.put(0..<1, .unlimited), 2), (Self.put(0..<1, .limited(1_000)), 4)] {
+        for (payload, version) in [(Self.put(0..<1, .unlimited), 2), (Self.put(0..<1, .limited(.seconds(1))), 4)] {
             #expect(try TableBytes.version(after: [payload], at: .cleanup) == UInt32(version))
         }
     }
@@ -62,7 +62,7 @@ import VikWire
         func apply(_ kind: EntryKind, _ payload: ByteBuffer) throws {
             _ = try engine.apply([Entry(index: engine.appliedIndex + 1, term: 1, kind: kind, payload: payload)])
         }
-        try apply(.lease, LeaseCommand.grant(milliseconds: 60_000).encoded())
+        try apply(.lease, LeaseCommand.grant(ttl: .seconds(60)).encoded())
         try apply(.transaction, Self.put(0..<3, .leased(1)))
         try apply(.lease, LeaseCommand.end(1).encoded())
         #expect(engine.statistics.counters.endedKeys == 3)

@@ -34,24 +34,24 @@ package struct DeadlineScan: Sendable {
     package private(set) var isCut = false
     /// Whether more is due than one entry can expire: the scan was cut, or the last entry reached its limit of keys.
     package private(set) var hasBacklog = false
-    /// How many milliseconds ago the oldest of ``due`` passed.
-    package private(set) var lateness: UInt64 = 0
+    /// How long ago the oldest of ``due`` passed.
+    package private(set) var lateness: ClusterDuration = .zero
     /// Lower bounds for the first deadline that is not due, and for the first such of a key or a lease.
     private(set) var next = ClusterTime.never
     private(set) var nextExpiry = ClusterTime.never
     /// The start of the next scan. It revisits ``due``, because an entry may leave some of them for later.
     package private(set) var start: Start
 
-    /// Finds up to `limit` deadlines that are due once the leader of `term` has served for `served` milliseconds.
+    /// Finds up to `limit` deadlines that are due once the leader of `term` has served for `served`.
     package init(
-        _ view: EngineView, from start: Start, after served: UInt64, in term: Term, limit: Int
+        _ view: EngineView, from start: Start, after served: ClusterDuration, in term: Term, limit: Int
     ) throws(StorageError) {
         clock = try view.clock()
         self.start = start
         let now = clock.time(after: served, in: term)
         let stop = try findOldest(view, before: now, limit: limit)
         self.start.all = due.first.map { ClusterRecord.deadline($0).key } ?? stop
-        lateness = due.first.map { now.milliseconds(since: $0.time) } ?? 0
+        lateness = due.first.map { now.duration(since: $0.time) } ?? .zero
         hasBacklog = isCut || due.first.map { $0.time < start.time } == true
         self.start.time = now
         guard hasBacklog else { return }
@@ -105,7 +105,7 @@ package struct DeadlineScan: Sendable {
             guard let deadline = cursor.deadline, deadline.time < now else { break }
             switch deadline.subject {
             case .key: position = ClusterRecord.deadline(Deadline(deadline.time, .lease(0))).key
-            case .idempotencyKeys: position = ClusterRecord.deadlines(from: deadline.time.adding(milliseconds: 1))
+            case .idempotencyKeys: position = ClusterRecord.deadlines(from: deadline.time + .milliseconds(1))
             case .lease where cursor.isPaused: position = [UInt8](cursor.userKey)
             case .lease:
                 leases.append(deadline)

@@ -14,7 +14,7 @@ extension EngineView {
         return memory
     }
 
-    func lease(_ id: LogIndex) throws(StorageError) -> LeaseState? {
+    func lease(_ id: LeaseID) throws(StorageError) -> LeaseState? {
         guard let stored = try get(.system, ClusterRecord.lease(id).key), let record = LeaseRecord(stored.bytes) else {
             return nil
         }
@@ -24,7 +24,7 @@ extension EngineView {
     }
 
     /// - Returns: a page of up to `limit` leases, and the id at which the next page begins.
-    func leases(from first: LogIndex, limit: Int) throws(StorageError) -> ([LeaseState], next: LogIndex?) {
+    func leases(from first: LeaseID, limit: Int) throws(StorageError) -> ([LeaseState], next: LeaseID?) {
         var leases: [LeaseState] = []
         let time = try clock().time
         var cursor = cursor()
@@ -41,9 +41,9 @@ extension EngineView {
 }
 
 extension LeaseState {
-    fileprivate init(id: LogIndex, _ record: LeaseRecord, at time: ClusterTime, keys: [[UInt8]]? = nil) {
-        self.init(
-            id: id, milliseconds: record.milliseconds, left: record.deadline.milliseconds(since: time), keys: keys)
-        (owner, etcdID) = (record.owner, record.etcdID ?? id.rawValue)
+    fileprivate init(id: LeaseID, _ record: LeaseRecord, at time: ClusterTime, keys: [[UInt8]]? = nil) {
+        self.init(id: id, ttl: record.ttl, left: record.deadline.duration(since: time), keys: keys)
+        owner = record.owner
+        etcdID = record.etcdID ?? id.rawValue
     }
 }

@@ -10,8 +10,7 @@ package struct LeaseRecord: Equatable {
     private static let addedBetweenCounts: UInt64 = 100
     private static let entriesBetweenCounts: Int = 1_000
 
-    /// Its time to live, in milliseconds.
-    package let milliseconds: UInt64
+    package let ttl: ClusterDuration
     /// The token that granted it, if any.
     package let owner: TokenID?
     /// Nil if it equals the id; see ``/VikWire/LeaseID``.
@@ -24,27 +23,31 @@ package struct LeaseRecord: Equatable {
     private var countedKeys: UInt64 = 0
     private var countedAt: LogIndex = 0
 
-    init(_ milliseconds: UInt64, from time: ClusterTime, owner: TokenID?, etcdID: UInt64? = nil) {
-        self.milliseconds = milliseconds
+    init(ttl: ClusterDuration, from time: ClusterTime, owner: TokenID?, etcdID: UInt64? = nil) {
+        self.ttl = ttl
         self.etcdID = etcdID
         self.owner = owner
-        deadline = time.adding(milliseconds: milliseconds)
+        deadline = time + ttl
         listedDeadline = deadline
     }
 
+    /// Whether a recount is affordable: the first one, one long after the last, or one after many keys were added.
     func mayCountKeys(at index: LogIndex) -> Bool {
-        countedAt == 0 || index >= countedAt + Self.entriesBetweenCounts
-            || countedKeys + Self.addedBetweenCounts <= Self.maxKeys
+        if countedAt == 0 || index >= countedAt + Self.entriesBetweenCounts { return true }
+        // Only a full lease is recounted, so the slots that the last count found free have been filled since.
+        return countedKeys + Self.addedBetweenCounts <= Self.maxKeys
     }
 
     mutating func countedKeys(_ count: Int, at index: LogIndex) {
         keys = min(UInt64(count), Self.maxKeys)
-        (countedKeys, countedAt) = (keys, index)
+        countedKeys = keys
+        countedAt = index
     }
 
     var bytes: [UInt8] {
         let fields = [UInt8](
-            bigEndian: milliseconds, deadline.rawValue, listedDeadline.rawValue, keys, countedKeys, countedAt.rawValue)
+            bigEndian: ttl.milliseconds, deadline.rawValue, listedDeadline.rawValue, keys, countedKeys,
+            countedAt.rawValue)
         if let etcdID { return fields + [UInt8](bigEndian: owner?.rawValue ?? 0, etcdID) }
         return owner.map { fields + [UInt8](bigEndian: $0.rawValue) } ?? fields
     }
@@ -53,18 +56,20 @@ package struct LeaseRecord: Equatable {
     package init?(_ bytes: some Collection<UInt8>) {
         guard Self.ownerlessBytes...Self.maxBytes ~= bytes.count, bytes.count % 8 == 0 else { return nil }
         func number(_ place: Int) -> UInt64 { bytes.dropFirst(8 * place).prefix(8).reduce(0) { $0 << 8 | UInt64($1) } }
-        milliseconds = number(0)
+        ttl = .milliseconds(number(0))
         deadline = ClusterTime(rawValue: number(1))
         listedDeadline = ClusterTime(rawValue: number(2))
         keys = number(3)
         countedKeys = number(4)
         countedAt = LogIndex(rawValue: number(5))
         etcdID = bytes.count == Self.maxBytes ? number(7) : nil
-        owner =
-            bytes.count == Self.ownerlessBytes || etcdID != nil && number(6) == 0 ? nil : TokenID(rawValue: number(6))
-        guard WireLimits.lifetimes.contains(milliseconds), max(deadline, listedDeadline) <= .latestDeadline,
+        // Before an etcd id the owner's field is always present, with 0 for none.
+        let hasOwnerField = bytes.count > Self.ownerlessBytes
+        let isPlaceholder = etcdID != nil && number(6) == 0
+        owner = hasOwnerField && !isPlaceholder ? TokenID(rawValue: number(6)) : nil
+        guard WireLimits.lifetimes.contains(ttl), max(deadline, listedDeadline) <= .latestDeadline,
             max(keys, countedKeys) <= Self.maxKeys, countedAt <= WireLimits.maxIndex,
-            1...WireLimits.maxIndex ~= owner ?? 1, etcdID != 0
+            owner?.isValid ?? true, etcdID != 0
         else { return nil }
     }
 

@@ -1,17 +1,9 @@
 import Synchronization
 import VikWire
 
-/// A sign that a leader's clock was set, or differs from that of the leader before it.
-package struct ClockStep: Equatable, Sendable {
-    /// The first label with the new time.
-    let index: LogIndex
-    let from: UnixTime
-    let to: UnixTime
-}
-
 /// Applies history commands. Runs on the apply lane.
 extension Engine {
-    /// More than one, so that a lower limit takes effect.
+    /// The most labels that are removed for a new one. It exceeds one, so that a lowered limit is reached in time.
     private static let labelsPrunedAtOnce: UInt64 = 4
 
     func apply(_ command: HistoryCommand, at index: LogIndex, _ writer: inout Writer) throws(StorageError) {
@@ -42,6 +34,9 @@ extension Engine {
         }
     }
 
+    /// Stores a label, and begins a new run of labels if its time does not continue the last run.
+    ///
+    /// - Returns: the clock step that the label reveals, if any.
     private func append(
         _ label: TimeLabel, _ cause: LabelCause, limit: UInt32, _ evaluation: inout TransactionEvaluation
     )
@@ -71,12 +66,14 @@ extension Engine {
         store(label, after: timeline.numbers.lowerBound..<number, limit: limit, &evaluation)
     }
 
+    /// Writes `label` after the labels with the numbers `earlier`, and removes some of the oldest beyond `limit`.
     private func store(
         _ label: TimeLabel, after earlier: Range<UInt64>, limit: UInt32, _ evaluation: inout TransactionEvaluation
     ) {
         evaluation.set(.timeLabel(earlier.upperBound), label.bytes)
         let end = earlier.upperBound + 1
-        let excess = max(end - earlier.lowerBound, UInt64(limit)) - UInt64(limit)
+        let count = end - earlier.lowerBound
+        let excess = count - min(count, UInt64(limit))
         let firstKept = earlier.lowerBound + min(excess, Self.labelsPrunedAtOnce)
         for pruned in earlier.lowerBound..<firstKept { evaluation.set(.timeLabel(pruned), nil) }
         evaluation.set(.labelRange, [UInt8](bigEndian: firstKept, end))

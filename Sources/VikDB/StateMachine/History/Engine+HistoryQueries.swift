@@ -1,7 +1,7 @@
 import Synchronization
 import VikWire
 
-/// Answers queries about earlier states. Safe on any thread, and may block.
+/// Executes queries about earlier states. Safe on any thread, and may block.
 extension Engine {
     /// - Parameters:
     ///   - floor: earlier states count as gone for this query.
@@ -11,16 +11,21 @@ extension Engine {
         throws(StorageError) -> HistoryResult
     {
         do throws(StorageError) {
+            let oldestAllowed = max(oldestIndex(in: view), floor)
+            let wallTime = published.withLock { $0.history.wallTime }
+            // The view's own state can always be read, whatever the floor.
             let points = PointResolver(
-                view: view, oldest: min(view.index, max(oldestIndex(in: view), floor)), isStale: isStale,
-                rejectsFuture: query.reach == .all, now: published.withLock { $0.history.wallTime })
+                view: view, oldest: min(view.index, oldestAllowed), isStale: isStale,
+                rejectsFuture: query.reach == .all, now: wallTime)
             return try read(query, view, points)
         } catch {
             guard let table = historyTable(causing: error, in: view) else { throw error }
-            let isLasting = error.isDamage || published.withLock { $0.history.noteFailure(error) }
-            guard isLasting else { return .unreadable(error) }
+            if !error.isDamage {
+                let hasLastedTooLong = published.withLock { $0.history.noteFailure(error) }
+                guard hasLastedTooLong else { return .unreadable(error) }
+            }
             noteDamage(error, to: table)
-            // The oldest state has moved past that table.
+            // The oldest state has moved past that table, so the retry does not read it.
             return try execute(query, in: view, floor: floor, isStale: isStale)
         }
     }
@@ -39,11 +44,11 @@ extension Engine {
         case .failure(let result): return result
         }
         switch query.subject {
-        case .get(let key): return .found(.value(try view.get(key, at: index)), index: index)
+        case .get(let key): return .found(.value(try view.value(of: key, at: index)), index: index)
         case .range(let range): return .found(.page(try view.page(range, at: index)), index: index)
         case .versions(let versions):
             var page = VersionPage(try points.extent(), since: nil)
-            guard page.extent.oldest <= versions.oldest ?? .max else { return .gone(page.extent) }
+            if let required = versions.oldest, required < page.extent.oldest { return .gone(page.extent) }
             if let point = versions.since {
                 switch try points.resolve(point) {
                 case .success(let since): page.since = min(since, index)
@@ -58,6 +63,7 @@ extension Engine {
 
     private func addTimesAndNames(to page: inout VersionPage, _ view: EngineView) throws(StorageError) {
         var timeline = try HistoryTimeline(view)
+        // A nil value records that the name is unknown, so that each author is looked up once.
         var names: [TokenID: String?] = [:]
         func describe(_ version: inout KeyVersion) throws(StorageError) {
             version.time = try timeline.label(of: version.version)?.time

@@ -1,11 +1,11 @@
 import NIOCore
 import VikWire
 
-/// How far clients have asked the cluster to give up its history.
+/// How far clients have requested the cluster to discard its history.
 package struct HistoryCutoffs: Equatable, Sendable {
     /// No route serves an earlier state.
     package var forgotten: LogIndex = 0
-    /// No route under `/v3` does.
+    /// No route under `/v3` serves an earlier state.
     package var compacted: LogIndex = 0
 
     package init() {}
@@ -14,7 +14,8 @@ package struct HistoryCutoffs: Equatable, Sendable {
 
     package init?(_ bytes: some Collection<UInt8>) {
         guard let (first, second) = numberPair(bytes) else { return nil }
-        (forgotten, compacted) = (LogIndex(rawValue: first), LogIndex(rawValue: second))
+        forgotten = LogIndex(rawValue: first)
+        compacted = LogIndex(rawValue: second)
     }
 }
 
@@ -40,7 +41,8 @@ package struct TimeLabel: Equatable, Sendable {
 
     /// Decodes the numbers of the labels that are in use.
     static func range(_ bytes: some Collection<UInt8>) -> Range<UInt64>? {
-        numberPair(bytes).flatMap { $0 <= $1 ? $0..<$1 : nil }
+        guard let (first, end) = numberPair(bytes), first <= end else { return nil }
+        return first..<end
     }
 }
 
@@ -80,6 +82,7 @@ extension RunStart {
     }
 }
 
+/// Decodes a record of exactly two big-endian numbers, neither of which exceeds the highest index.
 private func numberPair(_ bytes: some Collection<UInt8>) -> (UInt64, UInt64)? {
     guard bytes.count == 16, let pair = ByteBuffer(bytes: bytes).getMultipleIntegers(at: 0, as: (UInt64, UInt64).self),
         max(pair.0, pair.1) <= WireLimits.maxIndex.rawValue

@@ -21,7 +21,7 @@ enum TimeResolution: Equatable {
 /// The rule for clocks that are set or differ between leaders, which nodes and archives share (invariant 51).
 extension HistoryTimeline {
     /// Clocks that differ by no more than this count as one.
-    static let toleranceSeconds: UInt64 = 2
+    static let tolerance: Duration = .seconds(2)
 
     /// Adds a label, which begins a run unless it agrees with the last one.
     ///
@@ -34,9 +34,12 @@ extension HistoryTimeline {
             store(label)
             return (label, nil)
         }
-        let isBehind = label.time.adding(seconds: Self.toleranceSeconds) < last.time
-        let isAhead = label.time > last.time.adding(seconds: Self.toleranceSeconds)
-        guard isBehind || cause == .clockStep || cause == .newLeader && isAhead else {
+        let isBehind = label.time.adding(Self.tolerance) < last.time
+        let isAhead = label.time > last.time.adding(Self.tolerance)
+        // A later time from the same leader only means that the cluster was idle.
+        let isNewLeaderAhead = cause == .newLeader && isAhead
+        let beginsRun = isBehind || isNewLeaderAhead || cause == .clockStep
+        guard beginsRun else {
             let absorbed = TimeLabel(index: label.index, time: max(label.time, last.time))
             store(absorbed)
             return (absorbed, nil)
@@ -49,8 +52,8 @@ extension HistoryTimeline {
         return (label, last.time)
     }
 
-    /// Makes room for one more run by joining the two closest neighbours whose times ascend. That changes no result,
-    /// except that the joined run also covers the time between them. Without such a pair, the oldest run is given up.
+    /// If there are too many runs, joins the two closest neighbours whose times ascend. That changes no result, except
+    /// that the joined run also covers the time between them. Without such a pair, the oldest run is dropped.
     mutating func limitRuns() throws(StorageError) {
         guard runStarts.count > RunStart.maxCount else { return }
         let runs = try runs()
@@ -60,7 +63,8 @@ extension HistoryTimeline {
         let joinable = runs.indices.dropFirst().filter { position in
             runs[position].kind != .unknownGap && runs[position - 1].lastTime <= runs[position].firstTime
         }
-        runStarts.remove(at: joinable.min { gap(before: $0) < gap(before: $1) } ?? 0)
+        let closest = joinable.min { gap(before: $0) < gap(before: $1) }
+        runStarts.remove(at: closest ?? 0)
     }
 
     /// The state at the start of the second `time`.
@@ -71,7 +75,7 @@ extension HistoryTimeline {
         guard let first = runs.first, let last = runs.last else { return .beforeFirstLabel }
         // Labels that are no longer known may have covered any time before those that are.
         if first.numbers.lowerBound > 0, time <= first.firstTime { return .beforeFirstLabel }
-        if let now { runs[runs.count - 1].lastTime = max(last.lastTime, now.adding(seconds: Self.toleranceSeconds)) }
+        if let now { runs[runs.count - 1].lastTime = max(last.lastTime, now.adding(Self.tolerance)) }
 
         var covering: [UInt64] = []
         for run in runs where run.firstTime < time && time <= run.lastTime {
@@ -84,19 +88,30 @@ extension HistoryTimeline {
         let later = runs.filter { $0.firstTime >= time }.min { $0.firstTime < $1.firstTime }
         let afterEarlier = earlier?.numbers.upperBound ?? first.numbers.lowerBound
         let beforeLater = later?.numbers.lowerBound ?? last.numbers.upperBound
-        if afterEarlier == beforeLater, earlier == nil { return .beforeFirstLabel }
-        if afterEarlier == beforeLater, let earlier, later?.kind == .unknownGap {
+        guard afterEarlier == beforeLater else {
+            // The runs on either side of the gap are not neighbours in the log, so the time may belong to either.
+            return try resolution(beforeLabels: [afterEarlier, beforeLater].sorted())
+        }
+        guard let earlier else { return .beforeFirstLabel }
+        if later?.kind == .unknownGap {
+            // The clock of the earlier run was probably behind, so that whole run may be later than the time.
             return try resolution(beforeLabels: [earlier.numbers.lowerBound, beforeLater])
         }
-        return try resolution(beforeLabels: Set([afterEarlier, beforeLater]).sorted())
+        return try resolution(beforeLabels: [beforeLater])
     }
 
+    /// The states directly before some labels.
+    ///
     /// - Parameter candidates: the numbers of labels, or the number after the last.
     private mutating func resolution(beforeLabels candidates: [UInt64]) throws(StorageError) -> TimeResolution {
         if candidates == [numbers.upperBound] { return .afterLastLabel }
         var states: [LogIndex] = []
         for number in candidates {
-            states.append(number == numbers.upperBound ? lastIndex : try label(number).index - 1)
+            if number == numbers.upperBound {
+                states.append(lastIndex)
+            } else {
+                states.append(try label(number).index - 1)
+            }
         }
         return states.count == 1 ? .state(states[0]) : .ambiguous(states)
     }

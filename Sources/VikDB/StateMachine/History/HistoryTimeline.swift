@@ -2,8 +2,9 @@ import VikWire
 
 /// Converts between indexes and times, by binary search in the time labels of one view or of an archive.
 struct HistoryTimeline {
+    /// The numbers of the labels that are kept. Labels are numbered consecutively, in the order of the log.
     private(set) var numbers: Range<UInt64>
-    /// Never empty. Each is the number of a label, unless there are none.
+    /// Where each run of labels with ascending times begins. There is always one run, even without labels.
     var runStarts: [RunStart]
     /// The last entry that the labels cover.
     let lastIndex: LogIndex
@@ -93,9 +94,11 @@ struct HistoryTimeline {
         return mayBeRestored ? nil : label
     }
 
+    /// How far history reaches back. Its time is the second after the oldest label, because a time stands for the
+    /// state at the start of its second.
     mutating func extent(oldest: LogIndex) throws(StorageError) -> HistoryExtent {
         var label = try labelSinceRestore(of: oldest)
         if label == nil { label = try firstLabel(after: oldest) }
-        return HistoryExtent(oldest: oldest, time: label?.time.adding(seconds: 1))
+        return HistoryExtent(oldest: oldest, time: label?.time.adding(.seconds(1)))
     }
 }

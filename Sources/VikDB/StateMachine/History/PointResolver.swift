@@ -59,6 +59,7 @@ struct PointResolver {
             let candidates = states.filter { $0 >= oldest }
             return .failure(candidates.isEmpty ? .gone(try extent()) : .ambiguous(try extent(), candidates: candidates))
         }
+        // A state from before a restore is gone too, since a backup includes no history.
         guard index >= oldest, try timeline.labelSinceRestore(of: index) != nil else {
             return .failure(.gone(try extent()))
         }

@@ -20,7 +20,8 @@ package struct IdempotencyRecord: Equatable {
     /// The lowest level at which this record can exist.
     var level: Level {
         if decision.outcome == .leaseForbidden { return .tokens }
-        return decision.needsCounters ? .counters : digest == nil ? .idempotencyKeys : .cleanup
+        if decision.needsCounters { return .counters }
+        return digest == nil ? .idempotencyKeys : .cleanup
     }
 
     /// The decision for a later write with the same key. Across an upgrade, only the checksums can be compared.
@@ -48,7 +49,9 @@ package struct IdempotencyRecord: Equatable {
         else { return nil }
         digest = buffer.readBytes(length: IdempotencyKey.Fingerprint.digestBytes)
         guard buffer.readableBytes == 0 else { return nil }
-        (self.index, self.checksum, self.decision) = (index, checksum, decision)
+        self.index = index
+        self.checksum = checksum
+        self.decision = decision
     }
 }
 
@@ -76,7 +79,11 @@ package struct RememberedKey: Equatable {
         return [UInt8](bigEndian: time.rawValue | Self.ownerFlag, end.rawValue, owner.rawValue) + key
     }
 
-    static func hasOwner(_ bytes: some Collection<UInt8>) -> Bool { UInt64(bytes.first ?? 0) << 56 & ownerFlag != 0 }
+    /// Whether an encoded key has an owner. The time is big-endian, so its flag is in the first byte.
+    static func hasOwner(_ bytes: some Collection<UInt8>) -> Bool {
+        let highestByte: UInt64 = UInt64(bytes.first ?? 0) << 56
+        return highestByte & ownerFlag != 0
+    }
 
     /// Returns nil if `bytes` is not a valid encoding.
     package init?(_ bytes: some Collection<UInt8>) {
@@ -85,8 +92,12 @@ package struct RememberedKey: Equatable {
             return nil
         }
         let time = ClusterTime(rawValue: flagged & ~Self.ownerFlag)
-        let owner: TokenID? = time.rawValue == flagged ? nil : buffer.readInteger() ?? 0
-        guard time <= .latest, time <= end, end <= .latestDeadline, 1...WireLimits.maxIndex ~= owner ?? 1,
+        var owner: TokenID?
+        if flagged & Self.ownerFlag != 0 {
+            guard let token: TokenID = buffer.readInteger(), token.isValid else { return nil }
+            owner = token
+        }
+        guard time <= .latest, time <= end, end <= .latestDeadline,
             1...IdempotencyKey.maxBytes ~= buffer.readableBytes
         else { return nil }
         self.init(Array(buffer.readableBytesView), of: owner, time: time, end: end)
@@ -110,7 +121,8 @@ package struct IdempotencyShare: Equatable {
             let count: UInt64 = buffer.readInteger(), let forgotten: LogIndex = buffer.readInteger(),
             count <= WireLimits.maxIndex.rawValue, forgotten <= WireLimits.maxIndex
         else { return nil }
-        (self.count, self.forgotten) = (count, forgotten)
+        self.count = count
+        self.forgotten = forgotten
     }
 }
 
@@ -125,7 +137,7 @@ package struct IdempotencyMemory: Equatable, Sendable {
 
     /// When to remove expired keys. Waiting an extra thousandth of their lifetime lets them be removed in batches.
     var deadline: Deadline {
-        Deadline(end.adding(milliseconds: end.milliseconds(since: oldest) / 1_000), .idempotencyKeys)
+        Deadline(end + end.duration(since: oldest) / 1_000, .idempotencyKeys)
     }
 
     init() {}
@@ -143,6 +155,9 @@ package struct IdempotencyMemory: Equatable, Sendable {
             count <= WireLimits.maxIndex.rawValue, forgotten <= WireLimits.maxIndex, oldest <= .latest,
             oldest <= end, end <= .latestDeadline
         else { return nil }
-        (self.count, self.forgotten, self.oldest, self.end) = (count, forgotten, oldest, end)
+        self.count = count
+        self.forgotten = forgotten
+        self.oldest = oldest
+        self.end = end
     }
 }

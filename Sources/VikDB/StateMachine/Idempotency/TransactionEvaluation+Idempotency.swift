@@ -3,8 +3,9 @@ import VikWire
 /// Idempotent writes: the result of the first run is stored, and replayed for retries.
 extension TransactionEvaluation {
     /// How many old keys are evicted for a new one. More than one, so that a memory over its limit shrinks.
-    private static let forgottenForOne = 2
+    private static let maxEvictions = 2
 
+    /// Decides a transaction, or replays its first decision if its idempotency key is known.
     mutating func decideOnce(
         _ transaction: Transaction, _ along: TransactionReads?
     ) throws(StorageError) -> Decision {
@@ -12,13 +13,15 @@ extension TransactionEvaluation {
         let decision = try once(key) { evaluation throws(StorageError) in
             var decision = try evaluation.decide(transaction, along)
             if let rest = key.fingerprint?.continuation, !rest.isEmpty, decision.deletions.count == 1 {
-                decision.deletions[0].next = decision.deletions[0].next ?? rest
+                if decision.deletions[0].next == nil { decision.deletions[0].next = rest }
             }
             return decision
         }
-        guard decision.firstRun != 0 else { return decision }
+        let isReplay = decision.firstRun != 0
+        guard isReplay else { return decision }
         // Read results are not stored, so a replay omits them.
-        results = [TransactionReadResult](repeating: .omitted, count: along?.reads(for: decision.outcome).count ?? 0)
+        let readCount: Int = along?.reads(for: decision.outcome).count ?? 0
+        results = [TransactionReadResult](repeating: .omitted, count: readCount)
         return decision
     }
 
@@ -31,27 +34,28 @@ extension TransactionEvaluation {
         let owner = principal?.isEnforced == true ? principal?.token : nil
         var memory = try idempotencyMemory()
         var share = if let principal { try idempotencyShare(of: principal.token) } else { IdempotencyShare() }
-        guard key.since == 0 || key.since >= max(memory.forgotten, share.forgotten) else {
-            return Decision(.keyForgotten)
-        }
+        // If keys from after `since` were forgotten, this one may be among them, and the write could run twice.
+        let mayBeForgotten = key.since != 0 && key.since < max(memory.forgotten, share.forgotten)
+        guard !mayBeForgotten else { return Decision(.keyForgotten) }
         guard let evicted = try evictions(for: key, of: owner, memory, share) else { return Decision(.tooManyKeys) }
         // From here on the outcome is remembered, even if the transaction is rejected.
         let decision = try write(&self)
         for item in evicted.keys { try forget(item, &memory) }
         if !evicted.areOfOneToken { memory.continueAfter(evicted) }
-        let remembered = RememberedKey(
-            key.bytes, of: owner, time: time, end: time.adding(milliseconds: UInt64(key.memory.milliseconds)))
+        let remembered = RememberedKey(key.bytes, of: owner, time: time, end: time + key.memory.maxAge)
         set(remembered.firstRun, IdempotencyRecord(index: index, key, decision).bytes)
         set(.idempotencyKey(index), remembered.bytes)
         if let owner {
             let own = evicted.keys.filter { $0.key.owner == owner }
-            share.count = share.count - min(share.count, UInt64(own.count)) + 1
+            share.count -= min(share.count, UInt64(own.count))
+            share.count += 1
             share.forgotten = own.last?.index ?? share.forgotten
             set(.ownedIdempotencyKey(owner, index), [])
             set(.idempotencyShare(owner), share.bytes)
         }
         if memory.count == 0 {
-            (memory.oldest, memory.end) = (time, remembered.end)
+            memory.oldest = time
+            memory.end = remembered.end
             list(memory.deadline)
         }
         memory.count += 1
@@ -69,27 +73,32 @@ extension TransactionEvaluation {
         return first
     }
 
-    /// The keys that make room for a new one; nil if there is no room.
+    /// The keys to evict for a new one; nil if the limit is reached and none may be evicted.
     ///
-    /// A token always has room for an equal share of the limit, so the cluster may hold about twice as many keys.
+    /// A token may always use an equal share of the limit, so the cluster may hold about twice as many keys.
     /// Beyond its share a token evicts its own keys first, and never other tokens' once it has half of the limit.
     private mutating func evictions(
         for key: IdempotencyKey, of owner: TokenID?, _ memory: IdempotencyMemory, _ share: IdempotencyShare
     ) throws(StorageError) -> OldestKeys? {
         let limit = UInt64(key.memory.maxKeys)
-        let isWithinShare = owner != nil && share.count < max(1, limit / UInt64(max(1, tokenCount)))
+        let tokens = UInt64(max(1, tokenCount))
+        let equalShare: UInt64 = max(1, limit / tokens)
+        let isWithinShare = owner != nil && share.count < equalShare
         guard memory.count >= limit, !isWithinShare else { return OldestKeys() }
-        let least = time.subtracting(milliseconds: UInt64(key.memory.leastMilliseconds))
+        // Younger keys are never evicted.
+        let evictableBefore = time - key.memory.minAge
         if let owner {
             let list = try oldestKeys(of: owner, after: max(memory.forgotten, share.forgotten))
-            var own = OldestKeys(list, atMost: Self.forgottenForOne) { $0.time < least }
+            var own = OldestKeys(list, atMost: Self.maxEvictions) { $0.time < evictableBefore }
             own.areOfOneToken = true
             if !own.keys.isEmpty { return own }
         }
         let sparesOthers = owner != nil && share.count > limit / 2
-        let evicted = OldestKeys(try oldestKeys(memory, atMost: Self.forgottenForOne + 1), atMost: Self.forgottenForOne)
-        {
-            $0.time < least && !(sparesOthers && $0.owner != nil)
+        // One more key is read, to learn which is the oldest that remains.
+        let candidates = try oldestKeys(memory, atMost: Self.maxEvictions + 1)
+        let evicted = OldestKeys(candidates, atMost: Self.maxEvictions) { candidate in
+            let isSpared = sparesOthers && candidate.owner != nil
+            return candidate.time < evictableBefore && !isSpared
         }
         return evicted.keys.isEmpty ? nil : evicted
     }
@@ -99,15 +108,17 @@ extension TransactionEvaluation {
         set(.deadline(deadline), nil)
         var memory = try idempotencyMemory()
         let limit = level.maxDeletedKeys
-        let expired = OldestKeys(try oldestKeys(memory, atMost: limit + 1), atMost: limit) { [time] in $0.end < time }
+        let candidates = try oldestKeys(memory, atMost: limit + 1)
+        let expired = OldestKeys(candidates, atMost: limit) { [time] in $0.end < time }
         for item in expired.keys { try forget(item, &memory) }
         memory.continueAfter(expired)
         if memory.count > 0 { list(memory.deadline) }
         keep(memory)
     }
 
+    /// Deletes the records of a key, and subtracts it from the cluster's count and its owner's.
     private mutating func forget(_ item: ListedKey, _ memory: inout IdempotencyMemory) throws(StorageError) {
-        // An entry may name the deadline of the keys more than once.
+        // An entry may name the deadline of the keys more than once, but the owner's count must fall only once.
         let isCounted = records[ClusterRecord.idempotencyKey(item.index).key] == nil
         set(.idempotencyKey(item.index), nil)
         set(item.key.firstRun, nil)
@@ -123,7 +134,9 @@ extension TransactionEvaluation {
     private mutating func oldestKeys(_ memory: IdempotencyMemory, atMost limit: Int) throws(StorageError) -> [ListedKey]
     {
         let first = ClusterRecord.idempotencyKey(memory.forgotten + 1).key
-        return try storedRecords(from: first, atMost: limit) { $0[0] == first[0] }.map { record throws(StorageError) in
+        // The first byte of a key identifies the kind of record.
+        let stored = try storedRecords(from: first, atMost: limit) { $0[0] == first[0] }
+        return try stored.map { record throws(StorageError) in
             guard let key = RememberedKey(record.value), case .idempotencyKey(let index) = ClusterRecord(record.key)
             else { throw .damagedRecord("an idempotency key") }
             return ListedKey(index: index, key: key)
@@ -134,7 +147,8 @@ extension TransactionEvaluation {
         let first = ClusterRecord.ownedIdempotencyKey(owner, index + 1).key
         let prefix = first.dropLast(MemoryLayout<LogIndex>.size)
         var keys: [ListedKey] = []
-        for record in try storedRecords(from: first, atMost: Self.forgottenForOne, while: { $0.starts(with: prefix) }) {
+        let stored = try storedRecords(from: first, atMost: Self.maxEvictions) { $0.starts(with: prefix) }
+        for record in stored {
             guard case .ownedIdempotencyKey(_, let index) = ClusterRecord(record.key),
                 let key = try storedRecord(ClusterRecord.idempotencyKey(index).key).flatMap(RememberedKey.init)
             else { throw .damagedRecord("an idempotency key") }
@@ -170,16 +184,18 @@ private struct ListedKey {
 /// The keys to forget from the front of a list.
 private struct OldestKeys {
     var keys: [ListedKey] = []
-    /// The first key that remains or, if none is known to, the last one that goes.
+    /// The first key of the list that remains or, if all of them are forgotten, the last one.
     var oldest: RememberedKey?
     /// Whether the list is a token's, rather than the cluster's.
     var areOfOneToken = false
 
     init() {}
 
-    init(_ list: [ListedKey], atMost limit: Int, where mayGo: (RememberedKey) -> Bool) {
-        keys = Array(list.prefix(limit).prefix { mayGo($0.key) })
-        oldest = (list.dropFirst(keys.count).first ?? list.last)?.key
+    /// Takes keys from the front of `list` for as long as `mayForget` holds.
+    init(_ list: [ListedKey], atMost limit: Int, where mayForget: (RememberedKey) -> Bool) {
+        keys = Array(list.prefix(limit).prefix { mayForget($0.key) })
+        let firstRemaining = list.dropFirst(keys.count).first
+        oldest = (firstRemaining ?? list.last)?.key
     }
 }
 
@@ -187,7 +203,10 @@ extension IdempotencyMemory {
     /// Records that the cluster's oldest keys were forgotten.
     fileprivate mutating func continueAfter(_ gone: OldestKeys) {
         forgotten = gone.keys.last?.index ?? forgotten
-        if let key = gone.oldest { (oldest, end) = (key.time, key.end) }
+        if let key = gone.oldest {
+            oldest = key.time
+            end = key.end
+        }
     }
 }
 

@@ -21,8 +21,9 @@ package struct TokenTable: Sendable {
     package func honors(_ stamp: AuthorizationStamp) -> Bool {
         guard stamp.version < policy.version else { return true }
         guard stamp.version >= policy.enforcementChangedAt else { return false }
-        guard stamp.token > Token.rootID else { return true }
-        return names[stamp.token].flatMap { tokens[$0] }.map { $0.changedAt <= stamp.version } ?? false
+        guard stamp.token.isStored else { return true }
+        guard let name = names[stamp.token], let token = tokens[name] else { return false }
+        return token.changedAt <= stamp.version
     }
 
     package mutating func apply(_ command: TokenCommand, at index: LogIndex) -> TokenOutcome {
@@ -30,17 +31,22 @@ package struct TokenTable: Sendable {
         let existing = command.name.flatMap { tokens[$0] }
         switch (command, existing) {
         case (.setMode(let mode), _):
-            if (mode == .enforce) != (policy.mode == .enforce) { policy.enforcementChangedAt = index }
+            let wasEnforced = policy.mode == .enforce
+            let isEnforced = mode == .enforce
+            if isEnforced != wasEnforced { policy.enforcementChangedAt = index }
             policy.mode = mode
         case (.create, .some): return .exists
         case (.create(let name, let secret, let rights), nil):
             guard count < Token.maxCount else { return .tooMany }
-            store(Token(name: name, id: index, rights: rights, secret: secret))
+            store(Token(name: name, id: TokenID(createdAt: index), rights: rights, secret: secret))
         case (_, nil): return .notFound
         case (.update(_, let rights), var token?):
-            (token.rights, token.changedAt) = (rights, index)
+            token.rights = rights
+            token.changedAt = index
             store(token)
-        case (.delete, let token?): (tokens[token.name], names[token.id]) = (nil, nil)
+        case (.delete, let token?):
+            tokens[token.name] = nil
+            names[token.id] = nil
         case (.beginRotation(_, let secret), var token?):
             guard !token.isRotating else { return .alreadyRotating }
             token.secrets.append(secret)
@@ -51,15 +57,18 @@ package struct TokenTable: Sendable {
         return .done
     }
 
+    /// - Parameter position: the secret that stays valid: 0 for the old one, 1 for the new one.
     private mutating func endRotation(of token: Token, keeping position: Int, at index: LogIndex) -> TokenOutcome {
         guard token.isRotating else { return .notRotating }
         var token = token
-        (token.secrets, token.changedAt) = ([token.secrets[position]], index)
+        token.secrets = [token.secrets[position]]
+        token.changedAt = index
         store(token)
         return .done
     }
 
     private mutating func store(_ token: Token) {
-        (tokens[token.name], names[token.id]) = (token, token.name)
+        tokens[token.name] = token
+        names[token.id] = token.name
     }
 }

@@ -16,6 +16,7 @@ package final class TokenUsage: Sendable {
         }
     }
 
+    /// Each token's secrets, by their fingerprints.
     private let secrets = Mutex<[TokenID: [UInt64: Secret]]>([:])
     private let start = WallClock.now
 
@@ -29,8 +30,10 @@ package final class TokenUsage: Sendable {
 
     /// Forgets all other secrets of a token.
     func keep(_ kept: [SecretHashes], of token: TokenID) {
+        let fingerprints = kept.map(\.fingerprint)
         secrets.withLock { secrets in
-            secrets[token] = kept.isEmpty ? nil : secrets[token]?.filter { kept.map(\.fingerprint).contains($0.key) }
+            let remaining = secrets[token]?.filter { fingerprints.contains($0.key) }
+            secrets[token] = kept.isEmpty ? nil : remaining
         }
     }
 
@@ -58,7 +61,8 @@ package struct TokenUsageReport: Sendable {
     }
 
     fileprivate mutating func add(_ token: TokenID, _ fingerprint: UInt64, _ time: UnixTime) {
-        guard time.seconds > uses[token]?[fingerprint]?.seconds ?? 0 else { return }
+        let knownSeconds: UInt64 = uses[token]?[fingerprint]?.seconds ?? 0
+        guard time.seconds > knownSeconds else { return }
         uses[token, default: [:]][fingerprint] = time
     }
 
@@ -73,7 +77,7 @@ package struct TokenUsageReport: Sendable {
         return text
     }
 
-    /// Adds another node's ``text``.
+    /// Adds another node's ``text``: a line with its start time, then lines with a token, a fingerprint and a time.
     package mutating func merge(_ text: ByteBuffer) {
         for line in String(buffer: text).split(separator: "\n") {
             let numbers = line.split(separator: " ").compactMap { UInt64($0) }
@@ -84,6 +88,6 @@ package struct TokenUsageReport: Sendable {
 }
 
 extension SecretHashes {
-    /// Tells the secrets of a token apart.
+    /// The first eight bytes of the hash, which distinguish the secrets of one token.
     fileprivate var fingerprint: UInt64 { secret.prefix(8).reduce(0) { $0 << 8 | UInt64($1) } }
 }

@@ -80,6 +80,7 @@ extension Engine {
     {
         var evaluation = try evaluation(at: index, try clock(&writer), &writer)
         if case .delete(let name) = command, evaluation.level >= .history, let token = tokens.token(named: name) {
+            // History still shows the name as the author of earlier versions.
             evaluation.set(.deletedToken(token.id), Array(name.utf8))
         }
         let outcome = tokens.apply(command, at: index)
@@ -96,7 +97,10 @@ extension Engine {
         let level = if let known = writer.level { known } else { try level(in: state, before: index) }
         writer.level = level
         var evaluation = TransactionEvaluation(state, at: index, level, time: clock.time)
-        if principal != nil { (evaluation.principal, evaluation.tokenCount) = (principal, tokens.count) }
+        if principal != nil {
+            evaluation.principal = principal
+            evaluation.tokenCount = tokens.count
+        }
         return evaluation
     }
 
@@ -106,18 +110,20 @@ extension Engine {
         return clock
     }
 
+    /// Inserts an evaluation's keys, its cluster records and the entry's effects into the memtable.
     func write(
         _ evaluation: TransactionEvaluation, _ effects: TransactionEffects?, by author: TokenID? = nil,
         _ writer: inout Writer
     ) {
         let index = evaluation.index
         let effects = effects?.encoded()
-        let bytes = evaluation.writes.reduce(0) { $0 + $1.key.count + ($1.value?.bytes.count ?? 0) }
-        let heads = evaluation.writes.count * ValueHead.maxBytes
-        let records = evaluation.records.reduce(0) { $0 + $1.key.count + ($1.value?.count ?? 0) }
-        makeRoom(
-            payloadBytes: bytes + heads + records + (effects.map { $0.count + MemoryLayout.size(ofValue: index) } ?? 0),
-            operations: evaluation.writes.count + evaluation.records.count + 1, &writer)
+        let bytes = evaluation.writtenBytes
+        let headBytes = evaluation.writes.count * ValueHead.maxBytes
+        let recordBytes = evaluation.records.reduce(0) { $0 + $1.key.count + ($1.value?.count ?? 0) }
+        // The effects are one more operation, whose key is the index.
+        let effectsBytes: Int = effects.map { $0.count + MemoryLayout<LogIndex>.size } ?? 0
+        let operations = evaluation.writes.count + evaluation.records.count + 1
+        makeRoom(payloadBytes: bytes + headBytes + recordBytes + effectsBytes, operations: operations, &writer)
         for write in evaluation.writes { insert(write, at: index, by: author, into: writer.memtable) }
         for (key, value) in evaluation.records {
             key.withUnsafeBytes { key in
@@ -137,7 +143,10 @@ extension Engine {
         }
         writer.appliedBytes += UInt64(bytes)
         writer.firstNewDeadline = min(writer.firstNewDeadline, evaluation.firstDeadline)
-        if let memory = evaluation.memory { (writer.memory, writer.hasNews) = (memory, true) }
+        if let memory = evaluation.memory {
+            writer.memory = memory
+            writer.hasNews = true
+        }
     }
 
     /// The earliest deadline added since the last call, or `.never` if there was none. Thread-safe.
@@ -170,6 +179,7 @@ extension Engine {
             let head = ValueHead(
                 created: value.created, writes: value.writes, expiration: value.expiration,
                 version: isTouch ? value.version : nil, author: isTouch ? nil : author)
+            // A value without a head counts as written by a plain put, so that head need not be stored.
             let isPlain = head == ValueHead(created: index, writes: 1)
             value.bytes.withUnsafeBytes {
                 memtable.insert(
@@ -183,27 +193,27 @@ extension Engine {
     /// - Parameter view: a view at the entry's index, or at a later one while the log still has the entry.
     /// - Returns: nil if the record of its effects was trimmed.
     package func changes(of entry: Entry, _ view: EngineView) throws(StorageError) -> [Change]? {
-        do throws(WireError) {
-            switch entry.kind {
-            case .noOp, .configuration, .cleanup, .token, .history, .archive: return []
-            case .command: return try Command.changes(in: entry.payload, at: entry.index)
-            case .transaction, .clock, .lease: break
-            }
-            let stored: StoredValue?
-            do throws(StorageError) {
-                stored = try view.effects(of: entry.index)
-            } catch {
-                throw WireError.invalid("\(error)")
-            }
-            if stored?.bytes == TransactionEffects.trimmed { return nil }
-            let effects = stored.map { stored in stored.bytes.withUnsafeBytes { TransactionEffects($0) } }
-            if case .some(nil) = effects { throw .invalid("the record of its effects is damaged") }
-            guard entry.kind == .transaction else { return effects??.ends ?? [] }
-            let transaction = try Transaction(from: entry.payload)
-            return (effects.flatMap(\.self) ?? TransactionEffects()).changes(of: transaction, at: entry.index)
-        } catch {
-            throw unreadable(entry, error)
+        switch entry.kind {
+        case .noOp, .configuration, .cleanup, .token, .history, .archive: return []
+        case .command:
+            return try decode(entry) { () throws(WireError) in try Command.changes(in: entry.payload, at: entry.index) }
+        case .transaction, .clock, .lease: break
         }
+        let stored: StoredValue?
+        do throws(StorageError) {
+            stored = try view.effects(of: entry.index)
+        } catch {
+            throw unreadable(entry, .invalid("\(error)"))
+        }
+        var effects: TransactionEffects?
+        if let stored {
+            guard stored.bytes != TransactionEffects.trimmed else { return nil }
+            effects = stored.bytes.withUnsafeBytes { TransactionEffects($0) }
+            guard effects != nil else { throw unreadable(entry, .invalid("the record of its effects is damaged")) }
+        }
+        guard entry.kind == .transaction else { return effects?.ends ?? [] }
+        let transaction = try decode(entry) { () throws(WireError) in try Transaction(from: entry.payload) }
+        return (effects ?? TransactionEffects()).changes(of: transaction, at: entry.index)
     }
 
     /// Allows the effects of entries up to `index` to be dropped, because the log no longer has them. Thread-safe.

@@ -12,17 +12,21 @@ extension Transaction {
             case .increment, .touch: keys += 1
             case .delete: break
             case .deleteRange(_, _, let limit):
-                keys += operation.rangeOfManyKeys == nil ? 1 : limit ?? level.maxDeletedKeys
+                let maxDeleted = limit ?? level.maxDeletedKeys
+                keys += operation.rangeOfManyKeys == nil ? 1 : maxDeleted
             }
         }
         guard let reads else { return keys }
-        return [reads.then, reads.otherwise].joined().reduce(keys) { $0 + ($1.end == nil ? 1 : level.maxRangeKeys) }
+        for read in [reads.then, reads.otherwise].joined() { keys += read.end == nil ? 1 : level.maxRangeKeys }
+        return keys
     }
 
     /// Whether the state decides how much it reads or writes.
     func hasVariableCost(with reads: TransactionReads?) -> Bool {
-        reads != nil || conditions.contains { $0.end != nil }
-            || [then, otherwise].joined().contains { $0.isTouch || $0.rangeOfManyKeys != nil }
+        if reads != nil { return true }
+        if conditions.contains(where: { $0.end != nil }) { return true }
+        // A touch writes the whole value again.
+        return [then, otherwise].joined().contains { $0.isTouch || $0.rangeOfManyKeys != nil }
     }
 }
 

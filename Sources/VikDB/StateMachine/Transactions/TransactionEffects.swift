@@ -88,7 +88,12 @@ struct TransactionEffects: Equatable {
                 let kind = ExpiryKind(rawValue: rawKind), let number: UInt64 = kind == .never ? 0 : bytes.readInteger(),
                 kind == .lease || number <= WireLimits.maxIndex.rawValue
             else { return false }
-            let expiration: Expiration? = kind == .never ? nil : kind == .ttl ? .after(number) : .withLease(number)
+            let expiration: Expiration? =
+                switch kind {
+                case .never: nil
+                case .ttl: .after(.milliseconds(number))
+                case .lease: .withLease(number)
+                }
             puts.append(KeyMetadata(created: created, writes: writes, expiration: expiration))
         }
         guard let numberCount: UInt16 = bytes.readInteger() else { return false }
@@ -100,11 +105,13 @@ struct TransactionEffects: Equatable {
     init?(_ decision: Decision, puts: [KeyMetadata]) {
         // A retry has no effects: they belong to the first run. Layout 1 has no codes for the newer rejections.
         guard decision.firstRun == 0, !(decision.outcome.isRejection && decision.needsCounters) else {
-            outcome = .refused
+            outcome = .rejected
             return
         }
         guard decision.outcome != .then || !decision.deletions.isEmpty || !puts.isEmpty else { return nil }
-        (outcome, deletions, numbers) = (decision.outcome, decision.deletions.map(\.keys), decision.numbers)
+        outcome = decision.outcome
+        deletions = decision.deletions.map(\.keys)
+        numbers = decision.numbers
         self.puts = puts
     }
 
@@ -123,7 +130,9 @@ struct TransactionEffects: Equatable {
 
     /// The changes made by the transaction in the entry at `index`. A touch makes none: value and version stay.
     func changes(of transaction: Transaction, at index: LogIndex) -> [Change] {
-        var (deletions, puts, numbers) = (deletions[...], puts[...], numbers[...])
+        var deletions = deletions[...]
+        var puts = puts[...]
+        var numbers = numbers[...]
         func put(_ key: [UInt8], _ value: [UInt8]) -> Change {
             let metadata = transaction.isBlind ? KeyMetadata(created: index) : puts.popFirst()
             return Change(key: ByteBuffer(bytes: key), value: ByteBuffer(bytes: value), metadata: metadata)
@@ -168,7 +177,7 @@ struct TransactionEffects: Equatable {
             let (kind, number): (ExpiryKind, UInt64?) =
                 switch put.expiration {
                 case nil: (.never, nil)
-                case .after(let milliseconds): (.ttl, milliseconds)
+                case .after(let ttl): (.ttl, ttl.milliseconds)
                 case .withLease(let lease): (.lease, lease)
                 case .at: preconditionFailure("watchers do not know the clock")
                 }

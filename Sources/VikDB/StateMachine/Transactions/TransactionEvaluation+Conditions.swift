@@ -4,20 +4,18 @@ import VikWire
 extension TransactionEvaluation {
     /// Tests the conditions in order, up to the first that fails.
     mutating func test(_ conditions: [Transaction.Condition]) throws(StorageError) -> Decision {
-        var (keysLeft, bytesLeft) = (level.maxRangeKeys, level.maxRangeBytes)
+        var keysLeft = level.maxRangeKeys
+        var bytesLeft = level.maxRangeBytes
         for condition in conditions {
             guard let end = condition.end else {
-                if let failure = Self.failure(
-                    of: condition.test, try find(condition.key, bytes: condition.test.neededBytes))
-                {
-                    return failure
-                }
+                let found = try find(condition.key, bytes: condition.test.neededBytes)
+                if let failure = Self.failure(of: condition.test, found) { return failure }
                 continue
             }
             let keys = try keys(from: condition.key, to: end, atMost: keysLeft + 1)
             if keys.isEmpty, let failure = Self.failure(of: condition.test, nil) { return failure }
             for key in keys {
-                guard keysLeft > 0, bytesLeft > 0 else { return Decision(.refused) }
+                guard keysLeft > 0, bytesLeft > 0 else { return Decision(.rejected) }
                 keysLeft -= 1
                 let found = try find(key, bytes: condition.test.neededBytes)
                 // A lookup may return more than it was asked for, which must not affect the decision.
@@ -67,7 +65,8 @@ extension Transaction.Test {
             case .greater: left > operands[0]
             }
         case .counter(let comparison, let right):
-            return (found.map { Counter.number($0.bytes) } ?? 0).map { comparison.holds($0, right) } ?? false
+            guard let left = TransactionEvaluation.counterValue(of: found) else { return false }
+            return comparison.holds(left, right)
         case .value(let comparison, let right):
             guard let left = found?.bytes else { return false }
             return switch comparison {

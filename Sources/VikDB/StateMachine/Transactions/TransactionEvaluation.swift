@@ -17,7 +17,7 @@ struct TransactionEvaluation {
     /// The entry's index.
     let index: LogIndex
     let level: Level
-    /// The cluster's clock, in milliseconds.
+    /// The cluster's clock.
     let time: ClusterTime
     /// The token behind the entry, if it names one, and how many tokens there are in that case.
     var principal: Principal?
@@ -46,6 +46,7 @@ struct TransactionEvaluation {
     private static let stepsPerRead = 4
     /// So does copying this many bytes of a value.
     static let bytesPerRead = 8_192
+    /// A scan of cluster records checks for its end each time it has skipped this many entries.
     private static let recordSteps = 1_000
     /// The results of the transaction's reads.
     var results: [TransactionReadResult] = []
@@ -63,6 +64,11 @@ struct TransactionEvaluation {
         self.time = time
     }
 
+    /// The size of the keys and values in ``writes``.
+    var writtenBytes: Int { writes.reduce(0) { $0 + $1.key.count + ($1.value?.bytes.count ?? 0) } }
+
+    /// Tests the conditions, and collects the writes and read results of the branch that they choose.
+    ///
     /// - Throws: ``StorageError`` if a table cannot be read or is damaged. The node must then stop, because treating
     ///   the key as missing could change the outcome.
     mutating func decide(
@@ -72,58 +78,69 @@ struct TransactionEvaluation {
         guard !decision.outcome.isRejection else { return decision }
         let operations = decision.outcome == .then ? transaction.then : transaction.otherwise
         var deletedKeys = 0
-        var readsAlong = (decision.outcome == .then ? along?.then : along?.otherwise)?[...] ?? []
+        let branchReads = decision.outcome == .then ? along?.then : along?.otherwise
+        var pendingReads = branchReads?[...] ?? []
         for (ordinal, operation) in zip(UInt32(0)..., operations) {
-            while let read = readsAlong.first, read.place <= ordinal {
-                try transactionReads(readsAlong.removeFirst(), along)
+            while let read = pendingReads.first, read.place <= ordinal {
+                try appendResult(of: pendingReads.removeFirst(), along)
             }
             switch operation {
             case .put(let key, let value, _) where transaction.isBlind:
                 write(key, StoredValue(bytes: value, version: index), ordinal)
             case .put(let key, let value, let lifetime):
-                if let refusal = try put(key, value, lifetime, ordinal) {
-                    return reject(Decision(refusal.outcome, found: decision.found, lease: refusal.lease))
+                if let rejection = try put(key, value, lifetime, ordinal) {
+                    return reject(Decision(rejection.outcome, found: decision.found, lease: rejection.lease))
                 }
-            case .increment(let key, let amount, let milliseconds):
+            case .increment(let key, let amount, let ttl):
                 let before = try find(key, bytes: Counter.maxBytes + 1)
-                guard let number = before.map({ Counter.number($0.bytes) }) ?? 0 else {
+                guard let number = Self.counterValue(of: before) else {
                     return reject(Decision(.notANumber, found: before?.version ?? 0))
                 }
                 let (sum, overflows) = number.addingReportingOverflow(amount)
                 guard !overflows else { return reject(Decision(.overflow, found: before?.version ?? 0)) }
-                let lifetime = before == nil ? milliseconds.map(Lifetime.limited) ?? .unlimited : .kept
+                // The TTL applies only to a counter that this operation creates.
+                let lifetimeIfNew: Lifetime = ttl.map(Lifetime.limited) ?? .unlimited
+                let lifetime: Lifetime = before == nil ? lifetimeIfNew : .kept
                 _ = try put(key, Counter.bytes(sum), lifetime, ordinal)
                 decision.numbers.append(sum)
-            case .touch(let key, let milliseconds, let version):
-                if let rejection = try touch(key, milliseconds, version, ordinal) { return reject(rejection) }
+            case .touch(let key, let ttl, let version):
+                if let rejection = try touch(key, ttl, version, ordinal) { return reject(rejection) }
             case .delete(let key): write(key, nil, ordinal)
             case .deleteRange(let start, let end, let limit):
                 let most = limit ?? level.maxDeletedKeys
                 var keys = try keys(from: start, to: end, atMost: most + 1)
                 let next = keys.count > most ? keys.removeLast() : nil
                 deletedKeys += keys.count
-                guard limit != nil || next == nil, deletedKeys <= level.maxDeletedKeys else {
-                    return reject(Decision(.refused, found: decision.found))
+                // Only a range delete with a limit of its own may leave keys behind.
+                let isIncomplete = limit == nil && next != nil
+                guard !isIncomplete, deletedKeys <= level.maxDeletedKeys else {
+                    return reject(Decision(.rejected, found: decision.found))
                 }
                 for key in keys { write(key, nil, ordinal) }
                 decision.deletions.append(Decision.Deletion(keys: keys, next: next))
             }
         }
-        for read in readsAlong { try transactionReads(read, along) }
+        for read in pendingReads { try appendResult(of: read, along) }
         return decision
+    }
+
+    /// The number in a counter: 0 for a missing key, and nil if the value is not a number.
+    static func counterValue(of stored: StoredValue?) -> Int64? {
+        guard let stored else { return 0 }
+        return Counter.number(stored.bytes)
     }
 
     /// - Returns: why the key cannot have this lifetime, if so.
     private mutating func put(
         _ key: [UInt8], _ value: [UInt8], _ lifetime: Lifetime, _ ordinal: UInt32
-    ) throws(StorageError) -> LeaseRefusal? {
+    ) throws(StorageError) -> LeaseRejection? {
         let before = try find(key, bytes: 0)
         var stored = StoredValue(
             bytes: value, version: index, created: before?.created ?? index, writes: (before?.writes ?? 0) + 1)
         if lifetime != .unlimited || before?.expiration != nil {
             switch try expiration(of: key, before: before?.expiration, lifetime) {
             case .success(let expiration): stored.expiration = expiration
-            case .failure(let refusal): return refusal
+            case .failure(let rejection): return rejection
             }
         }
         write(key, stored, ordinal)
@@ -133,18 +150,18 @@ struct TransactionEvaluation {
 
     /// - Returns: the rejection, if the key must not be touched.
     private mutating func touch(
-        _ key: [UInt8], _ milliseconds: UInt64, _ version: LogIndex?, _ ordinal: UInt32
+        _ key: [UInt8], _ ttl: ClusterDuration, _ version: LogIndex?, _ ordinal: UInt32
     ) throws(StorageError) -> Decision? {
         guard var stored = try find(key, bytes: .max) else { return Decision(.keyMissing) }
         reads += stored.bytes.count / Self.bytesPerRead
-        guard version ?? stored.version == stored.version else {
+        if let version, version != stored.version {
             return Decision(.versionDiffers, found: stored.version)
         }
         if let lease = stored.expiration?.lease {
             return Decision(.keyLeased, found: stored.version, lease: lease)
         }
-        // Only a lease can refuse a key.
-        if case .success(let new) = try expiration(of: key, before: stored.expiration, .limited(milliseconds)) {
+        // Only a lease can reject a key.
+        if case .success(let new) = try expiration(of: key, before: stored.expiration, .limited(ttl)) {
             stored.expiration = new
         }
         write(key, stored, ordinal)
@@ -153,11 +170,16 @@ struct TransactionEvaluation {
 
     /// Rolls back a rejected entry, keeping only ``counted``.
     private mutating func reject(_ decision: Decision) -> Decision {
-        (writes, results, puts, records, firstDeadline) = ([], [], [], counted, .never)
+        writes = []
+        results = []
+        puts = []
+        records = counted
+        firstDeadline = .never
         return decision
     }
 
-    private mutating func transactionReads(_ read: TransactionReads.Read, _ along: TransactionReads?)
+    /// Executes one of the transaction's reads. Its result is omitted if it exceeds the size limit of all results.
+    private mutating func appendResult(of read: TransactionReads.Read, _ along: TransactionReads?)
         throws(StorageError)
     {
         let maxBytes = along?.maxBytes ?? 0
@@ -171,7 +193,9 @@ struct TransactionEvaluation {
     private mutating func items(_ range: KeyRange, _ isKeysOnly: Bool, maxBytes: Int) throws(StorageError)
         -> TransactionReadResult
     {
-        let keys = try keys(from: range.start, to: range.end, atMost: max(0, level.maxRangeKeys + 1 - resultKeys))
+        // One key beyond the limit shows that the range is too large.
+        let maxKeys: Int = max(0, level.maxRangeKeys + 1 - resultKeys)
+        let keys = try keys(from: range.start, to: range.end, atMost: maxKeys)
         resultKeys += keys.count
         guard resultKeys <= level.maxRangeKeys else { return .omitted }
         var items: [RangePage.Item] = []
@@ -200,9 +224,10 @@ struct TransactionEvaluation {
         written.reserveCapacity(count)
     }
 
+    /// For each key that was written, the position of its newest version in ``writes``.
     private var newestWrites: [[UInt8]: Int] {
         guard written.isEmpty else { return written }
-        return Dictionary(zip(writes.map(\.key), 0...)) { $1 }
+        return Dictionary(zip(writes.map(\.key), 0...)) { _, later in later }
     }
 
     func newestWrite(of key: [UInt8]) -> Write? {
@@ -260,9 +285,10 @@ struct TransactionEvaluation {
         var keys = try storedKeys(from: start, to: end, atMost: limit + deleted)
         guard !written.isEmpty else { return keys }
         keys.removeAll { written[$0] != nil }
-        keys += written.filter { key, position in
-            writes[position].value != nil && !key.precedes(start) && (end.isEmpty || key.precedes(end))
-        }.map(\.key)
+        for (key, position) in written where writes[position].value != nil {
+            let isInRange = !key.precedes(start) && (end.isEmpty || key.precedes(end))
+            if isInRange { keys.append(key) }
+        }
         keys.sort { $0.precedes($1) }
         return Array(keys.prefix(limit))
     }
@@ -277,7 +303,11 @@ struct TransactionEvaluation {
         var cursor = VisibleCursor(state.cursor(), bound: index - 1, maxSkipped: gaps.minSteps)
         try cursor.seek(.user, first)
         while keys.count < limit {
-            if cursor.isPaused { try cross(&cursor, from: keys.last.map { $0 + [0] } ?? start, to: end) }
+            if cursor.isPaused {
+                // Appending a zero byte gives the first possible key after the last one found.
+                let gapStart: [UInt8] = keys.last.map { $0 + [0] } ?? start
+                try cross(&cursor, from: gapStart, to: end)
+            }
             guard cursor.isValid else { break }
             let key = [UInt8](cursor.userKey)
             guard end.isEmpty || key.precedes(end) else { break }

@@ -12,23 +12,40 @@ package struct ArchiveCatalog: Sendable {
         package var first: LogIndex { backups[0].last.index }
         package var last: LogPlace { (runs.last ?? backups[0]).last }
         /// The earliest time that can be asked for.
-        package var firstTime: UnixTime { earliestBackupTime.adding(seconds: 1) }
+        package var firstTime: UnixTime { earliestBackupTime.adding(.seconds(1)) }
         /// The time of the last write, or of the backup if none follows it.
         package var lastTime: UnixTime { lastLabel ?? earliestBackupTime }
-        /// That of the first backup. If its name is later than every write since, a clock was ahead, and the first of
-        /// those writes stands in.
+        /// The time of the first backup. If its name is later than every write since, a clock was ahead, and the time
+        /// of the first of those writes is used instead.
         package var earliestBackupTime: UnixTime {
             let named = backups[0].backupTime!
             guard let lastLabel, lastLabel < named else { return named }
-            let firstLabel = runs.first { $0.previous >= first && $0.labels != nil }?.labels?.lowerBound
-            return min(named, firstLabel ?? named)
+            let firstRunWithWrites = runs.first { $0.previous >= first && $0.labels != nil }
+            guard let firstLabel = firstRunWithWrites?.labels?.lowerBound else { return named }
+            return min(named, firstLabel)
         }
 
         private var lastLabel: UnixTime? { runs.last { $0.labels != nil }?.labels?.upperBound }
+
+        /// The backup from which the replay to `index` is shortest. The period must contain that index.
+        func newestBackup(through index: LogIndex) -> ArchiveFile {
+            precondition(first <= index, "a period begins with a backup")
+            return backups.last { $0.last.index <= index }!
+        }
+
+        /// The runs that lead from the state at `start` to the state at `end`.
+        func runs(after start: LogIndex, through end: LogIndex) -> [ArchiveFile] {
+            var needed: [ArchiveFile] = []
+            for run in runs where run.last.index > start {
+                needed.append(run)
+                if run.last.index >= end { break }
+            }
+            return needed
+        }
     }
 
     package let cluster: ClusterID
-    /// The complete ones, by the state that they continue.
+    /// The complete files, sorted by the state that they continue.
     package private(set) var files: [ArchiveFile]
     /// Oldest first, with a gap between any two.
     package private(set) var periods: [Period] = []
@@ -42,10 +59,12 @@ package struct ArchiveCatalog: Sendable {
         findPeriods()
     }
 
+    /// Each backup begins a period, unless the period before it already reaches its state. A period takes runs for as
+    /// long as they continue it without a hole.
     private mutating func findPeriods() {
-        var runs = files.filter { $0.backupTime == nil }[...]
+        var runs = files.filter { !$0.isBackup }[...]
         periods = []
-        for backup in files where backup.backupTime != nil {
+        for backup in files where backup.isBackup {
             if let end = periods.last?.last.index, end >= backup.last.index {
                 periods[periods.count - 1].backups.append(backup)
                 continue
@@ -72,10 +91,13 @@ package struct ArchiveCatalog: Sendable {
         return earlier
     }
 
+    /// The error for a point that cannot be restored. It names the nearest state that can.
+    ///
     /// - Parameter earlier: the last period that begins before the point.
     func unreachable(_ point: String, after earlier: Period?) -> ArchiveError {
         if let earlier {
-            let (last, time) = (earlier.last.index, WallClock.text(of: earlier.lastTime))
+            let last = earlier.last.index
+            let time = WallClock.text(of: earlier.lastTime)
             let cause =
                 last < lastIndex ? "the entries after \(last) are missing or damaged" : "the archive has no later write"
             return .unreachable(

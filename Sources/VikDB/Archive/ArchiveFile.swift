@@ -42,46 +42,65 @@ package struct ArchiveFile: Hashable, Sendable {
         cluster = run.clusterID
         previous = run.previous.index
         last = run.last
-        content = .entries(labels.min().flatMap { first in labels.max().map { first...$0 } })
+        if let lowest = labels.min(), let highest = labels.max() {
+            content = .entries(lowest...highest)
+        } else {
+            content = .entries(nil)
+        }
     }
 
+    /// The shape of a daily folder's name. Each zero stands for any digit.
     private static let dayPattern: [UInt8] = Array("0000-00-00".utf8)
 
     /// Whether this can be the name of a daily folder.
     package static func isDay(_ name: String) -> Bool {
         let zero = UInt8(ascii: "0")
-        return name.utf8.elementsEqual(dayPattern) { $1 == zero ? zero...zero + 9 ~= $0 : $0 == $1 }
+        let digits = zero...UInt8(ascii: "9")
+        return name.utf8.elementsEqual(dayPattern) { actual, expected in
+            expected == zero ? digits.contains(actual) : actual == expected
+        }
     }
 
     /// Nil unless `path` is the ``path`` of a file.
     package init?(path: String) {
-        let folders = path.utf8.split(separator: UInt8(ascii: "/"))
-        guard 2...3 ~= folders.count, let name = folders.last else { return nil }
+        // A path is CLUSTER/NAME or CLUSTER/DAY/NAME.
+        let components = path.utf8.split(separator: UInt8(ascii: "/"))
+        guard components.count == 2 || components.count == 3, let name = components.last else { return nil }
+        guard let cluster = ClusterID(String(Substring(components[0]))) else { return nil }
+        self.cluster = cluster
+        day = components.count == 3 ? String(Substring(components[1])) : nil
+        if let day, !Self.isDay(day) { return nil }
+
+        // A name is at least three decimal numbers, the nonce and an extension.
         let parts = name.split { $0 == UInt8(ascii: "-") || $0 == UInt8(ascii: ".") }.map(Substring.init)
-        guard parts.count >= 5, let cluster = ClusterID(String(Substring(folders[0]))),
-            let nonce = UInt32(parts[parts.count - 2], radix: 16)
-        else { return nil }
+        guard parts.count >= 5, let nonce = UInt32(parts[parts.count - 2], radix: 16) else { return nil }
+        self.nonce = nonce
         let numbers = parts.dropLast(2).compactMap { UInt64($0) }
         guard numbers.allSatisfy({ $0 <= WireLimits.maxIndex.rawValue }) else { return nil }
-        let indexes = numbers.map(LogIndex.init(rawValue:))
-        let times = numbers.map(UnixTime.init(seconds:))
-        self.cluster = cluster
-        self.nonce = nonce
-        day = folders.count == 3 ? String(Substring(folders[1])) : nil
-        if numbers.count == 3, times[2] <= .latest {
-            content = .backup(times[2])
-            previous = indexes[0]
-            last = LogPlace(term: Term(rawValue: numbers[1]), index: indexes[0])
-        } else if numbers.count == 5, 1 <= numbers[0], numbers[0] <= numbers[1], times[3] <= times[4],
-            times[4] <= .latest
-        {
-            content = .entries(numbers[4] == 0 ? nil : times[3]...times[4])
-            previous = indexes[0] - 1
-            last = LogPlace(term: Term(rawValue: numbers[2]), index: indexes[1])
-        } else {
-            return nil
+        switch numbers.count {
+        case 3:
+            // A backup has INDEX-TERM-TIME.
+            let index = LogIndex(rawValue: numbers[0])
+            let time = UnixTime(seconds: numbers[2])
+            guard time <= .latest else { return nil }
+            content = .backup(time)
+            previous = index
+            last = LogPlace(term: Term(rawValue: numbers[1]), index: index)
+        case 5:
+            // A run has FIRST-LAST-TERM-LOWEST-HIGHEST. The last two are its labels, or zero if it has none.
+            let firstIndex = LogIndex(rawValue: numbers[0])
+            let lastIndex = LogIndex(rawValue: numbers[1])
+            let lowest = UnixTime(seconds: numbers[3])
+            let highest = UnixTime(seconds: numbers[4])
+            guard firstIndex >= 1, firstIndex <= lastIndex else { return nil }
+            guard lowest <= highest, highest <= .latest else { return nil }
+            content = .entries(highest.seconds == 0 ? nil : lowest...highest)
+            previous = firstIndex - 1
+            last = LogPlace(term: Term(rawValue: numbers[2]), index: lastIndex)
+        default: return nil
         }
-        guard day.map(Self.isDay) ?? true, self.path == path else { return nil }
+        // This rejects any other spelling, such as a wrong extension or missing zeros.
+        guard self.path == path else { return nil }
     }
 
     /// Relative to the archive. Indexes have a fixed width, so that names sort by them.
@@ -98,6 +117,7 @@ package struct ArchiveFile: Hashable, Sendable {
         }
     }
 
+    var isBackup: Bool { backupTime != nil }
     package var backupTime: UnixTime? { if case .backup(let time) = content { time } else { nil } }
     var labels: ClosedRange<UnixTime>? { if case .entries(let labels) = content { labels } else { nil } }
 }

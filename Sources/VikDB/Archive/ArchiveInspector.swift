@@ -47,23 +47,29 @@ final class ArchiveInspector: Sendable {
         return ArchiveSummary(of: cluster)
     }
 
+    /// Reads the newest backup's header, the newest run, and the other recent runs that follow the backup.
+    ///
+    /// - Returns: false if any of them is missing or unusable. The next listing then leaves it out.
     private func areNewestFilesUsable(in summary: ArchiveSummary, _ source: any ArchiveSource) throws(ArchiveError)
         -> Bool
     {
         guard let backup = summary.backups.last else { return true }
-        let runs =
-            summary.newestRuns.prefix(1) + summary.newestRuns.dropFirst().filter { $0.last.index > backup.last.index }
+        let newestRun = summary.newestRuns.first
+        let runs = summary.newestRuns.filter { $0 == newestRun || $0.last.index > backup.last.index }
         var areUsable = true
         var failure: ArchiveError?
         for file in [backup] + runs {
             do throws(ArchiveError) {
                 let isUsable = try succeeds { () throws(ArchiveError) in
-                    // Only a backup's header, since it may be large. The rest is read while the archiver is at work.
-                    guard file != backup else { return try storage.withBackup(in: backup) { _ in } }
-                    let run = try storage.run(in: file)
-                    if file == runs.first { try Self.compare(run, with: source) }
+                    if file.isBackup {
+                        // A backup may be large, so the rest of it is read later, while the archiver is at work.
+                        try storage.withBackup(in: file) { _ in }
+                    } else {
+                        let run = try storage.run(in: file)
+                        if file == newestRun { try Self.compare(run, with: source) }
+                    }
                 }
-                areUsable = areUsable && isUsable
+                if !isUsable { areUsable = false }
             } catch .unreadable(let file, let reason) {
                 // The others are tried too, or each would need its own series of attempts.
                 failure = .unreadable(file, reason)
@@ -73,16 +79,18 @@ final class ArchiveInspector: Sendable {
         return areUsable
     }
 
-    /// - Throws: ``ArchiveError/diverged(_:_:)`` if the cluster has other entries in their place.
+    /// Compares an archived run with the cluster's log, as far as the cluster still has those entries.
+    ///
+    /// - Throws: ``ArchiveError/diverged(_:_:)`` if the cluster has other entries, or its log ends before the run does.
     private static func compare(_ run: EntryRun, with source: any ArchiveSource) throws(ArchiveError) {
         var archived = run.entries.makeIterator()
         var position = run.previous.index
-        while position < run.last.index, let page = try source.entries(after: position)?.page,
-            page.clusterID == run.clusterID
-        {
+        while position < run.last.index {
+            guard let page = try source.entries(after: position)?.page, page.clusterID == run.clusterID else { return }
             guard !page.isEmpty else { throw .diverged(run.clusterID, run.last.index) }
             for entry in page.entries where entry.index <= run.last.index {
-                guard entry == archived.next() else { throw .diverged(run.clusterID, entry.index) }
+                let archivedEntry = archived.next()
+                guard entry == archivedEntry else { throw .diverged(run.clusterID, entry.index) }
             }
             position = page.last.index
         }
@@ -102,7 +110,9 @@ final class ArchiveInspector: Sendable {
                 areComplete = false
                 continue
             }
-            guard size == 0 || size != needed.size ?? size else { continue }
+            // The size of a file that was only found in a listing is unknown, but no intact file is empty.
+            let hasOtherSize = if let written = needed.size { size != written } else { false }
+            guard size == 0 || hasOtherSize else { continue }
             areComplete = false
             leaveOut(needed.file, .damaged(needed.file, "its size has changed to \(size) bytes"))
         }
@@ -119,12 +129,16 @@ final class ArchiveInspector: Sendable {
             return false
         } catch {
             guard let file = error.file else { throw error }
-            if case .unreadable = error, countFailure(of: file) < Self.maxReadFailures { throw error }
+            if case .unreadable = error {
+                let failures = countFailure(of: file)
+                guard failures >= Self.maxReadFailures else { throw error }
+            }
             leaveOut(file, error)
             return false
         }
     }
 
+    /// Records a failed read, and returns how many there have been.
     private func countFailure(of file: ArchiveFile) -> Int {
         readFailures.withLock { failures in
             failures[file, default: 0] += 1
@@ -132,6 +146,7 @@ final class ArchiveInspector: Sendable {
         }
     }
 
+    /// Keeps the file out of all later summaries, and reports why.
     private func leaveOut(_ file: ArchiveFile, _ error: ArchiveError) {
         readFailures.withLock { $0[file] = Self.maxReadFailures }
         onUnusableFile(error)

@@ -28,9 +28,11 @@ package struct ArchiveReader {
         _ catalog: ArchiveCatalog, in storage: any ArchiveStorage, options: EngineOptions = ReplayedState.engineOptions,
         scratch: @escaping () -> any FileSystem, report: @escaping (Report) -> Void
     ) {
-        (self.catalog, self.storage, self.scratch, self.options, self.report) = (
-            catalog, storage, scratch, options, report
-        )
+        self.catalog = catalog
+        self.storage = storage
+        self.scratch = scratch
+        self.options = options
+        self.report = report
     }
 
     // MARK: Restoring
@@ -38,28 +40,35 @@ package struct ArchiveReader {
     /// - Parameter point: nil for the newest state of which the archive has any part.
     /// - Throws: ``ArchiveError/unreachable(_:)`` rather than return another state.
     package mutating func state(at point: HistoryPoint?) throws(ArchiveError) -> ReplayedState {
-        var target: LogIndex? =
-            if case .index(let index)? = point { index } else { point == nil ? catalog.lastIndex : nil }
+        // The index and the state are kept across attempts. Each attempt leaves out one more unusable file.
+        var target: LogIndex?
         var state: ReplayedState?
-        var unreadable: ArchiveError?
+        var readFailure: ArchiveError?
         while true {
             do throws(ArchiveError) {
-                if case .time(let time)? = point, target == nil {
-                    target = try ArchiveTimeline.index(at: time, in: catalog, storage)
-                }
-                let index = target!
+                let index = if let target { target } else { try self.index(of: point) }
+                target = index
                 let period = try catalog.period(containing: index)
-                if state == nil { state = try load(period.backups.last { $0.last.index <= index }!) }
-                try advance(state!, through: index, in: period)
-                return state!
+                let replayed = if let state { state } else { try load(period.newestBackup(through: index)) }
+                state = replayed
+                try advance(replayed, through: index, in: period)
+                return replayed
             } catch {
-                // The state may well be there, so advising an older one would lose writes.
-                if case .unreachable = error, let unreadable { throw .storage("\(unreadable); try again") }
+                // A file that could not be read may well be intact. Advising an older state would then lose writes.
+                if case .unreachable = error, let readFailure { throw .storage("\(readFailure); try again") }
                 guard let file = error.file else { throw error }
-                if case .unreadable = error { unreadable = error }
+                if case .unreadable = error { readFailure = error }
                 report(.skipped(error))
                 catalog.remove(file)
             }
+        }
+    }
+
+    private func index(of point: HistoryPoint?) throws(ArchiveError) -> LogIndex {
+        switch point {
+        case nil: catalog.lastIndex
+        case .index(let index): index
+        case .time(let time): try ArchiveTimeline.index(at: time, in: catalog, storage)
         }
     }
 
@@ -67,6 +76,8 @@ package struct ArchiveReader {
         try ReplayedState(backup, in: storage, scratch: scratch(), options: options) { report(.loading(bytes: $0)) }
     }
 
+    /// Applies the entries of `period` that follow `state`, up to `index`.
+    ///
     /// - Returns: the files that were read.
     @discardableResult
     private func advance(_ state: ReplayedState, through index: LogIndex, in period: ArchiveCatalog.Period)
@@ -74,8 +85,7 @@ package struct ArchiveReader {
     {
         let start = state.last.index
         guard start < index else { return [] }
-        let rest = period.runs.drop { $0.last.index <= start }
-        let files = Array(rest.prefix(rest.prefix { $0.last.index < index }.count + 1))
+        let files = period.runs(after: start, through: index)
         storage.prefetch(files.map(\.path))
         for file in files {
             try state.apply(try storage.run(in: file), through: index)
@@ -86,59 +96,96 @@ package struct ArchiveReader {
 
     // MARK: Verifying
 
+    /// What ``verify()`` has found so far, and what it has yet to read.
+    private struct Verification {
+        var verdict: Verdict = Verdict()
+        var unread: Set<ArchiveFile>
+    }
+
     /// Reads every file, and replays the entries between any two backups of a period.
     package func verify() throws(ArchiveError) -> Verdict {
-        var (verdict, unread) = (Verdict(), Set(catalog.files))
-        func attempt(_ body: () throws(ArchiveError) -> Void) throws(ArchiveError) -> Bool {
-            do throws(ArchiveError) {
-                try body()
-                return true
-            } catch {
-                switch error {
-                case .missing(let file):
-                    unread.remove(file)
-                    // An archiver deletes expired backups first, so the archive then begins with a later one.
-                    let first = try storage.catalog(of: catalog.cluster).periods.first?.first ?? 0
-                    if file.last.index <= first {
-                        unread = unread.filter { $0.last.index > first }
-                        return false
-                    }
-                case .damaged(let file, _), .unreadable(let file, _): unread.remove(file)
-                case .unreachable: break
-                case .storage, .wrongBytes, .cluster, .scratch, .diverged: throw error
-                }
-                verdict.problems.append("\(error)")
-                return false
+        var verification = Verification(unread: Set(catalog.files))
+        for period in catalog.periods { try replay(period, &verification) }
+        try readRemainingRuns(&verification)
+        // It is a problem too if the newest state follows a gap.
+        _ = try attempt(&verification) { () throws(ArchiveError) in try catalog.period(containing: catalog.lastIndex) }
+        return verification.verdict
+    }
+
+    /// Loads each backup of the period, replays the entries up to the next one, and compares the two states.
+    private func replay(_ period: ArchiveCatalog.Period, _ verification: inout Verification) throws(ArchiveError) {
+        var state: ReplayedState?
+        for backup in period.backups {
+            var replayedHash: UInt64?
+            if let state, try replay(state, through: backup.last.index, in: period, &verification) {
+                replayedHash = try state.stateHash()
+            }
+            // Only one copy of the state may take up space at a time.
+            state = nil
+            state = try attempt(&verification) { () throws(ArchiveError) in try load(backup) }
+            verification.unread.remove(backup)
+            guard let replayedHash, let backupHash = try state?.stateHash() else { continue }
+            if backupHash == replayedHash {
+                verification.verdict.matchedBackups += 1
+            } else {
+                verification.verdict.problems.append("\(backup.path) differs from the replay of the entries before it")
             }
         }
-        for period in catalog.periods {
-            var state: ReplayedState?
-            for backup in period.backups.map(Optional.some) + [nil] {
-                let isReplayed = try attempt { () throws(ArchiveError) in
-                    guard let state else { return }
-                    unread.subtract(try advance(state, through: backup?.last.index ?? period.last.index, in: period))
+        if let state { _ = try replay(state, through: period.last.index, in: period, &verification) }
+    }
+
+    /// - Returns: whether `state` has reached `index`.
+    private func replay(
+        _ state: ReplayedState, through index: LogIndex, in period: ArchiveCatalog.Period,
+        _ verification: inout Verification
+    ) throws(ArchiveError) -> Bool {
+        let files = try attempt(&verification) { () throws(ArchiveError) in
+            try advance(state, through: index, in: period)
+        }
+        guard let files else { return false }
+        verification.unread.subtract(files)
+        return true
+    }
+
+    /// Reads the files that no replay has read, such as those after a gap and those that others overlap.
+    private func readRemainingRuns(_ verification: inout Verification) throws(ArchiveError) {
+        let files = catalog.files.filter(verification.unread.contains)
+        storage.prefetch(files.map(\.path))
+        for (done, file) in files.enumerated() {
+            // An earlier attempt may have shown that this file has expired.
+            guard verification.unread.contains(file) else { continue }
+            report(.checking(done: done, total: files.count))
+            _ = try attempt(&verification) { () throws(ArchiveError) in try storage.run(in: file) }
+        }
+    }
+
+    /// Runs one step of the verification.
+    ///
+    /// - Returns: nil if the step has failed because of the archive's files. That is recorded as a problem, unless the
+    ///   file has just expired.
+    /// - Throws: if the verification cannot continue.
+    private func attempt<Value>(_ verification: inout Verification, _ step: () throws(ArchiveError) -> Value)
+        throws(ArchiveError) -> Value?
+    {
+        do throws(ArchiveError) {
+            return try step()
+        } catch {
+            switch error {
+            case .missing(let file):
+                verification.unread.remove(file)
+                // An archiver deletes expired backups first, so the archive then begins with a later one.
+                let oldestState = try storage.catalog(of: catalog.cluster).periods.first?.first ?? 0
+                let hasExpired = file.last.index <= oldestState
+                if hasExpired {
+                    verification.unread = verification.unread.filter { $0.last.index > oldestState }
+                    return nil
                 }
-                guard let backup else { break }
-                // Only one copy of the state exists at a time.
-                let replayed = isReplayed ? try state?.stateHash() : nil
-                state = nil
-                _ = try attempt { () throws(ArchiveError) in state = try load(backup) }
-                unread.remove(backup)
-                guard let replayed, let hash = try state?.stateHash() else { continue }
-                if hash == replayed {
-                    verdict.matchedBackups += 1
-                } else {
-                    verdict.problems.append("\(backup.path) differs from the replay of the entries before it")
-                }
+            case .damaged(let file, _), .unreadable(let file, _): verification.unread.remove(file)
+            case .unreachable: break
+            case .storage, .wrongBytes, .cluster, .scratch, .diverged: throw error
             }
+            verification.verdict.problems.append("\(error)")
+            return nil
         }
-        let others = catalog.files.filter(unread.contains)
-        storage.prefetch(others.map(\.path))
-        for (done, file) in others.enumerated() where unread.contains(file) {
-            report(.checking(done: done, total: others.count))
-            _ = try attempt { () throws(ArchiveError) in _ = try storage.run(in: file) }
-        }
-        _ = try attempt { () throws(ArchiveError) in _ = try catalog.period(containing: catalog.lastIndex) }
-        return verdict
     }
 }

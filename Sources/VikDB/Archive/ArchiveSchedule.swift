@@ -79,7 +79,7 @@ struct ArchiveSchedule {
     /// An empty archive may have been lost while no archiver ran. But it may also be a new one beside a healthy one,
     /// whose reports should not be withdrawn for a moment's sake.
     private static let firstBackupGrace: Duration = .seconds(5)
-    private static let maxClockSkewSeconds: UInt64 = 60
+    private static let maxClockSkew: Duration = .seconds(60)
     /// A loss of files that comes this long after the previous one is repaired without delay.
     private static let unrelatedLossInterval: Duration = .seconds(600)
 
@@ -105,7 +105,10 @@ struct ArchiveSchedule {
     private var pollInterval: Duration { min(options.interval / 4, .seconds(1)) }
 
     /// The newest state that the archive is known to restore.
-    var restorable: LogIndex? { stream.flatMap { $0.restorable > 0 ? $0.restorable : nil } }
+    var restorable: LogIndex? {
+        guard let index = stream?.restorable, index > 0 else { return nil }
+        return index
+    }
 
     /// After a stop: whether the archive can restore every write that came before it.
     var isComplete: Bool { shutdown == .drained(hasLastWrites: true) && stream?.hasBase == true }
@@ -120,7 +123,9 @@ struct ArchiveSchedule {
         defer { phase = .following(stream, agenda) }
         try change(&stream, &agenda)
         stream.checkInvariants()
-        precondition(agenda.lastReport?.index ?? 0 <= stream.restorable, "only a restorable state is reported")
+        if let report = agenda.lastReport {
+            precondition(report.index <= stream.restorable, "only a restorable state is reported")
+        }
     }
 
     private mutating func startOver() {
@@ -130,10 +135,11 @@ struct ArchiveSchedule {
 
     // MARK: Fetching
 
-    /// Nil if there is nothing to do now.
+    /// The next step for the thread that fetches; nil if there is nothing to do now.
     func nextFetchStep(at now: Duration) -> Step? {
-        guard let stream, stream.link != .ended, stream.buffer.byteCount < options.maxRunBytes, mayFetch(at: now)
-        else { return nil }
+        guard let stream, stream.link != .ended, mayFetch(at: now) else { return nil }
+        // A full buffer must be sealed first, which bounds the archiver's memory.
+        guard stream.buffer.byteCount < options.maxRunBytes else { return nil }
         return .fetch(after: stream.buffer.last.index, isLast: shutdown == .draining)
     }
 
@@ -149,6 +155,7 @@ struct ArchiveSchedule {
         guard let page else { return denied(at: now) }
         pauses.fetching.reset()
         guard page.clusterID == stream?.cluster else {
+            // Another cluster now runs at the endpoints, as after a restore.
             fetchDue = now + pollInterval
             return updateStream { stream, _ in stream.end() }
         }
@@ -156,11 +163,13 @@ struct ArchiveSchedule {
             agenda.denials = 0
             try stream.append(page)
         }
+        // While the archiver is behind, the next fetch is due at once.
         guard page.last.index >= newest else { return }
         if isLast { shutdown = .drained(hasLastWrites: true) }
         if shutdown == .notRequested { fetchDue = now + pollInterval }
     }
 
+    /// Handles a fetch of entries that no node claims to have. After ``maxDenials`` in a row, the stream ends.
     private mutating func denied(at now: Duration) {
         updateStream { stream, agenda in
             agenda.denials += 1
@@ -173,62 +182,92 @@ struct ArchiveSchedule {
 
     // MARK: Storing
 
-    /// Nil if there is nothing to do now.
+    /// The next step for the thread that stores; nil if there is nothing to do now.
     mutating func nextStoreStep(at now: Duration) -> Step? {
-        if case .following(let stream, let agenda) = phase, let due = agenda.withdrawal, now >= due {
-            if stream.restorable == 0 { misinformed = stream.cluster }
-            updateStream { _, agenda in agenda.withdrawal = nil }
-        }
+        endGraceForFirstBackup(at: now)
         if let misinformed, pauses.reporting.allowsAttempt(at: now) { return .withdraw(misinformed) }
-        if let stream, stream.link == .ended, !stream.hasUnstoredWrites, !isDrained { startOver() }
+        let isStreamFinished = if let stream { stream.link == .ended && !stream.hasUnstoredWrites } else { false }
+        if isStreamFinished, !isDrained { startOver() }
         switch phase {
-        case .locating: return mayFetch(at: now) && pauses.repairing.allowsAttempt(at: now) ? .locate : nil
-        case .listing(let cluster, _): return pauses.storing.allowsAttempt(at: now) ? .list(cluster) : nil
-        case .following: return nextCheck(at: now) ?? nextRun(at: now)
+        case .locating:
+            guard mayFetch(at: now), pauses.repairing.allowsAttempt(at: now) else { return nil }
+            return .locate
+        case .listing(let cluster, _):
+            guard pauses.storing.allowsAttempt(at: now) else { return nil }
+            return .list(cluster)
+        case .following:
+            if let check = nextCheck(at: now) { return check }
+            sealBufferIfDue(at: now)
+            return nextRun(at: now)
         }
     }
 
-    private func nextCheck(at now: Duration) -> Step? {
-        guard case .following(let stream, let agenda) = phase, stream.link == .confirmed,
-            pauses.reporting.allowsAttempt(at: now),
-            let report = stream.report(backupInterval: options.backupInterval)
-        else { return nil }
-        let isRepeat = report == agenda.lastReport
-        let isDue = isRepeat ? now >= agenda.check : now >= agenda.report || isDrained
-        return isDue ? .check(stream.filesToCheck, then: report, isRepeat: isRepeat) : nil
+    /// If an archive that was found empty still restores nothing after ``firstBackupGrace``, the cluster must be told
+    /// that earlier reports no longer hold.
+    private mutating func endGraceForFirstBackup(at now: Duration) {
+        guard case .following(let stream, let agenda) = phase, let due = agenda.withdrawal, now >= due else { return }
+        if stream.restorable == 0 { misinformed = stream.cluster }
+        updateStream { _, agenda in agenda.withdrawal = nil }
     }
 
-    private mutating func nextRun(at now: Duration) -> Step? {
+    /// The step that checks the newest files and reports them, if it is due.
+    private func nextCheck(at now: Duration) -> Step? {
+        guard case .following(let stream, let agenda) = phase, stream.link == .confirmed else { return nil }
+        guard pauses.reporting.allowsAttempt(at: now) else { return nil }
+        guard let report = stream.report(backupInterval: options.backupInterval) else { return nil }
+        let isRepeat = report == agenda.lastReport
+        if isRepeat {
+            guard now >= agenda.check else { return nil }
+        } else {
+            // The last report before a stop does not wait.
+            guard now >= agenda.report || isDrained else { return nil }
+        }
+        return .check(stream.filesToCheck, then: report, isRepeat: isRepeat)
+    }
+
+    /// Seals the buffer if it is full, if its writes have waited long enough, or if it leads to a backup.
+    private mutating func sealBufferIfDue(at now: Duration) {
         updateStream { [options, isDrained] stream, agenda in
+            guard stream.sealed == nil else { return }
             let isFull = stream.buffer.byteCount >= options.maxRunBytes
-            let isDue = stream.hasBufferedWrites && (now >= agenda.store || stream.link == .ended || isDrained)
-            guard stream.sealed == nil, isFull || isDue || stream.bufferLeadsToBackup else { return }
+            let isLastBuffer = stream.link == .ended || isDrained
+            let areWritesDue = stream.hasBufferedWrites && (now >= agenda.store || isLastBuffer)
+            guard isFull || areWritesDue || stream.bufferLeadsToBackup else { return }
             stream.seal()
             agenda.store = now + options.interval
         }
+    }
+
+    /// The step that stores the sealed run, if there is one.
+    private func nextRun(at now: Duration) -> Step? {
         guard let stream, let run = stream.sealed, pauses.storing.allowsAttempt(at: now) else { return nil }
         return .store(run, inDailyFolder: stream.usesDailyFolders)
     }
 
+    /// Handles the result of ``Step/locate``: a page that ends where the cluster's log does.
     mutating func located(_ head: EntryRun) {
         phase = .listing(head.clusterID, head: head.last)
         if misinformed != head.clusterID { misinformed = nil }
         pauses.fetching.reset()
     }
 
-    /// - Returns: whether the log cannot be followed from where the archive ends.
+    /// Handles the result of ``Step/list(_:)``, and begins to follow the log.
+    ///
+    /// - Returns: whether there will be a gap, because the log cannot be followed from where the archive ends.
     mutating func listed(_ summary: ArchiveSummary, at now: Duration, time: UnixTime) -> Bool {
         guard case .listing(let cluster, let head) = phase else { return false }
         pauses.storing.reset()
         let periods = summary.periods
-        let floor = discarded?.cluster == cluster ? discarded?.index : nil
+        // A period that ends at or before this index cannot be continued.
+        var discardedThrough: LogIndex = 0
+        if let discarded, discarded.cluster == cluster { discardedThrough = discarded.index }
         // The older period comes first: the log may still close the gap, as after a crash just behind a backup.
-        let continued = periods.suffix(2).first { $0.last.index > floor ?? 0 }
+        let continued = periods.suffix(2).first { $0.last.index > discardedThrough }
         var agenda = Agenda()
         if let taken = summary.backups.last?.backupTime {
-            let age = Duration.seconds(time.seconds - min(time, taken).seconds)
+            let age = time.duration(since: taken)
             // The age of a backup from the future is unknown, so each restart would put off the next one.
-            let isFromFuture = taken > time.adding(seconds: Self.maxClockSkewSeconds)
+            let isFromFuture = taken > time.adding(Self.maxClockSkew)
             agenda.backup = isFromFuture ? now : now + options.backupInterval - age
             agenda.verification = now
             agenda.listing = summary
@@ -259,8 +298,9 @@ struct ArchiveSchedule {
     /// The archive lacks a file that the newest state needs. The next listing shows what is left: if the log reaches
     /// back that far, the entries are fetched again, and otherwise a full backup is taken.
     mutating func lostFiles(at now: Duration) {
-        misinformed = stream?.cluster ?? misinformed
-        if now > pauses.repairing.until + Self.unrelatedLossInterval { pauses.repairing.reset() }
+        if let stream { misinformed = stream.cluster }
+        let isUnrelatedLoss = now > pauses.repairing.until + Self.unrelatedLossInterval
+        if isUnrelatedLoss { pauses.repairing.reset() }
         pauses.repairing.fail(at: now)
         startOver()
     }
@@ -272,28 +312,35 @@ struct ArchiveSchedule {
 
     // MARK: Upkeep
 
-    /// Nil if there is nothing to do now.
+    /// The next step for the thread that does the upkeep; nil if there is nothing to do now.
     func nextUpkeepStep(at now: Duration, time: UnixTime) -> Step? {
-        guard case .following(let stream, let agenda) = phase, stream.link == .confirmed, shutdown == .notRequested
-        else { return nil }
-        // It comes first, because deleting may make the room that a backup needs.
+        guard shutdown == .notRequested else { return nil }
+        guard case .following(let stream, let agenda) = phase, stream.link == .confirmed else { return nil }
+        // A review comes first, because deleting may free the space that a backup needs.
         if now >= agenda.review {
-            let clusterTime = now >= deletionDue ? stream.clusterTime : nil
-            let retained = clusterTime.map { retainedTimes(clusterTime: $0, ownTime: time) }
+            // Nothing is deleted if this stays nil.
+            var retained: ClosedRange<UnixTime>?
+            if now >= deletionDue, let clusterTime = stream.clusterTime {
+                retained = retainedTimes(clusterTime: clusterTime, ownTime: time)
+            }
             if let listing = agenda.listing { return .expire(listing, retained: retained) }
             return .review(stream.cluster, expected: stream.hasBase ? stream.restorable : 0, retained: retained)
         }
-        let needsBackup = !stream.hasBase || now >= agenda.backup && stream.hasWritesSinceBackup
+        let isBackupDue = now >= agenda.backup && stream.hasWritesSinceBackup
+        let needsBackup = !stream.hasBase || isBackupDue
         if needsBackup, pauses.backingUp.allowsAttempt(at: now) { return .backUp(stream.cluster) }
-        guard stream.hasBase, let due = agenda.verification, now >= due else { return nil }
-        return stream.backup.map { .verify($0.file) }
+        guard stream.hasBase, let backup = stream.backup else { return nil }
+        guard let due = agenda.verification, now >= due else { return nil }
+        return .verify(backup.file)
     }
 
-    /// By the earlier of the two clocks. One that is ahead must not empty the archive.
+    /// The times whose states must stay restorable. The earlier of the two clocks counts as the present, because one
+    /// that is ahead must not empty the archive.
     private func retainedTimes(clusterTime: UnixTime, ownTime: UnixTime) -> ClosedRange<UnixTime> {
         let present = min(clusterTime, ownTime).seconds
-        let kept = UInt64(options.retention.components.seconds)
-        return UnixTime(seconds: present - min(present, kept))...UnixTime(seconds: present)
+        let retention = options.retention.wholeSeconds
+        let oldest = present > retention ? present - retention : 0
+        return UnixTime(seconds: oldest)...UnixTime(seconds: present)
     }
 
     /// A backup counts even if the schedule has started over while it was taken.
@@ -303,7 +350,8 @@ struct ArchiveSchedule {
         pauses.backingUp.reset()
         updateStream { [options] stream, agenda in
             guard stream.cluster == backup.file.cluster else { return }
-            // Not after a backup that replaced missing files, or a listing that lags would cause one after another.
+            // A new backup may let older files expire. But no review follows one that replaced missing files: a
+            // listing that lags would then cause one backup after another.
             if stream.hasBase { agenda.review = now }
             stream.noteBackup(backup, time: time)
             agenda.backup = now + options.backupInterval
@@ -320,7 +368,8 @@ struct ArchiveSchedule {
         }
     }
 
-    /// Each attempt to delete reads a whole backup first, and the storage may well refuse for good.
+    /// Postpones deleting until the next backup is due. Each attempt reads a whole backup first, and the storage may
+    /// never allow deletes.
     mutating func deletionFailed(at now: Duration) { deletionDue = now + options.backupInterval }
 
     // MARK: Failing and stopping
@@ -345,9 +394,10 @@ struct ArchiveSchedule {
         pauses = Pauses()
     }
 
-    /// Ask only between two steps of storing.
+    /// Whether all work after ``stop()`` is done. Call it only between two steps of storing.
     func hasStopped(at now: Duration) -> Bool {
         guard isDrained, stream?.hasUnstoredWrites != true else { return false }
+        // Asking for the next step changes the schedule, so a copy is asked.
         var copy = self
         return copy.nextStoreStep(at: now) == nil
     }

@@ -10,9 +10,11 @@ extension ArchiveStorage {
     func run(in file: ArchiveFile) throws(ArchiveError) -> EntryRun {
         let next = open(file)
         var bytes = ByteBuffer()
-        while bytes.readableBytes <= EntryRun.headerBytes + EntryRun.maxBytes, case var piece = try next(),
-            piece.readableBytes > 0
-        {
+        // A larger file is not read to its end, since it fails to parse anyway.
+        let maxFileBytes = EntryRun.headerBytes + EntryRun.maxBytes
+        while bytes.readableBytes <= maxFileBytes {
+            var piece = try next()
+            guard piece.readableBytes > 0 else { break }
             bytes.writeBuffer(&piece)
         }
         let run: EntryRun
@@ -22,11 +24,10 @@ extension ArchiveStorage {
             throw .damaged(file, error.asReasonAboutRun)
         }
         let found = ArchiveFile(run, nonce: 0)
-        guard
-            (found.cluster, found.content, found.previous, found.last) == (
-                file.cluster, file.content, file.previous, file.last
-            )
-        else { throw .damaged(file, "it holds other entries than its name says") }
+        let hasSameEntries = found.cluster == file.cluster && found.previous == file.previous && found.last == file.last
+        guard hasSameEntries, found.content == file.content else {
+            throw .damaged(file, "it holds other entries than its name says")
+        }
         return run
     }
 
@@ -34,6 +35,7 @@ extension ArchiveStorage {
     func withBackup(in file: ArchiveFile, _ body: (inout BackupReader) throws(BackupError) -> Void) throws(ArchiveError)
     {
         let next = open(file)
+        // The reader cannot carry this error. It sees the file end early instead, and fails for that reason.
         var readError: ArchiveError?
         do throws(BackupError) {
             var reader = try BackupReader {
@@ -64,7 +66,8 @@ extension ArchiveStorage {
 }
 
 extension WireError {
-    /// For an error of ``/VikWire/EntryRun/init(from:)``.
+    /// Describes an error of ``/VikWire/EntryRun/init(from:)``. An unknown field suggests a newer format, unless the
+    /// file is not a run at all.
     package var asReasonAboutRun: String {
         guard case .unknown(let field, _) = self, field != "kind of file" else { return "\(self)" }
         return "\(self); it needs a newer vikdb"
@@ -104,20 +107,25 @@ private final class ResumableRead {
                 download = nil
                 failures += 1
                 if case .wrongBytes = error { rejections += 1 }
-                if failures == 1, let sizes = try? storage.sizes(of: [file.path]) {
-                    guard let size = sizes[file.path] else { throw .missing(file) }
-                    guard size > 0 else { throw .damaged(file, "it is empty") }
-                }
+                if failures == 1 { try throwIfMissingOrEmpty() }
                 // A download that breaks off can look like damage, but hardly every time.
                 guard rejections < Self.maxAttempts else { throw .damaged(file, "\(error)") }
                 guard failures < Self.maxAttempts else {
-                    // If the lookup fails too, no other file can be read either.
+                    // If the lookup fails too, the whole storage is down. Its error is thrown rather than one
+                    // that blames this file.
                     _ = try size()
                     throw .unreadable(file, "\(error)")
                 }
                 storage.pause(afterFailures: failures)
             }
         }
+    }
+
+    /// Rules out the two causes that no retry would cure. If the lookup itself fails, that proves nothing.
+    private func throwIfMissingOrEmpty() throws(ArchiveError) {
+        guard let sizes = try? storage.sizes(of: [file.path]) else { return }
+        guard let size = sizes[file.path] else { throw .missing(file) }
+        guard size > 0 else { throw .damaged(file, "it is empty") }
     }
 
     /// Starts a download, and returns its first bytes.

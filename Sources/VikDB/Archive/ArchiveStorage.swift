@@ -52,23 +52,26 @@ extension ArchiveStorage {
                 let skipped = min(unwanted, piece.readableBytes)
                 unwanted -= skipped
                 piece.moveReaderIndex(forwardBy: skipped)
-                if piece.readableBytes > 0 || skipped == 0 { return piece }
+                // An empty piece would mean the end of the file, so one that was skipped entirely is not returned.
+                let isSkippedEntirely = skipped > 0 && piece.readableBytes == 0
+                if !isSkippedEntirely { return piece }
             }
         }
     }
 
-    /// Paths that are not an archiver's are ignored.
+    /// Visits a cluster's files in any order. Names that no archiver would have written are ignored.
     package func forEachFile(of cluster: ClusterID, visit: (ArchiveFile, ListedCondition) -> Void) throws(ArchiveError)
     {
         try list(cluster) { path, size in
             let isPartial = path.hasSuffix(ArchiveFile.partialSuffix)
             let finalPath = isPartial ? String(path.dropLast(ArchiveFile.partialSuffix.count)) : path
             guard let file = ArchiveFile(path: finalPath) else { return }
-            visit(file, isPartial ? .partial : size == 0 ? .empty : .complete)
+            let condition: ListedCondition = if isPartial { .partial } else if size == 0 { .empty } else { .complete }
+            visit(file, condition)
         }
     }
 
-    /// It has the empty files too, so that a restore names them instead of ending before them.
+    /// Lists a cluster's files. Empty ones are included, so that a restore reports them instead of ending before them.
     package func catalog(of cluster: ClusterID) throws(ArchiveError) -> ArchiveCatalog {
         var files: [ArchiveFile] = []
         try forEachFile(of: cluster) { file, condition in
@@ -79,7 +82,12 @@ extension ArchiveStorage {
 
     /// The daily folders that hold these paths.
     package static func dailyFolders(of paths: [String]) -> [String] {
-        let folders = paths.map { $0.split(separator: "/").dropLast() }.filter { $0.count == 2 }
-        return Set(folders.map { $0.joined(separator: "/") }).sorted()
+        var folders: Set<String> = []
+        for path in paths {
+            // A path in a daily folder is CLUSTER/DAY/NAME.
+            let components = path.split(separator: "/")
+            if components.count == 3 { folders.insert("\(components[0])/\(components[1])") }
+        }
+        return folders.sorted()
     }
 }

@@ -43,10 +43,11 @@ struct ArchiveStream {
     private(set) var backup: NeededFile?
     /// The runs stored since the last check, and the one before them.
     private var recentRuns: [NeededFile] = []
+    /// The last known entry that a client or an operator caused. An idle cluster writes only other entries.
     private var lastWrite: LogIndex = 0
-    /// Of the last entry that was fetched.
+    /// The checksum of the last entry that was fetched; nil until one is known.
     private var checksum: UInt32?
-    /// The first known entry that only a build that reads daily folders can replay.
+    /// The first known entry that builds from before daily folders cannot replay.
     private var firstModernEntry: LogIndex = .max
     /// The latest reading of the cluster's wall clock, from a label or a backup.
     private(set) var clusterTime: UnixTime?
@@ -61,6 +62,7 @@ struct ArchiveStream {
         backup = summary.backups.last.map { NeededFile(file: $0, size: nil) }
         clusterTime = summary.clusterTime
         guard let newestRun = summary.newestRuns.first else { return }
+        // An archive that already has daily folders keeps using them.
         if newestRun.day != nil { firstModernEntry = 0 }
         guard newestRun.last.index == listedEnd else { return }
         recentRuns = [NeededFile(file: newestRun, size: nil)]
@@ -75,7 +77,10 @@ struct ArchiveStream {
     /// Whether the stored entries continue a backup.
     var hasBase: Bool { backup != nil && backupIndex >= start }
     /// The newest state that can be restored; 0 if there is none.
-    var restorable: LogIndex { max(listedEnd, backupIndex, hasBase ? stored : 0) }
+    var restorable: LogIndex {
+        let withoutNewRuns = max(listedEnd, backupIndex)
+        return hasBase ? max(withoutNewRuns, stored) : withoutNewRuns
+    }
     var hasWritesSinceBackup: Bool { lastWrite > backupIndex }
     var hasUnstoredWrites: Bool { sealed != nil || hasBufferedWrites }
     var hasBufferedWrites: Bool { !buffer.isEmpty && lastWrite > buffer.previous.index }
@@ -88,22 +93,22 @@ struct ArchiveStream {
 
     /// The files whose loss would most likely show that the archive has vanished or was rolled back.
     var filesToCheck: [NeededFile] {
-        (backup.map { [$0] } ?? []) + recentRuns.filter { $0.file.last.index > backupIndex }
+        let runsAfterBackup = recentRuns.filter { $0.file.last.index > backupIndex }
+        guard let backup else { return runsAfterBackup }
+        return [backup] + runsAfterBackup
     }
 
-    /// Nil unless the stored entries continue a backup.
+    /// What to tell the cluster; nil unless the stored entries continue a backup.
     func report(backupInterval: Duration) -> ArchiveReport? {
         guard hasBase, let time = backup?.file.backupTime else { return nil }
-        let due = min(time.adding(seconds: UInt64(backupInterval.components.seconds)), .latest)
+        let due = min(time.adding(backupInterval), .latest)
         let backup = FullBackupReport(index: backupIndex, time: time, nextDue: hasWritesSinceBackup ? due : nil)
         return ArchiveReport(cluster: cluster, index: restorable, backup: backup)
     }
 
     /// - Throws: ``ArchiveError/diverged(_:_:)`` unless the page continues the entries before it.
     mutating func append(_ page: EntryRun) throws(ArchiveError) {
-        var isContinuation = page.previous == buffer.last
-        if let checksum, let expected = page.previousChecksum, checksum != expected { isContinuation = false }
-        guard isContinuation else { throw .diverged(cluster, buffer.last.index) }
+        guard isContinued(by: page) else { throw .diverged(cluster, buffer.last.index) }
         link = .confirmed
         buffer.append(contentsOf: page)
         checksum = checksum ?? page.previousChecksum
@@ -115,6 +120,14 @@ struct ArchiveStream {
                 firstModernEntry = min(firstModernEntry, entry.index)
             }
         }
+    }
+
+    /// Whether the page follows the last entry that was fetched. Index and term are not proof, because a cluster that
+    /// was started from an old copy of its directories can use both again. So checksums are compared too, if known.
+    private func isContinued(by page: EntryRun) -> Bool {
+        guard page.previous == buffer.last else { return false }
+        guard let checksum, let expected = page.previousChecksum else { return true }
+        return checksum == expected
     }
 
     mutating func end() { link = .ended }
@@ -132,6 +145,7 @@ struct ArchiveStream {
         recentRuns = recentRuns.suffix(Self.maxRecentRuns - 1) + [run]
     }
 
+    /// Keeps only the newest run for the next check, since the others have just been found.
     mutating func noteChecked() { recentRuns = recentRuns.suffix(1) }
 
     /// - Parameter time: when the backup began, by the node's clock.
@@ -143,8 +157,8 @@ struct ArchiveStream {
     func checkInvariants() {
         precondition(start <= stored, "the stream begins with what is stored")
         precondition(sealed?.isEmpty != true, "an empty run is never stored")
-        precondition((sealed?.last ?? buffer.previous) == buffer.previous, "the buffer follows the sealed run")
-        precondition(link != .unconfirmed || buffer.isEmpty && sealed == nil, "the first page confirms the link")
+        if let sealed { precondition(sealed.last == buffer.previous, "the buffer follows the sealed run") }
+        if link == .unconfirmed { precondition(buffer.isEmpty && sealed == nil, "the first page confirms the link") }
         precondition(recentRuns.count <= Self.maxRecentRuns, "a check has a bounded cost")
     }
 }

@@ -21,11 +21,11 @@ package struct ArchiveSummary: Sendable {
     private static let maxNewestRuns: Int = 8
 
     package let cluster: ClusterID
-    /// The runs that reach furthest, in that order.
+    /// The runs that end at the highest indexes, newest first.
     private(set) var newestRuns: [ArchiveFile] = []
     /// The lowest index at which a run ends.
     private(set) var oldestRunEnd: LogIndex = .max
-    /// The same for files that are being written, or were abandoned halfway.
+    /// The lowest index at which a partial file ends: one that is being written, or was abandoned halfway.
     private(set) var oldestPartialEnd: LogIndex = .max
     /// One of the files that were left out because they have no bytes.
     var emptyFile: ArchiveFile?
@@ -39,9 +39,10 @@ package struct ArchiveSummary: Sendable {
     package init(of cluster: ClusterID) { self.cluster = cluster }
 
     package mutating func add(_ file: ArchiveFile) {
-        guard file.backupTime == nil else { return unsortedBackups.append(file) }
+        if file.isBackup { return unsortedBackups.append(file) }
         oldestRunEnd = min(oldestRunEnd, file.last.index)
-        if file.labels != nil, file.last.index > newestLabelledRun?.last.index ?? 0 { newestLabelledRun = file }
+        let newestLabelledEnd = newestLabelledRun?.last.index ?? 0
+        if file.labels != nil, file.last.index > newestLabelledEnd { newestLabelledRun = file }
         let position = newestRuns.firstIndex { $0.last.index < file.last.index } ?? newestRuns.count
         newestRuns.insert(file, at: position)
         if newestRuns.count > Self.maxNewestRuns { newestRuns.removeLast() }
@@ -68,13 +69,14 @@ package struct ArchiveSummary: Sendable {
             let index = backup.last.index
             if let end = periods.last?.last.index, index <= end { continue }
             spans = spans.drop { $0.last.index <= index }
-            let continuation = spans.first.flatMap { $0.previous <= index ? $0.last : nil }
-            periods.append(Period(first: index, last: continuation ?? backup.last))
+            var last = backup.last
+            if let span = spans.first, span.previous <= index { last = span.last }
+            periods.append(Period(first: index, last: last))
         }
         return periods
     }
 
-    /// In order, with a hole between any two.
+    /// The spans in the order of the log. Those that touch or overlap are joined, so there is a hole between any two.
     private var mergedSpans: [Span] {
         var merged: [Span] = []
         for span in spans.sorted(by: { $0.previous < $1.previous }) {

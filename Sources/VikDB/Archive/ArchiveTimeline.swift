@@ -5,7 +5,7 @@ import VikWire
 /// It reads only the files in which the labels pass that time. Of any other file it is enough to know how close its
 /// labels come, and its name says that.
 struct ArchiveTimeline {
-    /// Where the labels of a file lie.
+    /// Where the labels of a file lie, relative to the time that is searched for.
     private enum Side {
         case before, after, both
     }
@@ -17,7 +17,7 @@ struct ArchiveTimeline {
     /// The term of the last label, if that was read from a file.
     private var lastTerm: Term?
 
-    /// The last entry before the second `time`. It may be lower than a node's answer, but has the same keys.
+    /// The last entry before the second `time`. It may be lower than a node's result, but has the same keys.
     ///
     /// - Throws: ``ArchiveError/unreachable(_:)`` unless the archive has exactly one such state.
     static func index(at time: UnixTime, in catalog: ArchiveCatalog, _ storage: any ArchiveStorage)
@@ -54,21 +54,27 @@ struct ArchiveTimeline {
             let period = try? catalog.period(containing: index)
         else { return index }
         // That write may be from the very end of its second.
-        var rewind = ClockRewind(from: index, milliseconds: 1_000 * (next.time.seconds + 1 - time.seconds))
+        let secondsUntilWrite = next.time.seconds + 1 - time.seconds
+        var rewind = ClockRewind(from: index, by: .seconds(secondsUntilWrite))
         let files = Array(period.runs.prefix { $0.previous < index }.reversed())
         // The walk usually ends in the first file.
         storage.prefetch(files.dropFirst().map(\.path))
         for file in files {
             let entries = try storage.run(in: file).entries.filter { $0.index > period.first }
-            if rewind.passBack(over: entries) { break }
+            let hasEnded = rewind.passBack(over: entries)
+            if hasEnded { break }
         }
         return rewind.index
     }
 
+    /// Whether ``time`` lies in the gap between two periods.
     private var isInHole: Bool {
-        zip(catalog.periods, catalog.periods.dropFirst()).contains { $0.lastTime < time && time < $1.firstTime }
+        zip(catalog.periods, catalog.periods.dropFirst()).contains { earlier, later in
+            earlier.lastTime < time && time < later.firstTime
+        }
     }
 
+    /// Adds a period's labels to the timeline. A file is read only if ``time`` may fall in it or next to it.
     private mutating func add(_ period: ArchiveCatalog.Period) throws(ArchiveError) {
         // If a clock was ahead, the next label begins a new run.
         let backupTime = period.backups[0].backupTime!
@@ -77,6 +83,7 @@ struct ArchiveTimeline {
         let files = period.runs.filter { $0.labels != nil }
         let sides = [side(of: backupTime...backupTime)] + files.compactMap(\.labels).map(side)
         for (position, file) in files.enumerated() {
+            // `sides` begins with the backup, so these are the sides of the previous file, this one and the next.
             let neighbours = sides[position...].prefix(3)
             if neighbours.allSatisfy({ $0 == .before }) || neighbours.allSatisfy({ $0 == .after }) {
                 addName(of: file)
@@ -91,6 +98,7 @@ struct ArchiveTimeline {
         return labels.lowerBound >= time ? .after : .both
     }
 
+    /// Adds the lowest and the highest label of a file, which its name shows, without reading it.
     private mutating func addName(of file: ArchiveFile) {
         guard let labels = file.labels else { return }
         append(labels.lowerBound, at: file.previous + 1, .sameClock)
@@ -103,7 +111,8 @@ struct ArchiveTimeline {
             switch try? HistoryCommand(from: entry.payload) {
             case .runLabel(let time, _, let cause): append(time, at: entry.index, cause)
             case .label(let time, _):
-                append(time, at: entry.index, lastTerm ?? entry.term == entry.term ? .sameClock : .newLeader)
+                let hasNewLeader = lastTerm != nil && lastTerm != entry.term
+                append(time, at: entry.index, hasNewLeader ? .newLeader : .sameClock)
             case .forget, .compact, nil: continue
             }
             lastTerm = entry.term

@@ -59,7 +59,7 @@ package final class Archiver: Sendable {
     private var nonce: UInt32 { random.withLock { $0.next() } }
 
     package var restorable: LogIndex? { schedule.withLock { $0.restorable } }
-    /// Only for the thread that stores.
+    /// Whether all work after ``stop()`` is done. Only the thread that stores may ask, between two of its steps.
     package var hasStopped: Bool { schedule.withLock { $0.hasStopped(at: now) } }
     package var isComplete: Bool { schedule.withLock { $0.isComplete } }
     package func stop() { schedule.withLock { $0.stop() } }
@@ -111,6 +111,7 @@ package final class Archiver: Sendable {
         }
     }
 
+    /// Does the I/O of a step without holding the lock, and hands its result to the schedule.
     private func take(_ step: ArchiveSchedule.Step, in generation: Int) throws(ArchiveError) {
         switch step {
         case .locate:
@@ -127,8 +128,8 @@ package final class Archiver: Sendable {
             record(in: generation) { $0.stored(stored) }
         case .check(let files, let report, let isRepeat):
             guard try inspector.areComplete(files) else { return startRepair(in: generation) }
-            let isKnown = isRepeat ? try source.archivedIndex() ?? .max >= report.index : false
-            if !isKnown { try source.send(report) }
+            let mustSend = isRepeat ? try isWithdrawn(report) : true
+            if mustSend { try source.send(report) }
             record(in: generation) { $0.checked(report, at: now) }
         case .withdraw(let cluster):
             try source.withdrawReports(of: cluster)
@@ -142,12 +143,19 @@ package final class Archiver: Sendable {
             record(in: generation) { $0.verified() }
         case .review(let cluster, let expected, let retained):
             let summary = try inspector.summary(of: cluster)
-            guard summary.periods.last?.last.index ?? 0 >= expected else { return startRepair(in: generation) }
+            let newestState = summary.periods.last?.last.index ?? 0
+            guard newestState >= expected else { return startRepair(in: generation) }
             try take(.expire(summary, retained: retained), in: generation)
         case .expire(let summary, let retained):
             if let retained { try deleteExpired(in: summary, retained: retained) }
             record(in: generation) { $0.reviewed(at: now) }
         }
+    }
+
+    /// Whether the cluster has an older state on record than this report, which it was sent before.
+    private func isWithdrawn(_ report: ArchiveReport) throws(ArchiveError) -> Bool {
+        guard let recorded = try source.archivedIndex() else { return false }
+        return recorded < report.index
     }
 
     private func list(_ cluster: ClusterID, in generation: Int) throws(ArchiveError) {
@@ -163,6 +171,7 @@ package final class Archiver: Sendable {
         run.write(into: &bytes, compresses: true)
         let file = ArchiveFile(run, day: inDailyFolder ? clock().wall : nil, nonce: nonce)
         let size = bytes.readableBytes
+        // The first call returns the whole file, and the second an empty buffer, which ends it.
         try storage.create(file.path) { exchange(&bytes, with: ByteBuffer()) }
         return NeededFile(file: file, size: size)
     }

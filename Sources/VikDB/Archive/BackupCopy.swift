@@ -17,7 +17,9 @@ struct BackupCopy {
         wallClock: () -> UnixTime
     ) throws(ArchiveError) {
         let next = try source.backup()
+        // The bytes that the reader has pulled from the node, and the storage has not taken yet.
         var received = ByteBuffer()
+        // The reader cannot carry this error. It sees the backup end early instead, and fails for that reason.
         var sourceError: ArchiveError?
         func failure(_ error: BackupError) -> ArchiveError { sourceError ?? .cluster("\(error)") }
         var reader: BackupReader
@@ -36,13 +38,16 @@ struct BackupCopy {
             throw failure(error)
         }
         guard reader.header.clusterID == cluster else { throw .cluster("the endpoints belong to different clusters") }
-        let file = ArchiveFile(
-            backupOf: cluster, at: LogPlace(term: reader.offer.indexTerm, index: reader.offer.index),
-            time: min(max(reader.header.time, wallClock()), .latest), nonce: nonce)
+        let last = LogPlace(term: reader.offer.indexTerm, index: reader.offer.index)
+        // The name promises that nothing in the backup was written after its time, so it takes the later clock.
+        let time = max(reader.header.time, wallClock())
+        let file = ArchiveFile(backupOf: cluster, at: last, time: min(time, .latest), nonce: nonce)
         var size = 0
         try storage.create(file.path) { () throws(ArchiveError) in
             do throws(BackupError) {
-                while received.readableBytes < Self.pieceBytes, try reader.next() != nil {}
+                while received.readableBytes < Self.pieceBytes {
+                    guard try reader.next() != nil else { break }
+                }
             } catch {
                 throw failure(error)
             }

@@ -5,16 +5,16 @@ import VikWire
 struct ClockRewind {
     /// The last entry of the state that was reached. It stays where it began unless a clock entry is passed.
     private(set) var index: LogIndex
-    private var remainingMilliseconds: UInt64
+    private var remaining: ClusterDuration
     /// The last entry that was not looked at yet.
     private var position: LogIndex
     /// The clock entry that was passed last.
-    private var later: (term: Term, served: UInt64)?
+    private var later: (term: Term, served: ClusterDuration)?
 
-    init(from index: LogIndex, milliseconds: UInt64) {
+    init(from index: LogIndex, by duration: ClusterDuration) {
         self.index = index
         position = index
-        remainingMilliseconds = milliseconds
+        remaining = duration
     }
 
     /// - Parameter entries: in the order of the log. They may overlap those of the previous call.
@@ -23,14 +23,15 @@ struct ClockRewind {
         for entry in entries.reversed() where entry.index <= position {
             position = entry.index - 1
             let isRenewal = Proposal(entry.kind, entry.payload).renewsLeases
-            guard entry.timeLabel == nil, !entry.needsBackup || isRenewal else { return true }
+            let isWrite = entry.needsBackup && !isRenewal
+            if isWrite || entry.timeLabel != nil { return true }
             guard entry.kind == .clock, let clock = try? ClockEntry(from: entry.payload) else { continue }
             // Time between two leaders is not counted, which leaves keys with more time rather than less.
             if let later, later.term == entry.term {
-                let elapsed = later.served - min(later.served, clock.served)
-                remainingMilliseconds -= min(remainingMilliseconds, elapsed)
+                let elapsed = later.served - clock.served
+                remaining = remaining - elapsed
             }
-            guard remainingMilliseconds > 0 else { return true }
+            guard remaining > .zero else { return true }
             later = (entry.term, clock.served)
             index = position
         }

@@ -25,14 +25,19 @@ package final class DirectoryStorage: ArchiveStorage {
         self.isReadOnly = isReadOnly
     }
 
+    /// Throws if the root is missing, or if the cluster's folder has existed before and is missing now.
     private func requireMounted(_ clusterFolder: String) throws(ArchiveError) {
         let path = "\(root)/\(clusterFolder)"
-        guard !fileSystem.exists(path) else { return knownFolders.withLock { _ = $0.insert(clusterFolder) } }
-        guard knownFolders.withLock({ $0.contains(clusterFolder) }) || !fileSystem.exists(root) else { return }
+        if fileSystem.exists(path) {
+            knownFolders.withLock { _ = $0.insert(clusterFolder) }
+            return
+        }
+        let isNewCluster = !knownFolders.withLock { $0.contains(clusterFolder) }
+        if isNewCluster, fileSystem.exists(root) { return }
         throw .storage("\(path) is gone; mount its disk again, or restart the archiver to begin a new archive")
     }
 
-    /// For a program that is about to exit.
+    /// Removes the files that are still being written. It is for a program that is about to exit.
     package func removePartialFiles() {
         for path in partialFiles.withLock({ $0 }) { try? fileSystem.remove(path) }
     }
@@ -45,7 +50,9 @@ package final class DirectoryStorage: ArchiveStorage {
         var remainingSizes = isReadOnly ? 0 : Self.maxListedSizes
         func visitFile(_ path: String) {
             remainingSizes -= 1
-            visit(path, remainingSizes < 0 ? nil : try? sizes(of: [path])[path])
+            guard remainingSizes >= 0 else { return visit(path, nil) }
+            let size = try? sizes(of: [path])[path]
+            visit(path, size)
         }
         var days: [String] = []
         try list(folder: "\(cluster)") { name, isDirectory in
@@ -55,7 +62,9 @@ package final class DirectoryStorage: ArchiveStorage {
                 visitFile("\(cluster)/\(name)")
             }
         }
-        for folder in days.sorted(by: >).map({ "\(cluster)/\($0)" }) {
+        // The newest days come first, because their sizes matter most.
+        for day in days.sorted(by: >) {
+            let folder = "\(cluster)/\(day)"
             try list(folder: folder) { name, isDirectory in
                 if isDirectory != true { visitFile("\(folder)/\(name)") }
             }
@@ -63,6 +72,7 @@ package final class DirectoryStorage: ArchiveStorage {
         try requireMounted("\(cluster)")
     }
 
+    /// Visits each name, and whether it is a directory if that is known. A folder that does not exist is empty.
     private func list(folder: String, visit: (String, Bool?) -> Void) throws(ArchiveError) {
         do throws(StorageError) {
             try fileSystem.list("\(root)/\(folder)", visit: visit)
@@ -86,8 +96,8 @@ package final class DirectoryStorage: ArchiveStorage {
     }
 
     package func open(_ path: String) throws(ArchiveError) -> Bytes {
-        Self.bytes(
-            of: try translatingErrors { () throws(StorageError) in try fileSystem.open("\(root)/\(path)", .read) })
+        let file = try translatingErrors { () throws(StorageError) in try fileSystem.open("\(root)/\(path)", .read) }
+        return Self.bytes(of: file)
     }
 
     package static func bytes(of file: any File) -> Bytes {
@@ -109,7 +119,8 @@ package final class DirectoryStorage: ArchiveStorage {
         partialFiles.withLock { _ = $0.insert(partial) }
         defer { partialFiles.withLock { _ = $0.remove(partial) } }
         let file = try translatingErrors { () throws(StorageError) in
-            try fileSystem.createDirectory(String(name[..<name.lastIndex(of: "/")!]))
+            let folder = String(name[..<name.lastIndex(of: "/")!])
+            try fileSystem.createDirectory(folder)
             return try fileSystem.open(partial, .create)
         }
         knownFolders.withLock { _ = $0.insert(clusterFolder) }

@@ -14,7 +14,9 @@ package final class ReplayedState {
     /// Small enough for any machine, whatever the size of the data.
     package static var engineOptions: EngineOptions {
         var options = EngineOptions()
-        (options.memtableMaxBytes, options.blockCacheBytes, options.indexCacheBytes) = (32 << 20, 16 << 20, 16 << 20)
+        options.memtableMaxBytes = 32 << 20
+        options.blockCacheBytes = 16 << 20
+        options.indexCacheBytes = 16 << 20
         return options
     }
 
@@ -40,11 +42,13 @@ package final class ReplayedState {
 
     /// Applies the entries of `run` that follow this state, up to `index`.
     func apply(_ run: EntryRun, through index: LogIndex) throws(ArchiveError) {
-        var (batch, term) = ([Entry](), run.previous.term)
+        var batch = [Entry]()
+        var previousTerm = run.previous.term
         for entry in run.entries.lazy.prefix(while: { $0.index <= index }) {
-            defer { term = entry.term }
+            defer { previousTerm = entry.term }
             guard entry.index > last.index else { continue }
-            guard !batch.isEmpty || term == last.term else {
+            // The first entry of a batch must follow the entry that this state ends with.
+            if batch.isEmpty, previousTerm != last.term {
                 throw .unreachable("the archive has two different entries \(last.index), so it mixes two histories")
             }
             batch.append(entry)
@@ -58,7 +62,9 @@ package final class ReplayedState {
         do throws(StorageError) {
             var rest = entries[...]
             while !rest.isEmpty {
-                rest = rest.dropFirst(try engine.apply(Array(rest)).count)
+                // One call may apply only the first of the entries.
+                let appliedCount = try engine.apply(Array(rest)).count
+                rest = rest.dropFirst(appliedCount)
                 // Nobody watches this engine.
                 engine.forgetEffects(through: engine.appliedIndex)
                 while let job = engine.takeBackgroundJob(reclaims: false) { try job.run() }

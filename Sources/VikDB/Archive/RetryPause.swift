@@ -2,22 +2,22 @@
 struct RetryPause {
     private static let shortest: Duration = .milliseconds(250)
 
-    private let longest: Duration
-    private var pause: Duration = .zero
+    private let backoff: ExponentialBackoff
+    private var failures: Int = 0
     /// The end of the current pause.
     private(set) var until: Duration = .zero
 
-    init(longest: Duration) { self.longest = longest }
+    init(longest: Duration) { backoff = ExponentialBackoff(first: Self.shortest, longest: longest) }
 
     func allowsAttempt(at now: Duration) -> Bool { now >= until }
 
     mutating func fail(at now: Duration) {
-        pause = min(max(pause * 2, Self.shortest), longest)
-        until = now + pause
+        failures += 1
+        until = now + backoff.pause(afterFailures: failures)
     }
 
     mutating func reset() {
-        pause = .zero
+        failures = 0
         until = .zero
     }
 }

@@ -11,7 +11,9 @@ package struct DocumentSplitter {
         ///
         /// - Parameter start: the first bytes of the input.
         package init?(start: [UInt8]) {
-            let text = start.dropFirst(start.starts(with: "\u{FEFF}".utf8) ? 3 : 0).filter { !$0.isJSONSpace }
+            let byteOrderMark = "\u{FEFF}".utf8
+            let content = start.dropFirst(start.starts(with: byteOrderMark) ? byteOrderMark.count : 0)
+            let text = content.filter { !$0.isJSONSpace }
             if text.first == UInt8(ascii: "[") {
                 self = .array
             } else if ["header", "kvs", "count", "more"].contains(where: { text.starts(with: #"{"\#($0)":"#.utf8) }) {
@@ -29,13 +31,17 @@ package struct DocumentSplitter {
     /// The largest key and value in Base64, with every slash escaped.
     package static let maxObjectBytes = 4 << 20
 
+    /// Enough to recognize the names of etcd's fields.
+    private static let recentBytes: Int = 16
+
     package let format: Format
     /// The number of the current line, from 1.
     package private(set) var line = 1
     /// Whether etcd has left keys out.
     package private(set) var isPartial = false
     private var depth = 0
-    private var (isInString, isEscaped) = (false, false)
+    private var isInString = false
+    private var isEscaped = false
     /// The object being read; empty between objects.
     private var object: [UInt8] = []
     /// The last bytes outside the objects, without white space.
@@ -51,19 +57,30 @@ package struct DocumentSplitter {
     package mutating func take(_ byte: UInt8) throws(Failure) -> [UInt8]? {
         if byte == UInt8(ascii: "\n") { line += 1 }
         let isStructure = !isInString
-        if isInString {
-            isInString = isEscaped || byte != UInt8(ascii: "\"")
-            isEscaped = !isEscaped && byte == UInt8(ascii: "\\")
-        } else {
-            isInString = byte == UInt8(ascii: "\"")
-        }
+        trackString(byte)
         guard object.isEmpty else { return try extendObject(byte, isStructure: isStructure) }
-        // The bytes of a byte order mark are above ASCII.
-        guard !isStructure || !byte.isJSONSpace && (depth > 0 || byte < 0x80) else { return nil }
-        if isStructure { try follow(byte) }
-        if object.isEmpty { recent = recent.suffix(15) + [byte] }
+        if isStructure {
+            // The bytes of a byte order mark are above ASCII.
+            let isByteOrderMark = depth <= 0 && byte >= 0x80
+            if byte.isJSONSpace || isByteOrderMark { return nil }
+            try follow(byte)
+        }
+        if object.isEmpty { recent = recent.suffix(Self.recentBytes - 1) + [byte] }
         if depth == 1, endsWith(#""more":t"#) { isPartial = true }
         return nil
+    }
+
+    /// Notes whether the bytes after this one are inside a string.
+    private mutating func trackString(_ byte: UInt8) {
+        if !isInString {
+            isInString = byte == UInt8(ascii: "\"")
+        } else if isEscaped {
+            isEscaped = false
+        } else if byte == UInt8(ascii: "\\") {
+            isEscaped = true
+        } else if byte == UInt8(ascii: "\"") {
+            isInString = false
+        }
     }
 
     /// Call this at the end of the input.
@@ -80,6 +97,7 @@ package struct DocumentSplitter {
         return exchange(&object, with: [])
     }
 
+    /// Handles a byte that is outside all strings and all objects of the array.
     private mutating func follow(_ byte: UInt8) throws(Failure) {
         let opening = UInt8(ascii: format == .array ? "[" : "{")
         guard depth > 0 || byte == opening else { throw Failure(sentence: "other text follows the JSON document") }
@@ -91,10 +109,17 @@ package struct DocumentSplitter {
             case (",", "]"): throw Failure(sentence: "a comma follows the last element of the array: remove it")
             default: throw Failure(sentence: "expected an array of objects, with one comma between them")
             }
-        } else if byte == UInt8(ascii: "["), format == .array ? depth == 0 : depth == 1 && endsWith(#""kvs":"#) {
+        } else if byte == UInt8(ascii: "["), isBeforeArrayOfKeys {
             elementDepth = depth + 1
         }
         depth += byte.depthChange
+    }
+
+    private var isBeforeArrayOfKeys: Bool {
+        switch format {
+        case .array: depth == 0
+        case .etcd: depth == 1 && endsWith(#""kvs":"#)
+        }
     }
 
     private func endsWith(_ text: String) -> Bool { recent.suffix(text.utf8.count).elementsEqual(text.utf8) }

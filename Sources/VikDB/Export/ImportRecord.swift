@@ -19,17 +19,18 @@ struct ImportRecord {
 
     static let form = "expected {\"key\":\"<base64>\",\"value\":\"<base64>\"} in each line"
 
-    let key: JSONReader.Token
+    let key: JSONReader.StringLiteral
     /// Nil for an empty value, which Consul and etcd leave out.
-    private(set) var value: JSONReader.Token?
+    private(set) var value: JSONReader.StringLiteral?
     private(set) var source = Source.native
-    /// The time to live.
-    private(set) var seconds: UInt64?
+    private(set) var ttl: ClusterDuration?
     private(set) var isLeased = false
     private(set) var hasFlags = false
 
     init(_ text: Span<UInt8>) throws(HTTPFailure) {
-        var (reader, fields, key) = (JSONReader(), FieldSet<Field>(), JSONReader.Token?.none)
+        var reader = JSONReader()
+        var fields = FieldSet<Field>()
+        var key = JSONReader.StringLiteral?.none
         try reader.beginObject(text)
         while let field = try reader.nextField(&fields, in: text) {
             // Data frames write null for the gaps in a column.
@@ -37,7 +38,7 @@ struct ImportRecord {
             switch field {
             case .key: key = try reader.readString(text)
             case .value: value = try reader.readString(text)
-            case .expiresIn: seconds = try Self.readLifetime(&reader, text)
+            case .expiresIn: ttl = try Self.readLifetime(&reader, text)
             case .lease: isLeased = try Self.readIsNonzero(&reader, text, or: LifetimeFields.noLease)
             case .flags:
                 source = .consul
@@ -67,12 +68,14 @@ struct ImportRecord {
         return number != 0
     }
 
-    /// In whole seconds, rounded up.
-    private static func readLifetime(_ reader: inout JSONReader, _ line: Span<UInt8>) throws(HTTPFailure) -> UInt64 {
+    /// Rounded up to whole seconds.
+    private static func readLifetime(_ reader: inout JSONReader, _ line: Span<UInt8>) throws(HTTPFailure)
+        -> ClusterDuration
+    {
         let limit = WireLimits.lifetimes.upperBound
-        guard let time = Seconds.milliseconds(line.extracting(reader.readDigits(line))), time <= limit else {
-            throw .malformed("\"expires_in\" is not null or a number of seconds up to \(limit / 1_000)")
+        guard let time = Seconds.duration(line.extracting(reader.readDigits(line))), time <= limit else {
+            throw .malformed("\"expires_in\" is not null or a number of seconds up to \(limit.seconds)")
         }
-        return max(1, Seconds.roundedUp(milliseconds: time))
+        return .seconds(max(1, time.secondsRoundedUp))
     }
 }

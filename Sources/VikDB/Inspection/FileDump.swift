@@ -61,8 +61,8 @@ package struct FileDump {
         }
         let size = try file.size()
         if size >= 8, try file.bytes(at: size - 8, count: 8).getInteger(at: 0) == TableFooter.magic { return .table }
-        let name = String(
-            file.path[(file.path.lastIndex(of: "/").map(file.path.index(after:)) ?? file.path.startIndex)...])
+        var name = file.path
+        if let slash = name.lastIndex(of: "/") { name = String(name[name.index(after: slash)...]) }
         switch EngineFile(name: name) {
         case .table: return .table
         case .manifest: return .manifest
@@ -106,8 +106,8 @@ package struct FileDump {
                 return "\(text(of: record)) @\(InternalKey.index(key))"
             }
             let ordinal = key.loadUnaligned(fromByteOffset: stem.count + 8, as: UInt32.self).bigEndian
-            return "\(KeySpace(rawValue: stem[0]).map { "\($0)" } ?? "space \(stem[0])") \(quoted(stem.dropFirst())) "
-                + "@\(InternalKey.index(key)).\(ordinal)"
+            let space = KeySpace(rawValue: stem[0]).map { "\($0)" } ?? "space \(stem[0])"
+            return "\(space) \(quoted(stem.dropFirst())) @\(InternalKey.index(key)).\(ordinal)"
         }
     }
 
@@ -180,7 +180,8 @@ extension FileDump {
             out(
                 "the state at entry \(reader.offer.index) of term \(reader.offer.indexTerm)"
                     + (reader.header.isStale ? ", possibly stale" : ""))
-            var (shown, hidden) = (0, 0)
+            var shown = 0
+            var hidden = 0
             while try reader.next({ key, value, _ in
                 guard !isBeyondLimit(shown) else {
                     hidden += 1

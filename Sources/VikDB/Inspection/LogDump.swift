@@ -11,7 +11,8 @@ extension FileDump {
         var reader = LogRecordReader(
             file: file, segment: header.number, from: LogSegment.headerBytes, limit: header.size,
             windowBytes: LogScan.windowBytes)
-        var (shown, hidden) = (0, 0)
+        var shown = 0
+        var hidden = 0
         reading: while true {
             let offset = reader.offset
             switch try reader.next() {
@@ -54,98 +55,99 @@ extension FileDump {
     }
 
     private func show(_ entry: Entry) {
-        let start = "  entry \(entry.index), term \(entry.term)\(entry.author.map { ", by token \($0)" } ?? ""): "
+        let author = entry.author.map { ", by token \($0)" } ?? ""
+        let start = "  entry \(entry.index), term \(entry.term)\(author): "
+        do throws(WireError) {
+            try showPayload(of: entry, after: start)
+        } catch {
+            out("\(Self.unreadableText(of: entry.kind, after: start)): \(error)")
+        }
+    }
+
+    /// The start of the line for a payload that cannot be decoded. Commands and transactions have printed their first
+    /// line by then.
+    private static func unreadableText(of kind: EntryKind, after start: String) -> String {
+        switch kind {
+        case .command: "    the rest is unreadable"
+        case .transaction, .noOp: "    unreadable"
+        case .configuration: start + "unreadable configuration"
+        case .clock: start + "unreadable clock entry"
+        case .lease: start + "unreadable lease command"
+        case .token: start + "unreadable token command"
+        case .history: start + "unreadable history command"
+        case .archive: start + "unreadable archive command"
+        case .cleanup: start + "unreadable cleanup entry"
+        }
+    }
+
+    /// - Parameter start: the beginning of the entry's first line.
+    private func showPayload(of entry: Entry, after start: String) throws(WireError) {
         switch entry.kind {
         case .noOp:
             out(start + "no-op")
         case .configuration:
-            do throws(WireError) {
-                let configuration = try Configuration(from: entry.payload)
-                out(start + "configuration of cluster \(configuration.clusterID), level \(configuration.level)")
-                for member in configuration.members {
-                    out(
-                        "    \(member.role) \(member.id) \(quoted(member.nodeName.utf8)) at \(member.address), store "
-                            + "\(member.store)")
-                }
-            } catch {
-                out(start + "unreadable configuration: \(error)")
+            let configuration = try Configuration(from: entry.payload)
+            out(start + "configuration of cluster \(configuration.clusterID), level \(configuration.level)")
+            for member in configuration.members {
+                let name = quoted(member.nodeName.utf8)
+                out("    \(member.role) \(member.id) \(name) at \(member.address), store \(member.store)")
             }
         case .command:
             out(start + "command, \(count(entry.payload.readableBytes, "byte"))")
-            do throws(WireError) {
-                try Command.forEachOperation(in: entry.payload) { _, key, value in
-                    out(value.map { "    put \(quoted(key)) \(quoted($0))" } ?? "    delete \(quoted(key))")
+            try Command.forEachOperation(in: entry.payload) { _, key, value in
+                if let value {
+                    out("    put \(quoted(key)) \(quoted(value))")
+                } else {
+                    out("    delete \(quoted(key))")
                 }
-            } catch {
-                out("    the rest is unreadable: \(error)")
             }
         case .transaction:
             out(start + "transaction, \(count(entry.payload.readableBytes, "byte"))")
-            do throws(WireError) {
-                show(try Transaction(from: entry.payload))
-            } catch {
-                out("    unreadable: \(error)")
-            }
+            show(try Transaction(from: entry.payload))
         case .clock:
-            do throws(WireError) {
-                let clock = try ClockEntry(from: entry.payload)
-                out(start + "clock, the leader has served for \(clock.served) ms")
-                for deadline in clock.due { out("    ends \(text(of: deadline))") }
-            } catch {
-                out(start + "unreadable clock entry: \(error)")
-            }
+            let clock = try ClockEntry(from: entry.payload)
+            out(start + "clock, the leader has served for \(clock.served.milliseconds) ms")
+            for deadline in clock.due { out("    ends \(text(of: deadline))") }
         case .lease:
-            do throws(WireError) {
-                switch try LeaseCommand(from: entry.payload) {
-                case .grant(let milliseconds): out(start + "grant a lease of \(milliseconds) ms")
-                case .grantChosen(let etcdID, let milliseconds):
-                    out(start + "grant a lease of \(milliseconds) ms with the etcd id \(Int64(bitPattern: etcdID))")
-                case .renew(let leases): out(start + "renew leases \(leases.map(String.init).joined(separator: ", "))")
-                case .end(let lease): out(start + "end lease \(lease)")
-                }
-                var payload = entry.payload
-                let (principal, key) = try LeaseCommand.removePrefixes(from: &payload)
-                show(principal, key)
-            } catch {
-                out(start + "unreadable lease command: \(error)")
-            }
-        case .token:
-            do throws(WireError) {
-                out(start + "\(try TokenCommand(from: entry.payload))")
-            } catch {
-                out(start + "unreadable token command: \(error)")
-            }
-        case .history:
-            do throws(WireError) {
-                switch try HistoryCommand(from: entry.payload) {
-                case .label(let time, let limit): out(start + "time \(WallClock.text(of: time)), keep \(limit) labels")
-                case .runLabel(let time, let limit, let cause):
-                    out(start + "time \(WallClock.text(of: time)) (\(cause)), keep \(limit) labels")
-                case .forget(let index): out(start + "forget the states before entry \(index)")
-                case .compact(let index): out(start + "compact the revisions before \(index)")
-                }
-            } catch {
-                out(start + "unreadable history command: \(error)")
-            }
-        case .archive:
-            do throws(WireError) {
-                switch try ArchiveCommand(from: entry.payload) {
-                case .archived(let index, let backup):
-                    out(start + "archived through entry \(index)" + (backup?.dumpSuffix ?? ""))
-                case .withdrawn: out(start + "the archive has lost files")
-                case .stopMonitoring: out(start + "stop monitoring the archive")
-                }
-            } catch {
-                out(start + "unreadable archive command: \(error)")
-            }
+            out(start + Self.summary(of: try LeaseCommand(from: entry.payload)))
+            var payload = entry.payload
+            let (principal, key) = try LeaseCommand.removePrefixes(from: &payload)
+            show(principal, key)
+        case .token: out(start + "\(try TokenCommand(from: entry.payload))")
+        case .history: out(start + Self.summary(of: try HistoryCommand(from: entry.payload)))
+        case .archive: out(start + Self.summary(of: try ArchiveCommand(from: entry.payload)))
         case .cleanup:
-            do throws(WireError) {
-                let ranges = try CleanupEntry(from: entry.payload).ranges
-                out(start + "remove stale records from \(count(ranges.count, "range"))")
-                for range in ranges { out("    \(quoted(range.first)) through \(quoted(range.last))") }
-            } catch {
-                out(start + "unreadable cleanup entry: \(error)")
-            }
+            let ranges = try CleanupEntry(from: entry.payload).ranges
+            out(start + "remove stale records from \(count(ranges.count, "range"))")
+            for range in ranges { out("    \(quoted(range.first)) through \(quoted(range.last))") }
+        }
+    }
+
+    private static func summary(of command: LeaseCommand) -> String {
+        switch command {
+        case .grant(let ttl): "grant a lease of \(ttl.milliseconds) ms"
+        case .grantChosen(let etcdID, let ttl):
+            "grant a lease of \(ttl.milliseconds) ms with the etcd id \(Int64(bitPattern: etcdID))"
+        case .renew(let leases): "renew leases \(leases.map(String.init).joined(separator: ", "))"
+        case .end(let lease): "end lease \(lease)"
+        }
+    }
+
+    private static func summary(of command: HistoryCommand) -> String {
+        switch command {
+        case .label(let time, let limit): "time \(WallClock.text(of: time)), keep \(limit) labels"
+        case .runLabel(let time, let limit, let cause):
+            "time \(WallClock.text(of: time)) (\(cause)), keep \(limit) labels"
+        case .forget(let index): "forget the states before entry \(index)"
+        case .compact(let index): "compact the revisions before \(index)"
+        }
+    }
+
+    private static func summary(of command: ArchiveCommand) -> String {
+        switch command {
+        case .archived(let index, let backup): "archived through entry \(index)" + (backup?.dumpSuffix ?? "")
+        case .withdrawn: "the archive has lost files"
+        case .stopMonitoring: "stop monitoring the archive"
         }
     }
 
@@ -173,16 +175,16 @@ extension FileDump {
                 case .put(let key, let value, let lifetime):
                     out("    \(word) put \(quoted(key)) \(quoted(value))" + text(of: lifetime))
                 case .delete(let key): out("    \(word) delete \(quoted(key))")
-                case .increment(let key, let amount, let milliseconds):
-                    let lifetime = milliseconds.map { ", if new for \($0) ms" } ?? ""
+                case .increment(let key, let amount, let ttl):
+                    let lifetime = ttl.map { ", if new for \($0.milliseconds) ms" } ?? ""
                     out("    \(word) increment \(quoted(key)) by \(amount)" + lifetime)
-                case .touch(let key, let milliseconds, let version):
+                case .touch(let key, let ttl, let version):
                     let condition = version.map { " at version \($0)" } ?? ""
-                    out("    \(word) touch \(quoted(key))\(condition) for \(milliseconds) ms")
+                    out("    \(word) touch \(quoted(key))\(condition) for \(ttl.milliseconds) ms")
                 case .deleteRange(let start, let end, let limit):
-                    out(
-                        "    \(word) delete \(limit.map { "the first \($0)" } ?? "all") from \(quoted(start)) to "
-                            + (end.isEmpty ? "the end" : "before \(quoted(end))"))
+                    let amount = limit.map { "the first \($0)" } ?? "all"
+                    let bound = end.isEmpty ? "the end" : "before \(quoted(end))"
+                    out("    \(word) delete \(amount) from \(quoted(start)) to \(bound)")
                 }
             }
         }
@@ -191,7 +193,7 @@ extension FileDump {
     private func text(of lifetime: Lifetime) -> String {
         switch lifetime {
         case .unlimited: ""
-        case .limited(let milliseconds): " for \(milliseconds) ms"
+        case .limited(let ttl): " for \(ttl.milliseconds) ms"
         case .leased(let lease): " with lease \(lease)"
         case .kept: " keeping its expiry"
         }

@@ -37,7 +37,8 @@ extension FileDump {
         }
         var handles: [BlockHandle] = []
         attempt { () throws(StorageError) in handles = try index(table) }
-        var (shown, hidden) = (0, 0)
+        var shown = 0
+        var hidden = 0
         for handle in handles {
             attempt { () throws(StorageError) in try show(handle, of: table, &shown, &hidden) }
         }
@@ -103,11 +104,12 @@ extension FileDump {
         let end =
             switch head.expiration {
             case .at(let time): ", ends at \(time) ms"
-            case .withLease(let lease): ", ends with lease \(LeaseID.from(etcdID: lease))"
+            case .withLease(let lease): ", ends with lease \(LeaseID(etcdID: lease))"
             case .after, nil: ""
             }
-        return "put \(quoted(ValueHead.value(of: value))), created by entry \(head.created), write \(head.writes)" + end
-            + (head.version.map { ", touched at version \($0)" } ?? "") + Self.text(ofAuthor: head.author)
+        let put = "put \(quoted(ValueHead.value(of: value))), created by entry \(head.created), write \(head.writes)"
+        let touch = head.version.map { ", touched at version \($0)" } ?? ""
+        return put + end + touch + Self.text(ofAuthor: head.author)
     }
 
     /// Returns nil if the record's value adds no information to its key.
@@ -116,7 +118,7 @@ extension FileDump {
         case .clock: ClusterClock(value).map { "put \($0.time) ms" }
         case .lease:
             LeaseRecord(value).map {
-                "put \($0.milliseconds) ms to live, ends at \($0.deadline) ms" + Self.text(ofOwner: $0.owner)
+                "put \($0.ttl.milliseconds) ms to live, ends at \($0.deadline) ms" + Self.text(ofOwner: $0.owner)
                     + ($0.etcdID.map { ", etcd id \(Int64(bitPattern: $0))" } ?? "")
             }
         case .leaseOffset: LeaseRecord.offset(value).map { "put \($0)" }
@@ -151,12 +153,15 @@ extension FileDump {
     private static func text(ofOwner owner: TokenID?) -> String { owner.map { ", of token \($0)" } ?? "" }
 
     private func text(of effects: TransactionEffects) -> String {
-        let side = effects.outcome.isRejection ? "refused" : effects.outcome == .then ? "then" : "else"
-        let deleted = effects.deletions.map { keys in
-            "deleted \(count(keys.count, "key"))" + keys.prefix(limits.items ?? .max).map { " \(quoted($0))" }.joined()
+        var side = effects.outcome == .then ? "then" : "else"
+        if effects.outcome.isRejection { side = "refused" }
+        let maxItems = limits.items ?? .max
+        let deleted = effects.deletions.map { keys -> String in
+            let shown = keys.prefix(maxItems).map { " \(quoted($0))" }
+            return "deleted \(count(keys.count, "key"))" + shown.joined()
         }
-        let puts = effects.puts.prefix(limits.items ?? .max).map { "write \($0.writes) since entry \($0.created)" }
-        let numbers = effects.numbers.prefix(limits.items ?? .max).map { "counted to \($0)" }
+        let puts = effects.puts.prefix(maxItems).map { "write \($0.writes) since entry \($0.created)" }
+        let numbers = effects.numbers.prefix(maxItems).map { "counted to \($0)" }
         return ([side] + deleted + puts + numbers).joined(separator: ", ")
     }
 
@@ -166,7 +171,8 @@ extension FileDump {
             throw .corrupt(path: file.path, offset: 0, reason: "it is too short for a manifest")
         }
         out("manifest \(number), format \(ManifestFormat.version), \(bytes.readableBytes) bytes")
-        var (shown, hidden) = (0, 0)
+        var shown = 0
+        var hidden = 0
         // Only CURRENT says how much of the manifest was durable, so no length is required here.
         let (catalog, end) = try ManifestFormat(number: number, path: file.path).replay(bytes, durable: 0) { record in
             if isBeyondLimit(shown) {

@@ -148,7 +148,8 @@ struct LogScan {
     private mutating func readToEnd(
         _ segment: Segment, durable known: LogPosition, _ visit: (LogCatalog.Record) -> Void
     ) throws(StorageError) -> Tail {
-        let (path, number) = (segment.file.path, segment.header.number)
+        let path = segment.file.path
+        let number = segment.header.number
         var reader = reader(segment, limit: segment.header.size)
         var durable = LogPosition(segment: number, offset: LogSegment.headerBytes)
         var hasEndMark = false

@@ -16,7 +16,7 @@ struct LogWriter: Sendable {
     /// adds more delay to the sync that writes the zeros.
     private static let aheadBytes = 128 << 10
     /// The retry interval and retry limit for saving the hard state on a full disk: one week in total.
-    private static let pauseMicroseconds: UInt32 = 100_000
+    private static let fullDiskPause: TimeAmount = .milliseconds(100)
     private static let maxPauses = 6_048_000
 
     private let directory: String
@@ -112,7 +112,7 @@ struct LogWriter: Sendable {
         while try !saveIfThereIsRoom(state) {
             guard pauses < Self.maxPauses else { throw .full(path: directory) }
             pauses += 1
-            usleep(Self.pauseMicroseconds)
+            sleepThread(for: Self.fullDiskPause)
         }
     }
 

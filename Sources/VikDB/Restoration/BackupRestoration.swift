@@ -48,7 +48,7 @@ package struct BackupRestoration {
     /// Reads the backup once to verify it, before anything is written, and once more for each store. Blocks until
     /// everything is durable.
     ///
-    /// If the restore is interrupted, nodes refuse to start on the stores, and it can be run again.
+    /// If the restore is interrupted, nodes reject to start on the stores, and it can be run again.
     ///
     /// - Parameters:
     ///   - time: the current time.

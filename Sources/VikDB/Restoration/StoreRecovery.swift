@@ -66,10 +66,10 @@ package final class StoreRecovery {
     /// Makes this store the only member of a new cluster, with everything in its log, committed or not. Blocks until
     /// that is durable.
     ///
-    /// If the recovery is interrupted, nodes refuse to start on the store, and it can be run again.
+    /// If the recovery is interrupted, no node starts on the store, and it can be run again.
     ///
     /// - Parameters:
-    ///   - seconds: the current Unix time.
+    ///   - time: the current time.
     ///   - floor: the new cluster's log starts above this index.
     /// - Returns: the index that the new cluster's log follows.
     /// - Throws: ``StorageError`` if an entry cannot be read or applied, or a file cannot be written.
@@ -79,7 +79,7 @@ package final class StoreRecovery {
         guard let index = Succession.index(after: last.index, above: floor, at: time, using: &generator) else {
             throw .incompatible(path: logDirectory, reason: "its index is too high for a new cluster")
         }
-        try checkRoom()
+        try checkAvailableSpace()
         try store.begin()
         try applyAll()
         var own = member
@@ -95,7 +95,8 @@ package final class StoreRecovery {
 
     /// Applies the whole log and flushes the result.
     private func applyAll() throws(StorageError) {
-        let (engine, log) = (recovered.engine, recovered.log)
+        let engine = recovered.engine
+        let log = recovered.log
         while engine.appliedIndex < last.index {
             let entries = try log.read(
                 from: engine.appliedIndex + 1, through: last.index, maxBytes: NodeOptions().maxApplyBytes)
@@ -115,71 +116,18 @@ package final class StoreRecovery {
         }
     }
 
-    /// Once recovery has begun, no node can start on the store until it finishes. So check first that there is room for
-    /// the next log segment and for the entries that are not in the tables yet.
-    private func checkRoom() throws(StorageError) {
+    /// Once recovery has begun, no node can start on the store until it finishes. So check first that there is space
+    /// for the next log segment and for the entries that are not in the tables yet.
+    private func checkAvailableSpace() throws(StorageError) {
         let state = recovered.state
         let entries = UInt64(max(1, state.lastIndex - state.baseIndex))
         let missing = UInt64(state.lastIndex.entries(after: recovered.engine.flushed.index))
-        let tableBytes = recovered.log.bytesOnDisk / entries * min(missing, entries)
-        for (directory, needed) in [(logDirectory, UInt64(logOptions.segmentBytes)), (tableDirectory, tableBytes)] {
-            guard try fileSystem.availableBytes(directory) >= needed else { throw .full(path: directory) }
-        }
-    }
-}
-
-/// How a new cluster takes over an old cluster's data: it has the same keys, a new cluster id, and a log that starts
-/// far beyond anything the old cluster wrote. As a result, no version, entity tag or entry index is ever reused
-/// ([reasons](../../../docs/decisions/0018-a-new-cluster-from-old-data.md)).
-package enum Succession {
-    /// 2026-01-01, in seconds since 1970.
-    private static let epoch: UInt64 = 1_767_225_600
-    /// Indexes allotted per second since the epoch. This exceeds the rate at which a cluster writes entries, even over
-    /// years.
-    private static let indexesPerSecond: UInt64 = 1 << 17
-    /// The maximum random offset, four seconds' worth. Clusters created at the same time start at different indexes,
-    /// while clusters created at different times stay in order.
-    private static let spread = UInt64(WireLimits.minRestoreLeap)
-    /// The minimum jump if the clock is wrong, and the maximum random amount added to that jump.
-    private static let minLeap: UInt64 = 1 << 32
-    /// Indexes kept free for later successions, even if the clock is decades ahead.
-    private static let reserve: UInt64 = 1 << 44
-    /// The highest floor that an operator may request for new versions.
-    package static let maxFloor = LogIndex(rawValue: MemberID.indexLimit - reserve)
-
-    /// The index that a new cluster's log follows.
-    ///
-    /// The clock determines only how far to jump. It keeps all clusters with a common history in order, whichever of
-    /// them the data comes from.
-    ///
-    /// - Parameters:
-    ///   - last: the old cluster's last known index.
-    ///   - floor: the result is above this index regardless of the clock. At most ``maxFloor``.
-    ///   - time: the current time.
-    /// - Returns: nil if there is no index left, which takes thousands of successions.
-    package static func index(
-        after last: LogIndex, above floor: LogIndex = 0, at time: UnixTime,
-        using generator: inout some RandomNumberGenerator
-    ) -> LogIndex? {
-        let last = last.rawValue
-        let (timed, isTooLate) = (max(time.seconds, epoch) - epoch).multipliedReportingOverflow(by: indexesPerSecond)
-        // A clock within hours of the epoch was never set. No cluster writes fast enough to overtake the time-based
-        // index, but a newly created one may be ahead because of its random offset.
-        let isClockRight =
-            !isTooLate && (minLeap..<MemberID.indexLimit - reserve).contains(timed) && last < timed + 2 * spread
-        let start =
-            isClockRight ? max(timed, last + spread) : last + minLeap + .random(in: 0..<minLeap, using: &generator)
-        let index = max(start, floor.rawValue) + .random(in: 1...spread, using: &generator)
-        return index < MemberID.indexLimit ? LogIndex(rawValue: index) : nil
+        let averageEntryBytes = recovered.log.bytesOnDisk / entries
+        try require(bytes: UInt64(logOptions.segmentBytes), in: logDirectory)
+        try require(bytes: averageEntryBytes * min(missing, entries), in: tableDirectory)
     }
 
-    /// Hands a store to the cluster of `configuration`. Everything in the log must be applied and flushed.
-    ///
-    /// After a crash the store is either unchanged, or the next recovery resets its log.
-    static func begin(
-        _ configuration: Configuration, after position: FlushedPosition, _ engine: Engine, _ log: LogStore
-    ) throws(StorageError) {
-        try engine.beginAnew(after: position, configuration: configuration.encoded())
-        try log.reset(toFollow: position.index, term: position.term)
+    private func require(bytes: UInt64, in directory: String) throws(StorageError) {
+        guard try fileSystem.availableBytes(directory) >= bytes else { throw .full(path: directory) }
     }
 }

@@ -1,7 +1,7 @@
 import VikWire
 
 /// A store that a command creates or changes while no node may run on it. Its id file has a different name until
-/// ``finish()``, so a node refuses to start on it, and the command can be run again if it is interrupted.
+/// ``finish()``, so a node rejects to start on it, and the command can be run again if it is interrupted.
 ///
 /// Holds the locks on both directories until it is released. Used by one thread.
 package final class UnfinishedStore {

@@ -17,8 +17,8 @@ final class ArchiveHarness: ArchiveSource, ArchiveStorage, @unchecked Sendable {
     var random: SplitMix64
     /// The percentage of calls that go wrong.
     var faults = 0
-    var refusesBackups = false
-    var refusesDeletions = false
+    var rejectsBackups = false
+    var rejectsDeletions = false
     /// Whether the cluster's level allows reports about full backups.
     var isUpgraded = true
     /// Whether each report is checked by restoring its index.
@@ -48,8 +48,11 @@ final class ArchiveHarness: ArchiveSource, ArchiveStorage, @unchecked Sendable {
     init(seed: UInt64) throws {
         cluster = try ModelCluster(seed: seed)
         random = SplitMix64(seed: ~seed)
-        (options.interval, options.backupInterval, options.retention) = (.seconds(2), .seconds(15), .seconds(30))
-        (options.maxRunBytes, options.reviewInterval) = (1_500, .seconds(20))
+        options.interval = .seconds(2)
+        options.backupInterval = .seconds(15)
+        options.retention = .seconds(30)
+        options.maxRunBytes = 1_500
+        options.reviewInterval = .seconds(20)
         options.checkInterval = .seconds(5)
         try disk.createDirectory(root)
     }
@@ -64,7 +67,7 @@ final class ArchiveHarness: ArchiveSource, ArchiveStorage, @unchecked Sendable {
         archivers = (0..<count).map { _ in
             Archiver(
                 from: self, to: self, options: options, seed: random.next(),
-                clock: { [self] in (now, time.adding(seconds: clockError)) }, notify: { [self] in events.append($0) })
+                clock: { [self] in (now, time.adding(.seconds(clockError))) }, notify: { [self] in events.append($0) })
         }
     }
 
@@ -127,7 +130,7 @@ final class ArchiveHarness: ArchiveSource, ArchiveStorage, @unchecked Sendable {
     }
 
     func backup() throws(ArchiveError) -> ArchiveStorage.Bytes {
-        guard !refusesBackups else { throw .cluster("another backup is running") }
+        guard !rejectsBackups else { throw .cluster("another backup is running") }
         var bytes = try attempt { [self] in try! cluster.backup(at: time) }
         if draw(0...99) < faults { bytes.moveWriterIndex(to: draw(0...bytes.writerIndex - 1)) }
         return { bytes.readSlice(length: min(bytes.readableBytes, 500))! }
@@ -186,7 +189,7 @@ final class ArchiveHarness: ArchiveSource, ArchiveStorage, @unchecked Sendable {
     }
 
     func remove(_ paths: [String]) throws(ArchiveError) {
-        guard !refusesDeletions else { throw .storage("access denied") }
+        guard !rejectsDeletions else { throw .storage("access denied") }
         try attempt { [self] () throws(ArchiveError) in try directory.remove(paths) }
     }
 
@@ -228,7 +231,8 @@ final class ArchiveHarness: ArchiveSource, ArchiveStorage, @unchecked Sendable {
             guard period.firstTime <= period.lastTime else { continue }
             let time = UnixTime(
                 seconds: .random(in: period.firstTime.seconds...period.lastTime.seconds, using: &random))
-            let (index, end) = (try restore(.time(time)), cluster.labels.first { $0.time >= time }!.index - 1)
+            let index = try restore(.time(time))
+            let end = cluster.labels.first { $0.time >= time }!.index - 1
             try #require(index <= end)
             let skipped = cluster.log.entries[Int(index)..<Int(end)]
             try #require(skipped.allSatisfy { !$0.needsBackup || Proposal($0.kind, $0.payload).renewsLeases })

@@ -5,7 +5,9 @@ import VikWire
 
 /// Archivers under faults, against a model that knows every state.
 @Suite struct ArchiveModelTests {
-    @Test(arguments: Seeds.list(24)) func everyListedStateIsRestoredExactly(seed: UInt64) throws {
+    private static let seeds = Seeds.list(Seeds.isExhaustive ? 24 : 6)
+
+    @Test(arguments: seeds) func everyListedStateIsRestoredExactly(seed: UInt64) throws {
         try withArchive(seed: seed) { harness in
             harness.faults = harness.draw(0...25)
             harness.start()
@@ -38,7 +40,7 @@ import VikWire
         }
     }
 
-    @Test(arguments: Seeds.list(24)) func everyReportCanBeRestoredWhileTheStorageLosesFiles(seed: UInt64) throws {
+    @Test(arguments: seeds) func everyReportCanBeRestoredWhileTheStorageLosesFiles(seed: UInt64) throws {
         try withArchive(seed: seed) { harness in
             harness.faults = harness.draw(0...15)
             harness.checksReports = true
@@ -55,7 +57,7 @@ import VikWire
                 case 2: try harness.directory.remove(catalog.files.suffix(harness.draw(1...3)).map(\.path))
                 case 3: try newestBackup.map { try harness.truncate($0) }
                 case 4: try catalog.periods.last?.runs.last.map { try harness.truncate($0) }
-                case 5: harness.refusesDeletions.toggle()
+                case 5: harness.rejectsDeletions.toggle()
                 case 6: harness.cluster.base = harness.cluster.last
                 case 7: harness.start()
                 default: break
@@ -89,12 +91,15 @@ import VikWire
         }
     }
 
-    @Test(arguments: MemoryFileSystem.Keep.allCases)
+    @Test(arguments: MemoryFileSystem.Keep.sampled)
     func powerLossAtAnyCallKeepsWhatWasReported(keep: MemoryFileSystem.Keep) throws {
-        var (calls, hasCrashed, hasDeleted) = (0, true, false)
+        var calls = 0
+        var hasCrashed = true
+        var hasDeleted = false
         while hasCrashed {
             try withArchive { harness in
-                (harness.options.backupInterval, harness.options.retention) = (.seconds(3), .seconds(2))
+                harness.options.backupInterval = .seconds(3)
+                harness.options.retention = .seconds(2)
                 harness.disk.crashAfter(calls: calls)
                 harness.start()
                 try harness.run(seconds: 8, writes: 1)

@@ -7,7 +7,7 @@ import VikWire
 
 /// What an archiver writes and deletes, and what a reader makes of an archive that is not whole.
 @Suite struct ArchiveTests {
-    private func refusal(_ harness: ArchiveHarness, _ point: HistoryPoint?) -> String {
+    private func rejection(_ harness: ArchiveHarness, _ point: HistoryPoint?) -> String {
         #expect(throws: ArchiveError.self) { try harness.restore(point) }?.description ?? ""
     }
 
@@ -16,10 +16,11 @@ import VikWire
             harness.options = ArchiveOptions()
             harness.start()
             try harness.run(seconds: 15)
-            let (paths, reported) = (try harness.paths, harness.reported)
+            let paths = try harness.paths
+            let reported = harness.reported
             for hour in 0..<25 {
                 try harness.cluster.append(Proposal(.noOp, ByteBuffer()))
-                try harness.cluster.append(Proposal(ClockEntry(served: UInt64(hour))))
+                try harness.cluster.append(Proposal(ClockEntry(served: .milliseconds(UInt64(hour)))))
                 if hour == 12 { harness.start() }
                 try harness.run(seconds: 3_600)
             }
@@ -33,11 +34,11 @@ import VikWire
 
     @Test func entriesAreNotReportedBeforeAFullBackupPrecedesThem() throws {
         try withArchive { harness in
-            harness.refusesBackups = true
+            harness.rejectsBackups = true
             harness.start()
             try harness.run(seconds: 10, writes: 2)
             #expect(try !harness.paths.isEmpty && harness.reported == 0)
-            harness.refusesBackups = false
+            harness.rejectsBackups = false
             try harness.checkRecovery()
         }
     }
@@ -51,7 +52,7 @@ import VikWire
             harness.start()
             try harness.checkRecovery()
             #expect(try harness.catalog.periods.count == 2 && harness.events.contains(.gap(after: end)))
-            #expect(refusal(harness, .index(end + 1)).contains("-at \(end),"))
+            #expect(rejection(harness, .index(end + 1)).contains("-at \(end),"))
         }
     }
 
@@ -63,7 +64,7 @@ import VikWire
             } else {
                 harness.disk.corrupt("/archive/" + file.path, at: 70, xor: 1)
             }
-            #expect(refusal(harness, nil).contains("-at \(file.previous),"))
+            #expect(rejection(harness, nil).contains("-at \(file.previous),"))
             #expect(try harness.restore(.index(file.previous)) == file.previous)
             #expect(try harness.reader().verify().problems.count == 1)
         }
@@ -115,7 +116,7 @@ import VikWire
             try harness.cluster.append(Proposal(HistoryCommand.runLabel(harness.time, limit: 20, .clockStep)))
             try harness.run(seconds: 5, writes: 1)
             #expect(try harness.catalog.periods[0].firstTime == firstTime)
-            #expect(!refusal(harness, .time(UnixTime(seconds: firstTime.seconds - 86_400))).isEmpty)
+            #expect(!rejection(harness, .time(UnixTime(seconds: firstTime.seconds - 86_400))).isEmpty)
         }
     }
 
@@ -139,7 +140,7 @@ import VikWire
             var ticks: [(time: UnixTime, index: LogIndex)] = []
             for second in 1...20 {
                 try harness.run(seconds: 1)
-                try harness.cluster.append(Proposal(ClockEntry(served: 1_000_000_000 + 1_000 * UInt64(second))))
+                try harness.cluster.append(Proposal(ClockEntry(served: .seconds(1_000_000 + UInt64(second)))))
                 ticks.append((harness.time, harness.cluster.last))
             }
             try harness.cluster.write(at: harness.time)
@@ -151,11 +152,12 @@ import VikWire
         }
     }
 
-    @Test func aTimeOutsideTheArchiveIsRefused() throws {
+    @Test func aTimeOutsideTheArchiveIsRejected() throws {
         try withFilledArchive { harness in
             let period = try harness.catalog.periods[0]
-            #expect(refusal(harness, .time(period.lastTime.adding(seconds: 1))).contains("-at \(period.last.index),"))
-            #expect(refusal(harness, .time(UnixTime(seconds: 5))).contains("oldest state is -at \(period.first),"))
+            #expect(
+                rejection(harness, .time(period.lastTime.adding(.seconds(1)))).contains("-at \(period.last.index),"))
+            #expect(rejection(harness, .time(UnixTime(seconds: 5))).contains("oldest state is -at \(period.first),"))
         }
     }
 
@@ -187,7 +189,8 @@ import VikWire
 
     @Test func restoreByTimeWorksDespiteAFutureDatedBackup() throws {
         try withArchive { harness in
-            (harness.clockError, harness.options.retention) = (400 * 86_400, .seconds(1_000))
+            harness.clockError = 400 * 86_400
+            harness.options.retention = .seconds(1_000)
             harness.start()
             try harness.run(seconds: 5, writes: 1)
             harness.clockError = 0
@@ -199,7 +202,8 @@ import VikWire
 
     @Test func aShorterRetentionFreesSpaceWithoutANewBackup() throws {
         try withFilledArchive { harness in
-            (harness.options.retention, harness.options.backupInterval) = (.seconds(1), .seconds(1_000))
+            harness.options.retention = .seconds(1)
+            harness.options.backupInterval = .seconds(1_000)
             harness.start()
             try harness.run(seconds: 1)
             #expect(try harness.catalog.periods.map(\.backups.count) == [2])
@@ -213,7 +217,8 @@ import VikWire
                 let file = try harness.disk.open("/archive/" + backup.path, .readWrite)
                 try file.truncate(to: isEmpty ? 0 : file.size() - 1)
             }
-            (harness.options.retention, harness.options.backupInterval) = (.seconds(1), .seconds(1_000))
+            harness.options.retention = .seconds(1)
+            harness.options.backupInterval = .seconds(1_000)
             harness.start()
             try harness.run(seconds: 5)
             #expect(try harness.restore(nil) >= harness.cluster.lastWrite)
@@ -257,7 +262,8 @@ import VikWire
     @Test func verificationIgnoresFilesThatExpireWhileItRuns() throws {
         try withFilledArchive { harness in
             let reader = try harness.reader()
-            (harness.options.retention, harness.options.backupInterval) = (.seconds(1), .seconds(1_000))
+            harness.options.retention = .seconds(1)
+            harness.options.backupInterval = .seconds(1_000)
             harness.start()
             try harness.run(seconds: 1)
             try #require(harness.events.contains { if case .deleted = $0 { true } else { false } })
@@ -304,7 +310,8 @@ import VikWire
 
     @Test func aStopStoresTheLastWritesAtOnce() throws {
         try withArchive { harness in
-            (harness.options.interval, harness.options.maxRunBytes) = (.seconds(3_600), 1 << 20)
+            harness.options.interval = .seconds(3_600)
+            harness.options.maxRunBytes = 1 << 20
             harness.options.backupInterval = .seconds(3_600)
             harness.start()
             try harness.run(seconds: 5, writes: 3)

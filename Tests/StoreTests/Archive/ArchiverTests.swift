@@ -19,7 +19,8 @@ import VikWire
 
     @Test func emptyMountPointGetsNoNewArchive() throws {
         try withTemporaryDirectory { root in
-            let (storage, cluster) = (DirectoryStorage(root, fileSystem: PosixFileSystem()), ClusterID(high: 1, low: 2))
+            let storage = DirectoryStorage(root, fileSystem: PosixFileSystem())
+            let cluster = ClusterID(high: 1, low: 2)
             try storage.create("\(cluster)/first") { ByteBuffer() }
             try PosixFileSystem().rename("\(root)/\(cluster)", to: "\(root)/hidden")
             #expect(throws: ArchiveError.self) { try storage.create("\(cluster)/second") { ByteBuffer() } }
@@ -42,7 +43,7 @@ import VikWire
     @Test func archiveThatWasLostWhileNoArchiverRanIsWithdrawnAfterAMoment() throws {
         try withFilledArchive { harness in
             try harness.directory.remove(try harness.paths)
-            harness.refusesBackups = true
+            harness.rejectsBackups = true
             harness.start()
             try harness.run(seconds: 2)
             #expect(harness.reported > 0)
@@ -77,7 +78,8 @@ import VikWire
 
     @Test func backupUnderAClockThatIsBehindReplacesNoRecentOne() throws {
         try withArchive { harness in
-            (harness.options.retention, harness.options.backupInterval) = (.seconds(60), .seconds(6))
+            harness.options.retention = .seconds(60)
+            harness.options.backupInterval = .seconds(6)
             // Together they reach the minimum number of backups in half of the time.
             harness.start(archivers: 2)
             try harness.run(seconds: 5, writes: 2)
@@ -94,20 +96,20 @@ import VikWire
         try withFilledArchive { harness in
             harness.options.reviewInterval = .seconds(3_600)
             harness.checksReports = true
-            harness.refusesBackups = true
+            harness.rejectsBackups = true
             harness.start()
             try harness.run(seconds: 1)
             try harness.directory.remove(try harness.paths)
             try harness.run(seconds: 7, writes: writes)
             #expect(harness.reported == 0)
-            harness.refusesBackups = false
+            harness.rejectsBackups = false
             try harness.checkRecovery()
         }
     }
 
     @Test func runThatLosesItsBytesIsFetchedAgain() throws {
         try withFilledArchive { harness in
-            harness.refusesBackups = true
+            harness.rejectsBackups = true
             try harness.truncate(try harness.catalog.periods[0].runs.last!, to: 70)
             try harness.run(seconds: 8, writes: 2)
             try harness.run(seconds: 3)
@@ -141,10 +143,10 @@ import VikWire
         }
     }
 
-    @Test func storageThatRefusesDeletionsCostsOneReadOfABackupPerBackup() throws {
+    @Test func storageThatRejectsDeletionsCostsOneReadOfABackupPerBackup() throws {
         try withArchive { harness in
             harness.options.reviewInterval = .seconds(1)
-            harness.refusesDeletions = true
+            harness.rejectsDeletions = true
             harness.start()
             try harness.run(seconds: 120, writes: 1)
             #expect(harness.events.contains(.cannotDelete(.storage("access denied"))))
@@ -159,10 +161,10 @@ import VikWire
             try harness.run(seconds: 40)
             let first = try #require(harness.reportedBackup)
             #expect(first.nextDue == nil)
-            harness.refusesBackups = true
+            harness.rejectsBackups = true
             try harness.run(seconds: 20, writes: 2)
             #expect(harness.reportedBackup?.time == first.time)
-            #expect(harness.reportedBackup?.nextDue == first.time.adding(seconds: 15))
+            #expect(harness.reportedBackup?.nextDue == first.time.adding(.seconds(15)))
         }
     }
 
@@ -202,7 +204,8 @@ import VikWire
 
     @Test func foreignFilesAndFoldersAreIgnored() throws {
         try withTemporaryDirectory { root in
-            let (disk, cluster) = (PosixFileSystem(), ClusterID(high: 1, low: 2))
+            let disk = PosixFileSystem()
+            let cluster = ClusterID(high: 1, low: 2)
             let lookalike = ArchiveFile(backupOf: cluster, at: LogPlace(term: 1, index: 5), time: .latest, nonce: 1)
             for folder in [lookalike.path, "\(cluster)/.snapshot/2026-01-01", "lost+found"] {
                 try disk.createDirectory("\(root)/\(folder)")

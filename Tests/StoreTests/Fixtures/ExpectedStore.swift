@@ -59,7 +59,7 @@ struct ExpectedStore: Codable, Equatable {
         var writes: UInt64?
         /// Set only for keys that expire.
         var deadline: UInt64?
-        var lease: LogIndex?
+        var lease: UInt64?
     }
 
     var store: String
@@ -123,7 +123,7 @@ extension [ExpectedStore.Value] {
                 created: isPlain ? nil : stored.created, writes: isPlain ? nil : stored.writes)
             switch stored.expiration {
             case .at(let time): value.deadline = time.rawValue
-            case .withLease(let lease): value.lease = LogIndex(lease)
+            case .withLease(let lease): value.lease = lease
             case .after, nil: break
             }
             return value
@@ -137,7 +137,7 @@ extension [ExpectedStore.Value] {
                 bytes: FixtureText.bytes(item.value), version: item.version, created: item.created,
                 writes: item.writes ?? 1,
                 expiration: item.deadline.map { .at(ClusterTime(rawValue: $0)) }
-                    ?? item.lease.map { .withLease($0.rawValue) }
+                    ?? item.lease.map { .withLease($0) }
             )
         }
         return result

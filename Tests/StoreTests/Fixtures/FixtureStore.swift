@@ -62,7 +62,8 @@ struct OpenFixture {
     init(
         _ directory: String, _ options: EngineOptions = options(), fileSystem: any FileSystem, seed: UInt64 = 1
     ) throws {
-        let (log, tables) = (directory + "/wal", directory + "/tables")
+        let log = directory + "/wal"
+        let tables = directory + "/tables"
         var random = SplitMix64(seed: seed)
         identity = try StoreIdentity.open(
             walDirectory: log, tableDirectory: tables, fileSystem: fileSystem, using: &random)

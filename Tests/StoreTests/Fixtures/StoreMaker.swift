@@ -202,7 +202,8 @@ final class StoreMaker {
 
     /// The tables hold a snapshot of entry 60, while the log still ends with entry 10.
     private static func receiver(seed: UInt64) throws -> StoreMaker {
-        let (leader, maker) = (StoreMaker(seed: 100 + seed), StoreMaker(seed: seed))
+        let leader = StoreMaker(seed: 100 + seed)
+        let maker = StoreMaker(seed: seed)
         try leader.open(OpenFixture.options())
         try maker.open(OpenFixture.options(level0MergeTables: 4))
         let three = founders(number: 2, store: maker.id)
@@ -218,7 +219,8 @@ final class StoreMaker {
         try leader.write(through: 60, term: 2)
         try leader.apply(through: 60)
         try maker.save(term: 2, vote: .none, commit: 8)
-        let (reader, writer) = (leader.store!.engine.snapshotReader(), maker.store!.engine.snapshotWriter(for: 60))
+        let reader = leader.store!.engine.snapshotReader()
+        let writer = maker.store!.engine.snapshotWriter(for: 60)
         while let chunk = try reader.next(targetBytes: 1_000) { try writer.append(chunk) }
         try maker.store!.engine.install(writer, at: FlushedPosition(index: 60, term: 2))
         maker.entries = leader.entries
@@ -291,18 +293,18 @@ final class StoreMaker {
     private static func proposal(_ index: LogIndex, term: Term, _ model: ClusterModel) -> Proposal {
         var random = SplitMix64(seed: index.rawValue)
         // A test starts a node on the store, and expects to find the leased keys.
-        let lasting = model.leases.filter { $0.value.milliseconds > 15_000 }.keys
+        let lasting = model.leases.filter { $0.value.ttl > .seconds(15) }.keys
         return switch index % 10 {
         case 2, 7: Proposal(transaction(index, lease: lasting.max()))
         case 0 where index % 20 == 0: Proposal(counting(index))
         case 1 where index % 30 == 11: owned(once(command(index), index))
         case 1: once(command(index), index)
         case 3 where index % 20 == 13: Proposal(tokenCommand(index))
-        case 4 where index == 24: Proposal(LeaseCommand.grantChosen(etcdID: .max, milliseconds: 600_000))
+        case 4 where index == 24: Proposal(LeaseCommand.grantChosen(etcdID: .max, ttl: .seconds(600)))
         case 4 where index % 20 == 4: Proposal(LeaseCommand.random(on: model, &random))
         case 6: Proposal(ClockEntry.random(on: model, in: term, &random))
-        case 8 where index % 20 == 8: owned(Proposal(LeaseCommand.grant(milliseconds: 1_000 * index.rawValue)))
-        case 8: once(LeaseCommand.grant(milliseconds: 1_000 * index.rawValue), index)
+        case 8 where index % 20 == 8: owned(Proposal(LeaseCommand.grant(ttl: .seconds(index.rawValue))))
+        case 8: once(LeaseCommand.grant(ttl: .seconds(index.rawValue)), index)
         case 9 where index == 39: Proposal(HistoryCommand.label(UnixTime(seconds: 1_800_000_000), limit: 9))
         case 9 where index % 20 == 19: Proposal(CleanupEntry.everything)
         case 9 where index == 29:
@@ -348,24 +350,24 @@ final class StoreMaker {
     private static func counting(_ index: LogIndex) -> Transaction {
         var transaction = Transaction(then: [
             .increment(key: Array("counter".utf8), by: -Int64(index)),
-            .increment(key: Array("window\(index)".utf8), by: 1, milliseconds: 1_000 * index.rawValue),
+            .increment(key: Array("window\(index)".utf8), by: 1, ttl: .seconds(index.rawValue)),
         ])
         if index > 20 {
             let key = Array("window\(index - 20)".utf8)
-            transaction.then.append(.touch(key: key, milliseconds: 2_000 * index.rawValue, version: index - 20))
+            transaction.then.append(.touch(key: key, ttl: .seconds(2 * index.rawValue), version: index - 20))
         }
         transaction.idempotencyKey = IdempotencyKey("count \(index)", fingerprinting: transaction.encoded())
         return transaction
     }
 
     /// Its condition holds for every other index. Some delete a range.
-    private static func transaction(_ index: LogIndex, lease: LogIndex?) -> Transaction {
+    private static func transaction(_ index: LogIndex, lease: LeaseID?) -> Transaction {
         let key = Array("key\(index % 24)".utf8)
         let value = Array("transaction \(index)".utf8)
         var transaction = Transaction(
             conditions: [.init(key: Array("none".utf8), .number(.version, index % 2 == 0 ? .equal : .greater, [0]))],
             then: [
-                .put(key: key, value: value, index % 4 == 0 ? .limited(1_000 * index.rawValue) : .unlimited),
+                .put(key: key, value: value, index % 4 == 0 ? .limited(.seconds(index.rawValue)) : .unlimited),
                 .put(key: Array("often".utf8), value: value),
                 .put(key: Array("leased\(index)".utf8), value: value, lease.map { .leased($0) } ?? .kept),
             ],

@@ -62,13 +62,13 @@ struct StoreCheckTests {
 
     @Test func aNodeCannotStartMeanwhile() throws {
         let fileSystem = try Self.store()
-        var refusals: [StorageError] = []
+        var rejections: [StorageError] = []
         _ = try StoreCheck.run(
             SmallStore.both, fileSystem: fileSystem
         ) { _ in
-            do throws(StorageError) { _ = try SmallStore.read(fileSystem) } catch { refusals.append(error) }
+            do throws(StorageError) { _ = try SmallStore.read(fileSystem) } catch { rejections.append(error) }
         }
-        #expect(!refusals.isEmpty && refusals.allSatisfy { $0 == .locked(path: SmallStore.log + "/lock") })
+        #expect(!rejections.isEmpty && rejections.allSatisfy { $0 == .locked(path: SmallStore.log + "/lock") })
     }
 
     @Test func progressGoesUpToTheEnd() throws {
@@ -135,7 +135,8 @@ struct StoreCheckTests {
             return try #require(report.findings.first { $0.subject == "log segments" })
         }
         #expect(try segments().summary == "3 segments, 100 records, entries 1 to 100")
-        let (before, damaged) = ("/data/wal/0000000\(number - 1).log", "/data/wal/0000000\(number).log")
+        let before = "/data/wal/0000000\(number - 1).log"
+        let damaged = "/data/wal/0000000\(number).log"
         fileSystem.corrupt(damaged, at: 8, xor: 1)
         let found = try segments()
         #expect(found.problems.map(\.path) == [damaged])

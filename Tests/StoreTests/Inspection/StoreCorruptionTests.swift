@@ -15,6 +15,10 @@ struct StoreCorruptionTests {
         "tables/000004.sst", "tables/CURRENT", "tables/MANIFEST-000003", "tables/store-id",
     ]
 
+    /// Most of the time goes to the unused space in the hard state and in the first segment.
+    private static let damagedNames =
+        Seeds.isExhaustive ? names : names.filter { $0 != "wal/hard-state" && $0 != "wal/00000001.log" }
+
     @Test func theStoreHasFilesOfEveryKind() throws {
         let files = try SmallStore.files(try Self.store.get().fileSystem)
         #expect(files.map(\.path) == Self.names.map { "/data/" + $0 })
@@ -24,7 +28,7 @@ struct StoreCorruptionTests {
 
     private enum Outcome: Equatable {
         /// The node does not start, or a read fails.
-        case refused
+        case rejected
         /// The contents are unchanged, and the check finds nothing or adds a note.
         case harmless(isNoted: Bool)
     }
@@ -47,7 +51,7 @@ struct StoreCorruptionTests {
             guard report.problems.contains(error) else {
                 throw Wrong("\(context()): \(error), but the check found \(report.problems)")
             }
-            return .refused
+            return .rejected
         case .failure(let error):
             throw Wrong("\(context()): \(error)")
         }
@@ -85,7 +89,7 @@ struct StoreCorruptionTests {
         }
     }
 
-    @Test(arguments: names)
+    @Test(arguments: damagedNames)
     func everyFlippedByteIsFoundOrHarmless(_ name: String) throws {
         let path = "/data/" + name
         let pristine = try Self.store.get().fileSystem
@@ -107,16 +111,16 @@ struct StoreCorruptionTests {
                     case "wal/00000001.log" where offset >= end: .harmless(isNoted: false)
                     // This looks like a torn write.
                     case _ where offset >= end: .harmless(isNoted: true)
-                    default: .refused
+                    default: .rejected
                     }
                 if outcome != expected { throw Wrong("\(path), byte \(offset): \(outcome), not \(expected)") }
-                found += outcome == .refused ? 1 : 0
+                found += outcome == .rejected ? 1 : 0
             }
         }
         print("store corruption test: \(path), \(found) flips of \(bytes.count) bytes found")
     }
 
-    @Test(arguments: names)
+    @Test(arguments: damagedNames)
     func everyCutIsFoundOrHarmless(_ name: String) throws {
         let path = "/data/" + name
         let pristine = try Self.store.get().fileSystem
@@ -127,7 +131,7 @@ struct StoreCorruptionTests {
             try damaged.open(path, .readWrite).truncate(to: UInt64(length))
             // A missing copy is reported at its own offset.
             let place = name == "wal/hard-state" ? 8_192 : length
-            if try outcome(damaged, path, at: place, "\(path), cut at \(length)") != .refused {
+            if try outcome(damaged, path, at: place, "\(path), cut at \(length)") != .rejected {
                 harmless.append(length)
             }
         }
@@ -151,7 +155,7 @@ struct StoreCorruptionTests {
             try damaged.open(path, .readWrite).write(ByteBuffer(bytes: added), at: UInt64(size))
             let outcome = try outcome(damaged, path, at: .max, "\(path), \(added.count) bytes longer")
             let isFound = name.hasSuffix(".sst") || name == "tables/CURRENT"
-            #expect((outcome == .refused) == isFound, "\(path), \(added.count) bytes longer")
+            #expect((outcome == .rejected) == isFound, "\(path), \(added.count) bytes longer")
         }
     }
 

@@ -19,7 +19,8 @@ struct TableCheckTests {
             let keyEnd = first.offset + 8 + Int(table.integer(at: first.offset + 2) as UInt16)
             let second = keyEnd + Int(table.integer(at: first.offset + 4) as UInt32)
             let footer = table.bytes.count - TableBytes.footerBytes
-            let (index, filter) = (table.block(at: footer), table.block(at: footer + 12))
+            let index = table.block(at: footer)
+            let filter = table.block(at: footer + 12)
             switch self {
             case .filterDenies:
                 table.bytes.replaceSubrange(filter.contents, with: repeatElement(0, count: filter.length))

@@ -352,7 +352,7 @@ import VikWire
         }
     }
 
-    @Test func aFullDiskRefusesAnAppendAndLetsItBeRepeated() throws {
+    @Test func aFullDiskRejectsAnAppendAndLetsItBeRepeated() throws {
         let fileSystem = MemoryFileSystem()
         let (log, _) = try openLog(fileSystem)
         fileSystem.capacity = fileSystem.usedBytes
@@ -374,7 +374,7 @@ import VikWire
 
     /// There is room for a segment, but not for its name in the directory.
     @Test(arguments: [ENOSPC, EDQUOT])
-    func aFullDirectoryRefusesAnAppendAndLetsItBeRepeated(code: Int32) throws {
+    func aFullDirectoryRejectsAnAppendAndLetsItBeRepeated(code: Int32) throws {
         let fileSystem = MemoryFileSystem()
         let (log, _) = try openLog(fileSystem)
         fileSystem.failNext("rename", code: code)

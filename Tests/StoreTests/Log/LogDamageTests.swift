@@ -140,7 +140,7 @@ import VikWire
     /// Data from a newer build is rejected and never skipped: the kind or flags of an entry, the kind of a record, the
     /// format of a file.
     @Test(arguments: [(64 + 32 + 4, "entry kind"), (64 + 32 + 5, "entry flags"), (64 + 24, "kind"), (11, "format")])
-    func theUnknownIsRefused(offset: Int, word: String) throws {
+    func theUnknownIsRejected(offset: Int, word: String) throws {
         let fileSystem = MemoryFileSystem()
         let (log, _) = try openLog(fileSystem)
         try log.append([logEntry(1)])

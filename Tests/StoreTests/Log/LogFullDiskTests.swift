@@ -18,7 +18,7 @@ import VikWire
     private static func entry(_ index: LogIndex, term: Term) -> Entry { logEntry(index, term: term, bytes: entryBytes) }
 
     /// Three entries are durable. A write of four more runs out of space after two.
-    private static func refusedLog(_ fileSystem: MemoryFileSystem) throws -> LogStore {
+    private static func rejectedLog(_ fileSystem: MemoryFileSystem) throws -> LogStore {
         let (log, _) = try open(fileSystem)
         try log.append((1...3).map { entry($0, term: 1) })
         try log.sync()
@@ -27,9 +27,9 @@ import VikWire
         return log
     }
 
-    @Test func aRefusedWriteCanBeRepeated() throws {
+    @Test func aRejectedWriteCanBeRepeated() throws {
         let fileSystem = MemoryFileSystem()
-        let log = try Self.refusedLog(fileSystem)
+        let log = try Self.rejectedLog(fileSystem)
         for _ in 0..<2 {
             fileSystem.failNext("write", code: EDQUOT)
             #expect(try !log.hasRoomForSegment())
@@ -50,12 +50,12 @@ import VikWire
     /// Another leader's entry replaces the rejected ones. Its record ends exactly where one of theirs begins. That
     /// stale record must never be read as its successor, despite any error or crash in between.
     @Test(arguments: MemoryFileSystem.Keep.allCases)
-    func whatWasRefusedNeverFollowsOtherEntries(keep: MemoryFileSystem.Keep) throws {
+    func whatWasRejectedNeverFollowsOtherEntries(keep: MemoryFileSystem.Keep) throws {
         var random = SplitMix64(seed: 3)
         var lengths: Set<LogIndex> = []
         for calls in 0... {
             let fileSystem = MemoryFileSystem()
-            let log = try Self.refusedLog(fileSystem)
+            let log = try Self.rejectedLog(fileSystem)
             fileSystem.crashAfter(calls: calls)
             var isDone = false
             do throws(StorageError) {
@@ -107,15 +107,15 @@ import VikWire
         #expect(throws: final) { try log.append([logEntry(1)]) }
 
         let other = MemoryFileSystem()
-        let refused = try Self.refusedLog(other)
+        let rejected = try Self.rejectedLog(other)
         other.failNext("sync", code: ENOSPC)
         let lost = StorageError.io(operation: "write", path: Self.segment, code: ENOSPC)
-        #expect(throws: lost) { try refused.hasRoomForSegment() }
-        #expect(throws: lost) { try refused.append([Self.entry(4, term: 1)]) }
+        #expect(throws: lost) { try rejected.hasRoomForSegment() }
+        #expect(throws: lost) { try rejected.append([Self.entry(4, term: 1)]) }
     }
 
     /// On NFS the error may belong to the previous write, and no sync would report it again.
-    @Test func aRefusalBehindUnsyncedEntriesIsFinal() throws {
+    @Test func aRejectionBehindUnsyncedEntriesIsFinal() throws {
         let fileSystem = MemoryFileSystem()
         let (log, _) = try Self.open(fileSystem)
         try log.append([Self.entry(1, term: 1)])
@@ -127,7 +127,7 @@ import VikWire
 
     @Test func aFullDiskLetsTheLogClose() throws {
         let fileSystem = MemoryFileSystem()
-        let log = try Self.refusedLog(fileSystem)
+        let log = try Self.rejectedLog(fileSystem)
         fileSystem.failNext("write", code: ENOSPC)
         try log.close()
         #expect(throws: StorageError.self) { try log.append([Self.entry(4, term: 1)]) }

@@ -107,8 +107,11 @@ struct LogModel {
         #expect(recovered.termRuns == Self.termRuns(found), context)
         #expect(recovered.configurations == found.filter { $0.kind == .configuration }, context)
         synced = match ?? synced.prefix(discarded) + found
-        (group, base, discardable) = ([], store.base, store.base.index)
-        (hardState, pendingHardState) = (recovered.hardState, nil)
+        group = []
+        base = store.base
+        discardable = store.base.index
+        hardState = recovered.hardState
+        pendingHardState = nil
     }
 
     static func termRuns(_ entries: [Entry]) -> [TermRun] {

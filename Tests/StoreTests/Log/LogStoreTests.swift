@@ -46,7 +46,8 @@ import VikWire
         for (count, expected) in [(10, 2...3), (300, 100...100)] {
             let disk = ExtentRecorder()
             let (store, _) = try openLog(disk, segmentBytes: 32 << 20)
-            var (fresh, end) = (0, 0)
+            var fresh = 0
+            var end = 0
             for group in 0..<100 {
                 try store.append((1...count).map { logEntry(LogIndex(group * count + $0), bytes: 300) })
                 let written = try #require(disk.last.withLock { $0 })

@@ -77,7 +77,8 @@ import VikWire
 
     /// Splices parts of two intact backups.
     @Test func splicedBackups() throws {
-        let (one, other) = (try LastMember().backup, try LastMember(salt: 2).backup)
+        let one = try LastMember().backup
+        let other = try LastMember(salt: 2).backup
         for cut in stride(from: 48, to: min(one.count, other.count), by: 1) {
             let spliced = Array(one[..<cut]) + other[cut...]
             guard spliced != one, spliced != other else { continue }
@@ -87,7 +88,7 @@ import VikWire
 
     @Test func mutated() throws {
         let samples = try [LastMember().backup, LastMember(salt: 2).backup]
-        Fuzzer.run(samples, runs: 5_000, refusal: BackupError.self) { input, random throws in
+        Fuzzer.run(samples, runs: 5_000, rejection: BackupError.self) { input, random throws in
             _ = try LastMember.verify(input, pieceBytes: Int.random(in: 1...2_000, using: &random))
         }
     }

@@ -135,7 +135,7 @@ import VikWire
                 at: UnixTime(seconds: Self.time), above: seen, using: &random) > seen)
     }
 
-    @Test func directoriesWithAnythingInThemAreRefused() throws {
+    @Test func directoriesWithAnythingInThemAreRejected() throws {
         let source = try LastMember()
         for name in ["/new1/wal/notes.txt", "/new1/tables/000001.sst", "/new1/wal/store-id"] {
             let fileSystem = MemoryFileSystem()
@@ -166,7 +166,8 @@ import VikWire
         let source = try LastMember()
         let expected = try source.backedUp
         var random = SplitMix64(seed: 1)
-        var (refused, complete) = (0, 0)
+        var rejected = 0
+        var complete = 0
         for calls in 0... {
             let fileSystem = MemoryFileSystem()
             fileSystem.crashAfter(calls: calls)
@@ -186,7 +187,7 @@ import VikWire
             } catch let error as StorageError {
                 guard case .incompatible(_, let reason) = error, reason.contains("interrupted") else { throw error }
                 try #require(!isDone)
-                refused += 1
+                rejected += 1
             }
             if (try? restore(source.backup, into: fileSystem, seed: 6)) == nil {
                 // The restore had already completed.
@@ -195,8 +196,8 @@ import VikWire
             try read(fileSystem).engine.expectUserData(of: expected, "crash after \(calls) calls, keep \(keep)")
             if !wasReached { break }
         }
-        print("restore crash test, \(keep): \(refused) refused, \(complete) complete")
-        #expect(refused > 20 && complete > 0)
+        print("restore crash test, \(keep): \(rejected) refused, \(complete) complete")
+        #expect(rejected > 20 && complete > 0)
     }
 
     /// A cluster's stores are finished one at a time, and a run that is interrupted between them can be retried.
@@ -273,7 +274,9 @@ import VikWire
     func recoveryCrashesAtEveryCall(keep: MemoryFileSystem.Keep) throws {
         let source = try LastMember()
         var random = SplitMix64(seed: 1)
-        var (former, refused, new) = (0, 0, 0)
+        var former = 0
+        var rejected = 0
+        var new = 0
         for calls in 0... {
             let fileSystem = source.fileSystem.copy()
             fileSystem.crashAfter(calls: calls)
@@ -296,13 +299,13 @@ import VikWire
             } catch let error as StorageError {
                 guard case .incompatible(_, let reason) = error, reason.contains("interrupted") else { throw error }
                 try #require(!isDone, comment)
-                refused += 1
+                rejected += 1
             }
             if !isDone || calls % 7 == 0 { _ = try recover(fileSystem, seed: 6) }
             try LastMember.read(fileSystem).engine.expectUserData(of: source.model, comment)
             if !wasReached { break }
         }
-        print("recovery crash test, \(keep): \(former) former, \(refused) refused, \(new) new")
-        #expect(former > 10 && refused > 10 && new > 0)
+        print("recovery crash test, \(keep): \(former) former, \(rejected) refused, \(new) new")
+        #expect(former > 10 && rejected > 10 && new > 0)
     }
 }

@@ -4,7 +4,7 @@ import VikWire
 /// Every event that a node's shell reacts to. Large cases are indirect, because each request is copied at the size of
 /// the largest.
 package enum NodeInput: Sendable {
-    /// One tick of ``NodeOptions/tickMilliseconds`` passed.
+    /// One tick of the ``NodeClock`` passed.
     case tick
     case write(Proposal, Caller<WriteOutcome>)
     case read(Query, ReadOptions, Caller<ReadOutcome>)
@@ -29,11 +29,11 @@ package enum NodeInput: Sendable {
     /// A member of this cluster says that this node is not a member.
     indirect case unknownToPeer(Hello)
     /// A member of this cluster says that another store is on record for this node.
-    indirect case storeRefused(Hello)
+    indirect case storeRejected(Hello)
     /// The log lane wrote and synced a group.
-    case persisted(sequence: UInt64, nanoseconds: UInt64)
+    case persisted(sequence: UInt64, duration: TimeAmount)
     /// The log lane saved the hard state of a group, but the disk has no space for its entries.
-    case persistenceRefused(sequence: UInt64, path: String)
+    case persistenceRejected(sequence: UInt64, path: String)
     /// The disk has space for the next log segment again.
     case logHasRoom
     /// The apply lane applied a run of entries.
@@ -109,7 +109,7 @@ package protocol PeerSender: AnyObject {
     func closeSnapshotConnection(to member: MemberID)
     /// Closes all connections to and from a member that violated the protocol. They are dialled again after the usual
     /// delay.
-    func refuse(_ member: MemberID, reason: String)
+    func reject(_ member: MemberID, reason: String)
     /// Writes everything sent since the last call to the network.
     func flush()
 }
@@ -128,7 +128,7 @@ package enum BackgroundOutcome: Equatable, Sendable {
     /// A merge is due, but was not started for lack of disk space.
     case postponed
     /// The disk has no room for the file at this path.
-    case refused(path: String)
+    case rejected(path: String)
 }
 
 /// Runs the blocking work of the log and the engine on the executor's lanes, and posts the results as inputs.

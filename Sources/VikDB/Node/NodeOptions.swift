@@ -1,3 +1,4 @@
+import NIOCore
 import VikWire
 
 /// Timeouts and limits of a node's shell.
@@ -7,9 +8,9 @@ package struct NodeOptions: Sendable {
     package var raft = RaftOptions()
     /// `-hold-level`: caps the cluster's level, so that its nodes can be downgraded to the previous release.
     package var heldLevel = Level.newest
-    /// How long a write or a read may wait before it is answered with an unknown outcome or a refusal.
+    /// How long a write or a read may wait before it is answered with an unknown outcome or a rejection.
     package var requestWait: NodeDuration = .seconds(5)
-    /// The maximum number of waiting writes, and of waiting reads. More are refused as overloaded.
+    /// The maximum number of waiting writes, and of waiting reads. More are rejected as overloaded.
     package var maxWaitingWrites = 65_536
     package var maxWaitingReads = 65_536
     /// How long a write may wait for admission. The same apply lag closes admission to all but reserved writes.
@@ -33,7 +34,7 @@ package struct NodeOptions: Sendable {
     package var maxRecordsPerEntry = WireLimits.maxOperationsPerCommand
     /// The maximum number of gets that one job of the read lane answers.
     package var maxReadsPerJob = 64
-    /// The maximum number of reads that wait for the disk. More are refused as overloaded.
+    /// The maximum number of reads that wait for the disk. More are rejected as overloaded.
     package var maxDiskReads = 16_384
     /// How long the view of a paginated range stays pinned after the most recent page was read.
     package var pinTimeout: NodeDuration = .minutes(1)
@@ -62,7 +63,7 @@ package struct NodeOptions: Sendable {
     /// The timeout for a status request to another member.
     package var peerReplyTimeout: NodeDuration = .seconds(2)
     /// A write that takes at least this long is answered with its ``WriteStages``, for the log.
-    package var slowNanoseconds = UInt64.max
+    package var slowThreshold: TimeAmount = .nanoseconds(.max)
     /// How long the first start waits for optional founders. Founders that are running respond sooner.
     package var optionalFounderWait: NodeDuration = .seconds(3)
     /// How long a sole founder listens for members of an existing cluster. While its machine is down, they dial it at

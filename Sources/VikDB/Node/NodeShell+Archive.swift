@@ -5,9 +5,8 @@ extension NodeShell {
     /// Called once per round of housekeeping, before the log is compacted.
     func monitorArchive() {
         if let index = reads.takeLowestLogRequest() { archive.noteRequest(after: index, at: now) }
-        guard phase == .running, !installation.isReplacing,
-            let (archived, searched) = archive.update(lanes.engine.archive, applied: applied)
-        else { return }
+        guard phase == .running, !installation.isReplacing else { return }
+        guard let (archived, searched) = archive.update(lanes.engine.archive, applied: applied) else { return }
         lanes.run(.fetch) { [lanes] () throws(StorageError) in
             .archiveScan(try ArchiveScan(lanes.engine, lanes.log, archived: archived, after: searched))
         }

@@ -6,22 +6,23 @@ extension NodeShell {
 
     /// The leader, if this node can forward `proposal` to it.
     func leader(for proposal: Proposal) -> MemberID? {
-        guard proposal.mayBeForwarded, !core.isLeader, mayForward(proposal), let leader = core.leader,
-            openLinks.contains(leader), ForwardedWrite.canCarry(proposal)
-        else { return nil }
+        guard mayForward(proposal), let leader = core.leader else { return nil }
+        guard openLinks.contains(leader), ForwardedWrite.canCarry(proposal) else { return nil }
         return leader
     }
 
     /// Whether `proposal` can be forwarded once this node reaches the leader, or its successor if it has crashed.
     func awaitsLeader(_ proposal: Proposal) -> Bool {
-        guard phase == .running, proposal.mayBeForwarded, !core.isLeader, mayForward(proposal),
-            let leader = core.leader, !openLinks.contains(leader)
-        else { return false }
-        return ForwardedWrite.canCarry(proposal)
+        guard phase == .running, mayForward(proposal), let leader = core.leader else { return false }
+        return !openLinks.contains(leader) && ForwardedWrite.canCarry(proposal)
     }
 
-    /// The leader may run an earlier build than this node.
-    private func mayForward(_ proposal: Proposal) -> Bool { level >= .transactions && level.allows(proposal) }
+    /// Whether the client allows forwarding, this node is a follower, and the leader understands the write.
+    private func mayForward(_ proposal: Proposal) -> Bool {
+        guard proposal.mayBeForwarded, !core.isLeader else { return false }
+        // The leader may run an earlier build than this node.
+        return level >= .transactions && level.allows(proposal)
+    }
 
     func forward(_ write: ClientWrite, to leader: MemberID) {
         guard phase == .running else { return replies.append(.notApplied(.stopping), to: write.caller) }
@@ -45,16 +46,16 @@ extension NodeShell {
                 .written(version: index, result: .decided(decision, reads))
             case .leased(let index, let outcome): .written(version: index, result: .leased(outcome))
             case .token(let index, let outcome): .written(version: index, result: .token(outcome))
-            case .notApplied(let refusal): .notApplied(self.refusal(refusal))
+            case .notApplied(let rejection): .notApplied(self.rejection(rejection))
             case .unknown: .unknown(.leadershipLost)
             }
         if let violation = forwarded.finish(reply, from: member, outcome, now: now, &admission.window, &replies) {
-            refuse(member, violation)
+            reject(member, violation)
         }
     }
 
-    private func refusal(_ refusal: ForwardedReply.Refusal) -> Refusal {
-        switch refusal {
+    private func rejection(_ rejection: ForwardedReply.Rejection) -> Rejection {
+        switch rejection {
         // This node may have become the leader in the meantime.
         case .notLeader: .notLeader(leader: core.isLeader ? nil : leaderHello?.apiAddress)
         case .overloaded: .overloaded
@@ -70,12 +71,13 @@ extension NodeShell {
     // MARK: At the leader
 
     func receive(_ write: ForwardedWrite, from member: MemberID) {
-        let caller = Caller(forwarded.sink(for: member, lanes), token: write.id)
+        let caller = Caller(forwarded.sink(for: member, lanes), requestID: write.id)
         guard core.isLeader else {
             return replies.append(.notApplied(.notLeader(leader: nil)), to: caller)
         }
         var proposal = Proposal(write.kind, write.payload)
-        (proposal.reads, proposal.stamp) = (write.reads, write.stamp)
+        proposal.reads = write.reads
+        proposal.stamp = write.stamp
         admitWrite(proposal, caller)
     }
 
@@ -89,19 +91,19 @@ extension NodeShell {
                     .decided(index, decision.withoutKeys, reads)
                 case .written(let index, .leased(let outcome)): .leased(index, outcome)
                 case .written(let index, .token(let outcome)): .token(index, outcome)
-                case .notApplied(let refusal): .notApplied(ForwardedReply.Refusal(refusal))
+                case .notApplied(let rejection): .notApplied(ForwardedReply.Rejection(rejection))
                 case .unknown: .unknown
                 }
-            let message = ForwardedReply(id: reply.token, outcome: outcome)
+            let message = ForwardedReply(id: reply.requestID, outcome: outcome)
             peers.send(.forwardedReply(expedites ? message.expeditedIfShort : message), to: member)
         }
     }
 }
 
-extension ForwardedReply.Refusal {
-    fileprivate init(_ refusal: Refusal) {
+extension ForwardedReply.Rejection {
+    fileprivate init(_ rejection: Rejection) {
         self =
-            switch refusal {
+            switch rejection {
             case .notLeader: .notLeader
             case .overloaded, .expiryBehind: .overloaded
             case .engineBehind: .engineBehind

@@ -14,8 +14,8 @@ extension NodeShell {
         // Followers flush at about the same time, so a slow flush must not make them all decline a transfer.
         let lag = max(applier.stage.lag, health.log.delay)
         core.isBehind = lag >= options.successorLag || health.lanes.isStalled
-        core.health.isUnhealthy =
-            max(lag, health.lanes.delay) >= options.successorLag || health.wasRecentlyStalled
+        let longestDelay = max(lag, health.lanes.delay)
+        core.health.isUnhealthy = longestDelay >= options.successorLag || health.wasRecentlyStalled
         events.logStall(turns.log, delay: health.log.delay)
         events.laneStall(turns.lanes, health.slowestLane, delay: health.lanes.delay)
         events.applyStall(turns.apply, delay: health.apply.delay, applied: applied, committed: committed)
@@ -24,20 +24,18 @@ extension NodeShell {
     /// Called once per tick. Every write and every expiry depends on the leader's disks, so it hands over to the
     /// voters with the best ``Fitness``, if that is better than its own.
     func transferLeadershipToFitterVoter() {
-        weaknesses.observe(core, isDiskFull: disk.isFull, isEngineBottleneck: isBottleneck)
+        handover.observe(core, isDiskFull: disk.isFull, isEngineBottleneck: isBottleneck)
+        guard core.isLeader, !core.isTransferringLeadership else { return }
         // The engine of a full disk stalls although nothing hangs.
-        let isStalled = disk.isFull ? health.log.isStalled || health.lanes.isStalled : health.isStalled
-        guard let weakness = isStalled ? .stalled : weaknesses.lasting, core.isLeader, !core.isTransferringLeadership
-        else { return }
-        // A declined transfer holds up proposals for the shortest election timeout.
-        let pause = weakness == .fullDisk ? options.sweepInterval : 4 * options.raft.electionTimeouts.lowerBound
-        guard successors.lastAttempt.map({ now - $0 >= pause }) ?? true else { return }
+        let isStalled = disk.isFull ? health.isDiskStalled : health.isStalled
+        guard let weakness = handover.reasonForAttempt(isStalled: isStalled, at: now) else { return }
         let peers = core.progressOfPeers
         guard let best = peers.map(fitness).max(), best > weakness.fitness else { return }
-        let candidates = successors.beginAttempt(
-            among: peers.filter { fitness(of: $0) == best }, in: core.term, at: now)
-        guard let successor = candidates.first(where: { beginTransfer(to: $0) }) else { return }
-        events.transfersLeadership(to: successor, because: weakness, in: core.term)
+        let fittest = peers.filter { fitness(of: $0) == best }
+        for successor in handover.beginAttempt(among: fittest, in: core.term, at: now) {
+            let hasBegun = beginTransfer(to: successor)
+            if hasBegun { return events.transfersLeadership(to: successor, because: weakness, in: core.term) }
+        }
     }
 
     private func fitness(of peer: RaftCore.PeerProgress) -> Fitness {
@@ -49,12 +47,14 @@ extension NodeShell {
     /// Whether this leader's engine delays expiry or even small writes, although no healthy voter's would. Under
     /// overload one follower may finish a long merge well before the rest, so a single fast one proves nothing.
     private var isBottleneck: Bool {
-        guard core.isLeader, !disk.isFull,
-            applier.stage.lag >= options.successorLag || pace.isVeryLow(options)
-        else { return false }
-        let peers = core.progressOfPeers.filter { fitness(of: $0) == .healthy }
-        let unhealthy = core.progressOfPeers.count { isResponsiveVoter($0) && $0.health.isUnhealthy }
-        return peers.count > unhealthy && peers.allSatisfy { WritePace.isAmple(reported: $0.health.pace, options) }
+        guard core.isLeader, !disk.isFull else { return false }
+        let isEngineSlow = applier.stage.lag >= options.successorLag || admission.pace.isVeryLow(options)
+        guard isEngineSlow else { return false }
+        let peers = core.progressOfPeers
+        let healthy = peers.filter { fitness(of: $0) == .healthy }
+        let unhealthyCount = peers.count { isResponsiveVoter($0) && $0.health.isUnhealthy }
+        guard healthy.count > unhealthyCount else { return false }
+        return healthy.allSatisfy { WritePace.isAmple(reported: $0.health.pace, options) }
     }
 
     private func isResponsiveVoter(_ peer: RaftCore.PeerProgress) -> Bool {

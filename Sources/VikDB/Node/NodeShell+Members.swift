@@ -8,31 +8,31 @@ extension NodeShell {
     func administer(
         _ request: AdminRequest, forwards: Bool, _ stamp: AuthorizationStamp, _ caller: Caller<AdminOutcome>
     ) {
-        func refuse(_ refusal: AdminRefusal) {
-            replies.append(.notChanged(refusal), to: caller)
+        func reject(_ rejection: AdminRejection) {
+            replies.append(.notChanged(rejection), to: caller)
         }
         func wait(for goal: MembershipRequests.Goal) {
             requests.append(
                 MembershipRequests.Pending(
                     goal: goal, deadline: now + options.requestWait, caller: caller))
         }
-        guard phase == .running else { return refuse(.notReady(Refusal.stoppingReason)) }
+        guard phase == .running else { return reject(.notReady(Rejection.stoppingReason)) }
         if request == .mergeTables {
             // Respond immediately, because the merge may take a long time. Metrics show its progress.
             lanes.engine.requestMerge()
             events.mergesOnRequest()
             return replies.append(.changed(index: applied), to: caller)
         }
-        guard identity.isReplicated else { return refuse(.impossible("a standalone node has no other members")) }
+        guard identity.isReplicated else { return reject(.impossible("a standalone node has no other members")) }
         guard core.isLeader, let current = core.configuration else {
             if forwards, forward(request, stamp, caller) { return }
-            return refuse(.notLeader(leader: leaderHello?.apiAddress))
+            return reject(.notLeader(leader: leaderHello?.apiAddress))
         }
-        guard knowsNewestTokens() else { return refuse(.busy("the leader has not applied earlier entries yet")) }
+        guard knowsNewestTokens() else { return reject(.busy("the leader has not applied earlier entries yet")) }
         guard lanes.engine.tokens.honors(stamp) else {
-            return refuse(.busy("the tokens have changed since this request was checked; try again"))
+            return reject(.busy("the tokens have changed since this request was checked; try again"))
         }
-        do throws(AdminRefusal) {
+        do throws(AdminRejection) {
             switch request {
             case .transferLeadership(let nodeName):
                 try transferLeadership(to: nodeName, of: current)
@@ -42,14 +42,14 @@ extension NodeShell {
                 wait(for: .entry(index, term))
             }
         } catch {
-            refuse(error)
+            reject(error)
         }
     }
 
     /// - Throws: `.noSuchMember`.
     private static func change(
         _ request: AdminRequest, of current: Configuration
-    ) throws(AdminRefusal) -> MembershipChange {
+    ) throws(AdminRejection) -> MembershipChange {
         switch request {
         case .setMember(let nodeName, let address, let becomesVoter):
             if let known = current.member(named: nodeName) { return .move(known.id, address: address) }
@@ -60,17 +60,17 @@ extension NodeShell {
         }
     }
 
-    private static func known(_ nodeName: String, in current: Configuration) throws(AdminRefusal) -> Member {
+    private static func known(_ nodeName: String, in current: Configuration) throws(AdminRejection) -> Member {
         // A founder that has never started has no name yet.
         let nameless = current.members.first { $0.nodeName.isEmpty && $0.address == nodeName }
         guard let member = current.member(named: nodeName) ?? nameless else { throw .noSuchMember(nodeName) }
         return member
     }
 
-    private func propose(_ change: MembershipChange) throws(AdminRefusal) -> (index: LogIndex, term: Term) {
+    private func propose(_ change: MembershipChange) throws(AdminRejection) -> (index: LogIndex, term: Term) {
         // Record addresses first: no node can be added while the log lacks an existing member's address.
         relocate()
-        do throws(MembershipRefusal) {
+        do throws(MembershipRejection) {
             let (index, term) = try core.propose(change)
             events.changesMembers(change, at: index)
             return (index, term)
@@ -83,7 +83,7 @@ extension NodeShell {
         }
     }
 
-    private func transferLeadership(to nodeName: String?, of current: Configuration) throws(AdminRefusal) {
+    private func transferLeadership(to nodeName: String?, of current: Configuration) throws(AdminRejection) {
         let target: Member? = if let nodeName { try Self.known(nodeName, in: current) } else { nil }
         if let target {
             guard target.id != identity.member.id else { throw .impossible("\(target.nodeName) is the leader already") }
@@ -106,15 +106,16 @@ extension NodeShell {
     /// Answers requests that have succeeded, or no longer can.
     func answerRequests() {
         guard !requests.isEmpty else { return }
-        if requests.answer(&replies, outcome) { publishSizes() }
+        let hasReplied = requests.answer(&replies, outcome)
+        if hasReplied { publishSizes() }
     }
 
     private func outcome(of request: MembershipRequests.Pending) -> AdminOutcome? {
         switch request.goal {
         case .entry(let index, let term) where core.commit >= index:
             // An entry without a term has been discarded, so it was applied while this node led.
-            let isOwn = core.termOfEntry(at: index).map { $0 == term } ?? true
-            return isOwn ? .changed(index: index) : .unknown(.leadershipLost)
+            if let loggedTerm = core.termOfEntry(at: index), loggedTerm != term { return .unknown(.leadershipLost) }
+            return .changed(index: index)
         case .otherLeader where core.leader != nil && core.leader != identity.member.id && leaderHello != nil:
             return .changed(index: core.commit)
         case .otherLeader where !core.isTransferringLeadership && core.isLeader:
@@ -126,9 +127,8 @@ extension NodeShell {
 
     /// Raises the level in the log once all members speak a newer protocol version, so that entries can rely on it.
     func raiseLevel() {
-        guard core.isLeader, let configuration = core.configuration, configuration.level < highestLevel,
-            let common = members.commonLevel(of: configuration.members), common > configuration.level
-        else { return }
+        guard core.isLeader, let configuration = core.configuration, configuration.level < highestLevel else { return }
+        guard let common = members.commonLevel(of: configuration.members), common > configuration.level else { return }
         // Rejected while another change is in progress or a member is silent. It is retried shortly.
         _ = try? core.propose(.raiseLevel(to: min(common, highestLevel)))
     }
@@ -140,17 +140,20 @@ extension NodeShell {
         var relocations = identity.relocations(in: configuration)
         for member in configuration.members where member.nodeName.isEmpty {
             let nodeName = members.nodeName(of: member.id)
-            guard member.id == identity.member.id || members[member.id] != nil,
-                configuration.member(named: nodeName) == nil, !relocations.contains(where: { $0.nodeName == nodeName })
-            else { continue }
+            let hasAnnouncedName = member.id == identity.member.id || members[member.id] != nil
+            let isNameTaken =
+                configuration.member(named: nodeName) != nil || relocations.contains { $0.nodeName == nodeName }
+            guard hasAnnouncedName, !isNameTaken else { continue }
             if let known = relocations.firstIndex(where: { $0.member == member.id }) {
                 relocations[known].nodeName = nodeName
             } else {
                 relocations.append(Relocation(member: member.id, nodeName: nodeName, address: member.address))
             }
         }
-        guard !relocations.isEmpty, (try? core.propose(.relocate(relocations))) != nil else { return }
-        events.relocates(relocations)
+        guard !relocations.isEmpty else { return }
+        // If the core rejects the change, the next round of housekeeping retries it.
+        let entry = try? core.propose(.relocate(relocations))
+        if entry != nil { events.relocates(relocations) }
     }
 
     /// Each node logs when it no longer needs `-new-addresses`. The addresses reach the leader's log before a
@@ -201,7 +204,7 @@ extension NodeShell {
             bootstrap.noteCaller(hello)
             return bootstrapIfPossible()
         }
-        provisionalPeers.add(hello, room: WireLimits.maxMembers - 1 - knownPeers.count)
+        dialList.provisional.add(hello, room: WireLimits.maxMembers - 1 - knownPeers.count)
     }
 
     /// Whether a node that this log does not name may be a member. For that, even a cluster id that is not known to
@@ -217,9 +220,10 @@ extension NodeShell {
         clusterID == .zero ? core.presumedClusterID : clusterID
     }
 
+    /// Whether the log names the members. Until it does, the flags are the only source.
     var logTellsMembers: Bool { core.storeState == .entries && core.configuration != nil }
 
-    /// The peers to dial, without ``acquaintances``.
+    /// The peers to dial, without provisional ones.
     var knownPeers: [Member] {
         logTellsMembers
             ? identity.addressChanges.applied(to: core.peers, besides: identity.member.address) : identity.firstPeers
@@ -233,11 +237,13 @@ extension NodeShell {
         return identity.joined?.clusterID ?? bootstrap.plan?.memberWithEntries?.clusterID ?? .zero
     }
 
+    /// The leader's name and API address; nil if there is no leader, or if it has not announced them to this node.
     var leaderHello: (nodeName: String, apiAddress: APIAddress)? {
         guard let leader = core.leader else { return nil }
         // A removed node is not told about new leaders, so its last known leader may be out of date.
         if leader != identity.member.id, core.isRemoved { return nil }
-        return members.apiAddress(of: leader).map { (members.nodeName(of: leader), $0) }
+        guard let apiAddress = members.apiAddress(of: leader) else { return nil }
+        return (members.nodeName(of: leader), apiAddress)
     }
 
     // MARK: This node's identity
@@ -250,21 +256,17 @@ extension NodeShell {
             highestLevel: highestLevel)
     }
 
-    /// Why this node refuses a member's store for now; nil if it accepts it.
-    package func storeRefusal(of hello: Hello) -> String? {
-        core.refusal(of: hello.store, state: hello.state, as: hello.member).map {
-            StoreTexts.refusal($0, patienceSeconds: usedStorePatienceSeconds)
+    /// Why this node rejects a member's store for now; nil if it accepts it.
+    package func storeRejection(of hello: Hello) -> String? {
+        core.rejection(of: hello.store, state: hello.state, as: hello.member).map {
+            StoreTexts.rejection($0, timeout: options.raft.usedStoreTimeout)
         }
     }
 
-    var usedStorePatienceSeconds: UInt64 {
-        UInt64(options.raft.usedStoreTimeout.seconds)
-    }
-
     /// A member of this cluster says that another store is on record for this node.
-    func noteRefused(by hello: Hello) {
-        guard rejections.noteRefused(by: hello.nodeName) else { return }
-        events.isRefused(StoreTexts.refused(by: hello.nodeName, patienceSeconds: usedStorePatienceSeconds))
+    func noteRejected(by hello: Hello) {
+        guard rejections.noteRejected(by: hello.nodeName) else { return }
+        events.isRejected(StoreTexts.rejected(by: hello.nodeName, timeout: options.raft.usedStoreTimeout))
     }
 
     /// Answers a join request with the node's member id.

@@ -34,8 +34,8 @@ extension NodeShell {
         return true
     }
 
-    private func obstacle(toAsking member: MemberID) -> AdminRefusal? {
-        if phase != .running { return .notReady(Refusal.stoppingReason) }
+    private func obstacle(toAsking member: MemberID) -> AdminRejection? {
+        if phase != .running { return .notReady(Rejection.stoppingReason) }
         if !openLinks.contains(member) { return .notReady("the member is not connected") }
         if !members.understands(.questions, member) {
             return .notReady("the member runs an older version that cannot be queried through this node")
@@ -44,7 +44,7 @@ extension NodeShell {
     }
 
     func receive(_ reply: PeerReply, from member: MemberID) {
-        if let violation = peerRequests.finish(reply, from: member, &replies) { refuse(member, violation) }
+        if let violation = peerRequests.finish(reply, from: member, &replies) { reject(member, violation) }
     }
 
     // MARK: At the target member
@@ -55,9 +55,9 @@ extension NodeShell {
         let token = request.stamp.token
         events.receivedForwarded(
             change, from: member,
-            token: token == Token.rootID ? "(its root token)" : lanes.engine.tokens.name(of: token))
+            token: token == .root ? "(its root token)" : lanes.engine.tokens.name(of: token))
         let sink = ReplySink<AdminOutcome> { [lanes] in lanes.post(.forwardedChangesEnded(member, $0)) }
-        administer(change, forwards: false, request.stamp, Caller(sink, token: request.id))
+        administer(change, forwards: false, request.stamp, Caller(sink, requestID: request.id))
     }
 
     func reply(_ replies: [Reply<AdminOutcome>], toForwardedBy member: MemberID) {
@@ -67,10 +67,10 @@ extension NodeShell {
                 case .changed(let index): .changed(index)
                 // The relaying member has better information about the leader.
                 case .notChanged(.notLeader): .notChanged(.notLeader(leader: nil))
-                case .notChanged(let refusal): .notChanged(refusal)
+                case .notChanged(let rejection): .notChanged(rejection)
                 case .unknown: .unknown
                 }
-            peers.send(.peerReply(PeerReply(id: reply.token, outcome)), to: member)
+            peers.send(.peerReply(PeerReply(id: reply.requestID, outcome)), to: member)
         }
     }
 }

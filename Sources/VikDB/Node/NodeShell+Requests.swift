@@ -6,7 +6,7 @@ extension NodeShell {
     // MARK: Reads and backups
 
     func admitRead(_ request: PendingReads.Request, _ freshness: ReadOptions) {
-        let obstacle: Refusal? =
+        let obstacle: Rejection? =
             if phase != .running {
                 .stopping
             } else if !standing.mayServeReads {
@@ -36,28 +36,28 @@ extension NodeShell {
 
     /// Responds to all pending requests, because the node is stopping or has failed.
     package func abandonEverything() {
-        let refusal = failure.map { Refusal.failed("\($0)") } ?? .stopping
+        let rejection = failure.map { Rejection.failed("\($0)") } ?? .stopping
         writes.abandonProposed(after: 0, .stopping, &replies)
-        writes.refuseAdmitted(refusal, &replies)
+        writes.rejectAdmitted(rejection, &replies)
         while let write = admission.removeOldest(arrivedBy: now) {
-            replies.append(.notApplied(refusal), to: write.caller)
+            replies.append(.notApplied(rejection), to: write.caller)
         }
         forwarded.abandonAll(&replies)
         peerRequests.abandon(at: nil, &replies)
-        reads.abandonAll(refusal, &replies)
+        reads.abandonAll(rejection, &replies)
         _ = requests.answer(&replies) { _ in .unknown(.stopping) }
     }
 
-    func refuseAfterFailure(_ input: NodeInput) {
-        let refusal = Refusal.failed(failure.map { "\($0)" } ?? "the node stopped")
-        let adminRefusal = AdminRefusal.notReady("the node has failed")
+    func rejectAfterFailure(_ input: NodeInput) {
+        let rejection = Rejection.failed(failure.map { "\($0)" } ?? "the node stopped")
+        let adminRejection = AdminRejection.notReady("the node has failed")
         switch input {
-        case .write(_, let caller): replies.append(.notApplied(refusal), to: caller)
-        case .read(_, _, let caller), .stateHashed(_, _, let caller): replies.append(.notServed(refusal), to: caller)
+        case .write(_, let caller): replies.append(.notApplied(rejection), to: caller)
+        case .read(_, _, let caller), .stateHashed(_, _, let caller): replies.append(.notServed(rejection), to: caller)
         case .backUp(_, let caller), .backupEnded(_, index: _, let caller):
-            replies.append(.notServed(refusal), to: caller)
-        case .administer(_, _, _, let caller): replies.append(.notChanged(adminRefusal), to: caller)
-        case .report(_, _, let caller): replies.append(.noReport(adminRefusal), to: caller)
+            replies.append(.notServed(rejection), to: caller)
+        case .administer(_, _, _, let caller): replies.append(.notChanged(adminRejection), to: caller)
+        case .report(_, _, let caller): replies.append(.noReport(adminRejection), to: caller)
         default: break
         }
     }

@@ -21,8 +21,8 @@ extension NodeShell {
             status.lastIndex = core.lastIndex
             status.forwardedIndex = forwarded.newestVersion
             status.isCatchingUp = !catchingUp.isComplete
-            if status.clusterToken == 0, core.clusterID != .zero {
-                status.clusterToken = NodeStatus.token(of: core.clusterID)
+            if status.clusterFingerprint == 0, core.clusterID != .zero {
+                status.clusterFingerprint = NodeStatus.fingerprint(of: core.clusterID)
             }
         }
     }
@@ -45,13 +45,11 @@ extension NodeShell {
             status.firstLogIndex = core.baseIndex + 1
             status.incomingSnapshotPercent = installation.percent
             status.isDiskFull = disk.isFull
-            status.refusedFile = disk.refusedFile
+            status.rejectedFile = disk.rejectedFile
             status.diskStall = diskStall
-            status.applyStall =
-                health.apply.isStalled ? "entries committed \(seconds(health.apply)) s ago are not applied yet" : nil
+            status.applyStall = applyStall
             status.isMajorityFull = disk.followersReservePercent != nil
-            status.commitStall =
-                health.commit.isStalled ? "no pending entry has been committed for \(seconds(health.commit)) s" : nil
+            status.commitStall = commitStall
             status.trouble = trouble
             status.failure = failure.map { "\($0)" }
         }
@@ -60,16 +58,15 @@ extension NodeShell {
         status.metrics.pinnedStates = reads.pinnedViews
         status.metrics.waitingWrites = admission.count + writes.count
         status.metrics.queuedWrites = admission.count
-        status.metrics.logWriteOutMilliseconds = milliseconds(health.log.delay)
-        status.metrics.applyBehindMilliseconds = milliseconds(health.apply.delay)
-        status.metrics.laneIdleMilliseconds = health.idleTime.map(milliseconds)
+        status.metrics.logWriteDelay = health.log.delay
+        status.metrics.applyDelay = health.apply.delay
+        status.metrics.laneIdleTimes = health.idleTime
         status.metrics.waitingReads = reads.queue.count
         status.metrics.unappliedEntries = UInt64(core.commit.entries(after: applied))
         status.metrics.logWrittenBytes = lanes.log.writtenBytes
         if lanes.engine.tokens.version > 0 {
-            (status.metrics.tokens, status.metrics.tokenMode) = (
-                lanes.engine.tokens.count, lanes.engine.tokens.policy.mode
-            )
+            status.metrics.tokens = lanes.engine.tokens.count
+            status.metrics.tokenMode = lanes.engine.tokens.policy.mode
         }
         status.metrics.freeBytes = disk.freeBytes
         status.board.publish(status.metrics)
@@ -81,7 +78,17 @@ extension NodeShell {
         return "a job of the \(health.slowestLane) lane has made no progress for \(seconds(health.lanes)) s"
     }
 
-    private func seconds(_ watch: StallWatch) -> UInt64 { milliseconds(watch.delay) / 1_000 }
+    private var applyStall: String? {
+        guard health.apply.isStalled else { return nil }
+        return "entries committed \(seconds(health.apply)) s ago are not applied yet"
+    }
+
+    private var commitStall: String? {
+        guard health.commit.isStalled else { return nil }
+        return "no pending entry has been committed for \(seconds(health.commit)) s"
+    }
+
+    private func seconds(_ watch: StallWatch) -> Int { watch.delay.seconds }
 
     /// Why this node cannot serve as a full member; nil if it can.
     private var trouble: String? {
@@ -92,8 +99,8 @@ extension NodeShell {
         }
         if core.leader == nil {
             if rejections.isUnknown { return PeerRejections.unknown }
-            if let nodeName = rejections.refusedBy {
-                return StoreTexts.refused(by: nodeName, patienceSeconds: usedStorePatienceSeconds)
+            if let nodeName = rejections.rejectedBy {
+                return StoreTexts.rejected(by: nodeName, timeout: options.raft.usedStoreTimeout)
             }
         }
         if identity.founders.isEmpty, core.storeState != .entries { return "joining: the leader has sent nothing yet" }
@@ -115,8 +122,8 @@ extension NodeShell {
             if let peer = progress.first(where: { $0.member == member.id }) {
                 status.match = peer.match
                 status.lag = UInt64(core.lastIndex.entries(after: peer.match))
-                status.silentMilliseconds = milliseconds(peer.silence)
-                if peer.wasHeard { status.lastContactMilliseconds = status.silentMilliseconds }
+                status.silence = peer.silence
+                if peer.wasHeard { status.sinceLastContact = status.silence }
                 status.snapshotPercent = outgoing.percent(for: member.id)
             }
             return status

@@ -4,6 +4,9 @@ import VikWire
 extension NodeShell {
     // MARK: Housekeeping
 
+    /// Progress is logged only in every so many rounds of housekeeping, to keep the log short.
+    private static let roundsPerReport: Int = 5
+
     func runHousekeeping() {
         monitorArchive()
         discardLog()
@@ -16,7 +19,7 @@ extension NodeShell {
         installation.retry()
         bootstrapIfPossible()
         events.waits(toBootstrap: bootstrap.plan, hasSeenTerm: core.storeState == .voted, now: now)
-        if now.isMultiple(of: 5 * options.housekeepingInterval) {
+        if now.isMultiple(of: Self.roundsPerReport * options.housekeepingInterval) {
             outgoing.logProgress()
             installation.logProgress()
             // A full disk stops merges, and is logged on its own.
@@ -24,13 +27,14 @@ extension NodeShell {
             flushAccessChanges()
         }
         upkeep.run(saving: core.hardState, segmentLimit: disk.segmentLimit, on: lanes)
-        catchingUp.needsReadIndex = core.leader != nil && !core.isLeader
+        catchingUp.needsReadIndex = isFollowingLeader
     }
 
+    /// Requests a flush if a change of access tokens is not in the tables yet.
     private func flushAccessChanges() {
         let engine = lanes.engine
-        guard phase == .running, !disk.isFull, !installation.isReplacing, engine.lastAccessChange > engine.flushed.index
-        else { return }
+        guard phase == .running, !disk.isFull, !installation.isReplacing else { return }
+        guard engine.lastAccessChange > engine.flushed.index else { return }
         lanes.run(.apply) {
             engine.requestFlushOfAccessChanges()
             return nil
@@ -43,7 +47,7 @@ extension NodeShell {
         core.discard(through: log.base.index)
         lanes.engine.forgetEffects(through: log.base.index)
         let progress = core.progressOfPeers
-        let resumable = resumable
+        let resumable = sampleResumableIndex()
         let hasRoom = disk.hasPlenty(times: Self.freeBytesForMore)
         // A follower with a full disk has no room for a snapshot, so its entries are among the last things to go.
         let isShort = disk.freeBytes < disk.budget.mergeFloor
@@ -59,8 +63,8 @@ extension NodeShell {
     }
 
     /// The last entry that no resuming watcher needs. A few minutes of history are kept, up to a fraction of the log's
-    /// size limit.
-    private var resumable: LogIndex? {
+    /// size limit. Each call also records the current last index, for later calls.
+    private func sampleResumableIndex() -> LogIndex? {
         guard options.watchHistory > .zero else { return nil }
         let byTime = upkeep.samples.note(core.lastIndex, at: now, length: options.watchHistory)
         let bytes = options.logRetentionMaxBytes / Self.historyPart
@@ -68,6 +72,7 @@ extension NodeShell {
         return max(byTime, bySize.rewound(by: 1))
     }
 
+    /// The log's size limit divided by this is kept for watchers.
     private static let historyPart: UInt64 = 4
 
     /// More of the log is kept for watchers, archivers, and members whose snapshot it outran, but only while the free
@@ -79,7 +84,8 @@ extension NodeShell {
         let answering = progress.filter {
             !$0.isInstalling && $0.silence < options.raft.electionTimeouts.upperBound
         }
-        return [answering.map(\.match).min(), outgoing.lowestIndex].compactMap(\.self).min()
+        let lowestMatch = answering.map(\.match).min()
+        return [lowestMatch, outgoing.lowestIndex].compactMap(\.self).min()
     }
 
     func backgroundEnded(_ outcome: BackgroundOutcome) {
@@ -87,11 +93,11 @@ extension NodeShell {
         switch outcome {
         case .removed: break
         case .done:
-            disk.setRefusedTable(nil)
+            disk.setRejectedTable(nil)
             events.wroteTables()
             events.merged(lanes.engine.lastMerge)
         case .postponed: events.postponesMerge(disk)
-        case .refused(let path): disk.setRefusedTable(path)
+        case .rejected(let path): disk.setRejectedTable(path)
         }
         diskChanged()
         updatePace()
@@ -118,33 +124,46 @@ extension NodeShell {
         diskChanged()
         if core.isLogFull, bytes >= 2 * disk.budget.segmentBytes { probeLog() }
         // Earlier builds cannot read trimmed effects, so the level must rule out a downgrade.
-        let isUpgraded = core.committedConfiguration?.configuration.level ?? .first >= .cleanup
-        lanes.engine.trimEffects(disk.isFull && isUpgraded)
+        let committedLevel: Level = core.committedConfiguration?.configuration.level ?? .first
+        lanes.engine.trimEffects(disk.isFull && committedLevel >= .cleanup)
     }
 
-    /// Called once per tick. A flush of nothing but renewals frees little, so it waits until there are many.
+    /// Frees space on a full disk, by a sweep or by a flush that lets the log shrink. Called once per tick.
     func reclaimSpace() {
-        let engine = lanes.engine
         guard disk.isFull, phase == .running, !installation.isReplacing else { return }
-        let backlog = engine.backlog
+        let backlog = lanes.engine.backlog
+        // A flush of nothing but renewals frees little, so it waits until the log has grown by a segment.
         let needsFlush = disk.needsFlush(logBytes: lanes.log.writtenBytes)
         if !backlog.isSweeping {
-            guard disk.takeRequestForSpace(at: now) || needsFlush else { return }
-            // If no key has changed, the last sweep covers the writes since, and they must no longer slow others.
-            disk.noteSweep()
-            guard engine.requestSpace(onlyIfKeysChanged: !needsFlush) else { return }
-        } else if needsFlush, backlog.flush == nil, engine.pressure == .none, 2 * backlog.activeBytes < disk.freeBytes {
-            // A sweep may take many minutes, and the log cannot wait for that.
-            lanes.run(.apply) {
-                engine.requestFlush()
-                return nil
-            }
-        } else {
-            return
+            requestSweep(needsFlush: needsFlush)
+        } else if needsFlush {
+            requestFlushDuringSweep(backlog)
+        }
+    }
+
+    private func requestSweep(needsFlush: Bool) {
+        let isDue = disk.takeRequestForSpace(at: now)
+        guard isDue || needsFlush else { return }
+        // If no key has changed, the last sweep covers the writes since, and they must no longer slow others.
+        disk.noteSweep()
+        let isRequested = lanes.engine.requestSpace(onlyIfKeysChanged: !needsFlush)
+        if isRequested { disk.noteFlush(logBytes: lanes.log.writtenBytes) }
+    }
+
+    /// A sweep may take many minutes, and the log cannot wait for that.
+    private func requestFlushDuringSweep(_ backlog: EngineBacklog) {
+        let engine = lanes.engine
+        guard backlog.flush == nil, engine.pressure == .none else { return }
+        let fitsTwice = 2 * backlog.activeBytes < disk.freeBytes
+        guard fitsTwice else { return }
+        lanes.run(.apply) {
+            engine.requestFlush()
+            return nil
         }
         disk.noteFlush(logBytes: lanes.log.writtenBytes)
     }
 
+    /// Passes the state of the disk on to the core, the engine's history and the operator's log.
     func diskChanged() {
         core.isDiskFull = disk.isReportedFull
         core.health.reservePercent = disk.reservePercent
@@ -155,13 +174,10 @@ extension NodeShell {
     /// Checks whether the log has space again by creating a segment. Retrying the pending entries instead would accept
     /// them and roll them back on every attempt.
     private func probeLog() {
-        // No job may follow the one that closes the log.
-        guard phase == .running || phase == .draining else { return }
+        guard phase.isLogOpen else { return }
         lanes.run(.log) { [log = lanes.log, limit = disk.segmentLimit] () throws(StorageError) in
             log.limitSegments(to: limit)
             return try log.hasRoomForSegment() ? .logHasRoom : nil
         }
     }
-
-    func milliseconds(_ time: NodeDuration) -> UInt64 { UInt64(time.milliseconds) }
 }

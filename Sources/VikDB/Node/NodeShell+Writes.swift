@@ -1,3 +1,4 @@
+import NIOCore
 import VikWire
 
 /// The path of a write through the shell: admission, proposal and application.
@@ -7,21 +8,21 @@ extension NodeShell {
     /// The cost of the writes that no later one can overtake.
     private var inFlight: WriteLoad { writes.load + forwarded.load }
 
+    /// Rejects a write, releases it at once, or queues it for admission.
     func admitWrite(_ proposal: Proposal, _ caller: Caller<WriteOutcome>) {
         let write = ClientWrite(proposal: proposal, caller: caller, cost: cost(of: proposal), tick: now)
         // A forwarded write needs no room in this node's log or engine.
         let isForwarded = phase == .running && leader(for: proposal) != nil
-        if !isForwarded, let refusal = refusalOfWrite(proposal, write.cost.class) {
-            return reject(write, refusal)
+        if !isForwarded, let rejection = rejectionOfWrite(proposal, write.cost.class) {
+            return reject(write, rejection)
         }
         let released = writes.count + forwarded.count
         if released < options.maxWaitingWrites, admission.releaseAtOnce(write.cost, inFlight: inFlight) {
             return writes.admit(write, deadline: now + options.leaderWait)
         }
-        if write.cost.deadlines > 0, time.isOverdue, core.isLeader { status.metrics.throttledWrites += 1 }
-        for write in admission.enqueue(write, released: (released, writes.admittedLoad.ordinary)) {
-            reject(write, admission.overload(write.cost))
-        }
+        if write.cost.deadlines > 0, expiry.time.isOverdue, core.isLeader { status.metrics.throttledWrites += 1 }
+        let turnedAway = admission.enqueue(write, released: (count: released, cost: writes.admittedLoad.ordinary))
+        for rejected in turnedAway { reject(rejected, admission.overload(rejected.cost)) }
     }
 
     /// Only the leader measures writes, since only its engine holds up the replies.
@@ -32,24 +33,24 @@ extension NodeShell {
     }
 
     /// Time in which a lease could not be renewed does not count against it (invariant 42).
-    private func reject(_ write: ClientWrite, _ refusal: Refusal) {
-        if write.proposal.renewsLeases { time.interrupt() }
-        replies.append(.notApplied(refusal), to: write.caller)
+    private func reject(_ write: ClientWrite, _ rejection: Rejection) {
+        if write.proposal.renewsLeases { expiry.time.interrupt() }
+        replies.append(.notApplied(rejection), to: write.caller)
     }
 
     /// Why the node accepts no such write, however short its queue is.
-    func refusalOfWrite(_ proposal: Proposal, _ class: WriteCost.Class) -> Refusal? {
+    func rejectionOfWrite(_ proposal: Proposal, _ class: WriteCost.Class) -> Rejection? {
         if phase != .running { return .stopping }
         if standing.isRemoved { return .removed }
         if !core.isLeader, let leader = leaderHello, !awaitsLeader(proposal) {
-            return refusal(atFollower: proposal, leader: leader.apiAddress)
+            return rejection(atFollower: proposal, leader: leader.apiAddress)
         }
         // Until its log has a configuration, a node does not know the level.
-        if core.configuration != nil, !level.allows(proposal) { return .notEnabled }
+        if !level.allows(proposal), core.configuration != nil { return .notEnabled }
         if isOutOfSpace(for: proposal, `class`) { return .diskFull }
-        guard `class` != .reserved, applier.stage.lag >= options.maxQueueTime, applied < core.applicable else {
-            return nil
-        }
+        if `class` == .reserved { return nil }
+        let isEngineFarBehind = applier.stage.lag >= options.maxQueueTime && applied < core.applicable
+        guard isEngineFarBehind else { return nil }
         return lanes.engine.isStalled ? .engineBehind : .overloaded
     }
 
@@ -59,16 +60,20 @@ extension NodeShell {
     }
 
     /// Why a follower can do nothing with a write. Once it has caught up, it knows the level as well as the leader.
-    private func refusal(atFollower proposal: Proposal, leader: APIAddress) -> Refusal {
-        catchingUp.isComplete && !level.allows(proposal) ? .notEnabled : .notLeader(leader: leader)
+    private func rejection(atFollower proposal: Proposal, leader: APIAddress) -> Rejection {
+        if catchingUp.isComplete, !level.allows(proposal) { return .notEnabled }
+        return .notLeader(leader: leader)
     }
+
+    /// Whether a released write has somewhere to go.
+    private var hasLeader: Bool { core.isLeader || leaderHello != nil }
 
     /// Takes the waiting writes that the window and the pace allow.
     ///
     /// - Returns: whether there were any.
     @discardableResult
     private func releaseWrites() -> Bool {
-        guard !admission.isEmpty, core.isLeader || leaderHello != nil else { return false }
+        guard !admission.isEmpty, hasLeader else { return false }
         var hasReleased = false
         while let turn = admission.takeTurn(inFlight: inFlight, now: now, &replies) {
             hasReleased = true
@@ -87,35 +92,41 @@ extension NodeShell {
     func tickAdmission() {
         updatePace()
         disk.followersReservePercent = core.reservePercentOfMajority
-        core.health.pace = pace.report(applyLag: applier.stage.lag)
-        admission.tick(pace: paceLimit, now: now)
-        admission.setExpiry(isOverdue: time.isOverdue && core.isLeader)
+        core.health.pace = admission.pace.report(applyLag: applier.stage.lag)
+        admission.tick(paceLimit: paceLimit, now: now)
+        admission.follow(expiryStatus)
         guard !admission.isEmpty else { return }
-        for write in admission.removeDeadlocked(with: time.dueDeadlines, arrivedBy: scannedAt) {
-            reject(write, .expiryBehind)
+        for write in admission.removeDeadlocked(with: expiryStatus) { reject(write, .expiryBehind) }
+        rejectTimedOutWrites()
+    }
+
+    /// How long a write may wait for admission. A node that is stopping does not wait for an election.
+    private var admissionTimeout: NodeDuration {
+        if hasLeader { return options.maxQueueTime }
+        return phase == .running ? options.leaderWait : .zero
+    }
+
+    private func rejectTimedOutWrites() {
+        let timeout = admissionTimeout
+        guard now >= .start + timeout else { return }
+        releaseWrites()
+        while let write = admission.removeOldest(arrivedBy: now - timeout) {
+            reject(write, hasLeader ? admission.overload(write.cost) : .noQuorum)
+            // Each rejection may unblock a later write to the same key, which must get its chance first.
+            releaseWrites()
         }
-        let hasLeader = core.isLeader || leaderHello != nil
-        let limit = hasLeader ? options.maxQueueTime : phase == .running ? options.leaderWait : .zero
-        guard now >= .start + limit else { return }
-        // Each rejection may unblock a later write to the same key, which must get its chance first.
-        repeat { releaseWrites() } while rejectOldestWrite(arrivedBy: now - limit, hasLeader: hasLeader)
     }
 
-    private func rejectOldestWrite(arrivedBy tick: NodeInstant, hasLeader: Bool) -> Bool {
-        guard let write = admission.removeOldest(arrivedBy: tick) else { return false }
-        reject(write, hasLeader ? admission.overload(write.cost) : .noQuorum)
-        return true
-    }
-
+    /// Derives the pace from the engine's backlog and the free space. Called per tick, and after each background job.
     func updatePace() {
         let backlog = lanes.engine.backlog
         let space = disk.follow(cost: admission.releasedCost, backlog.isSweeping)
-        pace.update(backlog, space: space, now: now)
-        if paceLimit == nil { admission.removePace() }
+        admission.updatePace(backlog, space: space, now: now)
+        if paceLimit == nil { admission.removePaceLimit() }
     }
 
     /// A follower leaves the pacing of its writes to the leader.
-    private var paceLimit: Int? { core.isLeader ? pace.limit(followers: core.paceOfMajority) : nil }
+    private var paceLimit: Int? { core.isLeader ? admission.pace.limit(followers: core.paceOfMajority) : nil }
 
     // MARK: Proposing
 
@@ -123,8 +134,12 @@ extension NodeShell {
     /// leader is known or leadership is being transferred.
     func propose() {
         releaseWrites()
-        // A write that is rejected or redirected leaves the window at once.
-        repeat { proposeAdmitted() } while releaseWrites()
+        var hasReleased: Bool
+        repeat {
+            proposeAdmitted()
+            // A write that is rejected or redirected leaves the window at once, which may let others in.
+            hasReleased = releaseWrites()
+        } while hasReleased
     }
 
     private func proposeAdmitted() {
@@ -132,45 +147,55 @@ extension NodeShell {
         if core.isLeader, !core.isTransferringLeadership {
             proposeAsLeader()
         } else if !core.isLeader, let leader = leaderHello {
-            for held in writes.takeAdmitted() {
-                let (write, proposal) = (held.write, held.write.proposal)
-                if let leader = self.leader(for: proposal) {
-                    forward(write, to: leader)
-                } else if held.deadline > now, awaitsLeader(proposal) {
-                    writes.admit(write, deadline: held.deadline)
-                } else {
-                    replies.append(
-                        .notApplied(refusal(atFollower: proposal, leader: leader.apiAddress)), to: write.caller)
-                }
-            }
+            forwardOrRedirectAdmitted(leaderAddress: leader.apiAddress)
+        } else if phase == .running {
+            writes.rejectAdmitted(.noQuorum, expiredAt: now, &replies)
         } else {
-            writes.refuseAdmitted(.noQuorum, expiredAt: phase == .running ? now : nil, &replies)
+            // A node that is stopping does not wait for a leader.
+            writes.rejectAdmitted(.noQuorum, &replies)
+        }
+    }
+
+    /// At a follower, forwards each admitted write, keeps it until the link to the leader opens, or rejects it.
+    private func forwardOrRedirectAdmitted(leaderAddress: APIAddress) {
+        for held in writes.takeAdmitted() {
+            let write = held.write
+            if let leader = self.leader(for: write.proposal) {
+                forward(write, to: leader)
+            } else if held.deadline > now, awaitsLeader(write.proposal) {
+                writes.admit(write, deadline: held.deadline)
+            } else {
+                let reason = rejection(atFollower: write.proposal, leader: leaderAddress)
+                replies.append(.notApplied(reason), to: write.caller)
+            }
         }
     }
 
     /// Whether this leader has applied every entry of its log that may revoke something.
-    func knowsNewestTokens() -> Bool { level < .tokens || barrier.isOpen(&core, applied: applied) }
+    func knowsNewestTokens() -> Bool { level < .tokens || writes.areRevocationsApplied(&core, applied: applied) }
 
     private func proposeAsLeader() {
         guard knowsNewestTokens() else {
             // These writes would have waited for the same entries after being proposed, so they get more time.
-            let expiry = now - options.requestWait / 2
-            let refusal = Refusal.notReady("earlier entries are not applied yet")
-            if writes.refuseAdmitted(refusal, expiredAt: expiry, &replies) { time.awaitRetry() }
+            let cutoff = now - options.requestWait / 2
+            let rejection = Rejection.notReady("earlier entries are not applied yet")
+            let hasRejectedRenewal = writes.rejectAdmitted(rejection, expiredAt: cutoff, &replies)
+            if hasRejectedRenewal { expiry.time.awaitRetry() }
             return
         }
         // Since these writes were admitted, the entry that raised the level may have been lost in a leader change.
         if writes.neededLevel > level { writes.lower(to: level, &replies) }
         let tokens = lanes.engine.tokens
-        if tokens.version > 0, writes.rejectOutdated(unless: tokens.honors, &replies) { time.interrupt() }
+        // The version is 0 until the first command that changes access tokens.
+        if tokens.version > 0 {
+            let hasRejectedRenewal = writes.rejectOutdated(unless: tokens.honors, &replies)
+            if hasRejectedRenewal { expiry.time.interrupt() }
+        }
         guard writes.hasAdmitted else { return }
         if writes.neededLevel >= .lifetimes { proposeClockEntry() }
         labelTime(if: writes.mayChangeKeys)
         if tokens.version > 0 { writes.recordAuthors(level >= .history) }
-        let deadline = now + options.requestWait
-        if let revocation = writes.propose(to: &core, now: now, deadline: deadline, &replies) {
-            barrier.close(until: revocation)
-        }
+        writes.propose(to: &core, now: now, deadline: now + options.requestWait, &replies)
     }
 
     // MARK: Applying
@@ -180,20 +205,19 @@ extension NodeShell {
         guard !installation.isReplacing else { return }
         do throws(StorageError) {
             guard let run = try applier.begin(&core, &writes, clock: clock) else { return }
-            finishApplying(run, nanoseconds: 0)
+            finishApplying(run, duration: .zero)
             serveReads()
         } catch {
             fail(error)
         }
     }
 
-    func finishApplying(_ run: AppliedRun, nanoseconds: UInt64) {
-        let entries = applied + 1...run.through
-        // A backlog is worked off without waiting for ticks.
-        if entries ~= time.pendingEntry || entries ~= cleanup.pendingEntry { isTimeDue = true }
+    func finishApplying(_ run: AppliedRun, duration: TimeAmount) {
+        let first = applied + 1
+        expiry.noteApplied(first...run.through)
         applier.finish(run, &core, &writes, &status.metrics, &replies)
         let cost = writes.complete(through: run.through, now: now, &admission.window)
         // A follower's engine does not delay the writes that it forwards.
-        admission.window.noteRun(cost: cost, nanoseconds: core.isLeader ? nanoseconds : 0)
+        admission.window.noteRun(cost: cost, duration: core.isLeader ? duration : .zero)
     }
 }

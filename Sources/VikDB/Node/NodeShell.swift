@@ -18,12 +18,10 @@ package final class NodeShell {
     unowned let peers: any PeerSender
     let members: MemberDirectory
     let events: NodeEvents
-    /// Nanoseconds of a monotonic clock.
-    let clock: () -> UInt64
-    let steadyClock: () -> UInt64
+    let clock: () -> MonotonicInstant
 
     package internal(set) var core: RaftCore { didSet { knownStanding = nil } }
-    /// Every request needs it, and asking the core copies the core.
+    /// Caches ``standing``, which every request needs, because computing it copies the core.
     private var knownStanding: (isRemoved: Bool, mayServeReads: Bool)?
     var now: NodeInstant = .start
     /// The tick of the last input other than a tick or a heartbeat.
@@ -34,9 +32,7 @@ package final class NodeShell {
 
     // Requests.
     var admission: WriteAdmission
-    var pace = WritePace()
     var writes = WriteQueue()
-    var barrier = RevocationBarrier()
     var applier: Applier
     var reads: ReadService
     var backups: BackupService
@@ -47,23 +43,15 @@ package final class NodeShell {
     var requests = MembershipRequests()
     var replies = ReplyBatch()
 
-    // Expiry.
-    var time = Timekeeper()
-    var cleanup = CleanupSchedule()
-    /// Whether ``keepTime()`` may have something to do.
-    var isTimeDue = false
-    /// The tick at which the last scan for deadlines finished.
-    var scannedAt: NodeInstant = .start
-
+    // Time and history.
+    var expiry: ExpirySchedule = ExpirySchedule()
     var history: HistoryUpkeep
     var archive = ArchiveMonitor()
 
     // The cluster.
     var bootstrap: BootstrapAttempt
-    var provisionalPeers = ProvisionalPeers()
+    var dialList: DialList = DialList()
     var rejections = PeerRejections()
-    /// The list of members that the transport was last given.
-    private var lastPeers: [Member]?
 
     // Snapshots.
     var outgoing: OutgoingSnapshots
@@ -74,8 +62,7 @@ package final class NodeShell {
     var upkeep: LogUpkeep
     var background = BackgroundWork()
     var health: HealthMonitor
-    var weaknesses: LeaderWeaknesses
-    var successors = SuccessorRotation()
+    var handover: HandoverPolicy
 
     var status: StatusReporter
     /// Nil for a standalone node, whose elections are a formality.
@@ -90,24 +77,26 @@ package final class NodeShell {
         case closing
         case closed
         case failed(StorageError)
+
+        /// Whether jobs may still be submitted. None may follow the one that closes the log.
+        var isLogOpen: Bool { self == .running || self == .draining }
     }
 
     /// - Parameters:
     ///   - peers: must outlive the shell.
     ///   - seed: for election timeouts and read contexts. Must differ for every start of every node.
-    ///   - clock: nanoseconds of a monotonic clock, for the ``Timekeeper``.
+    ///   - clock: a monotonic clock, for the ``Timekeeper``.
     ///   - wallClock: the time of day for history; nil to log no times.
-    ///   - steadyClock: nanoseconds of a clock that also runs while the machine is suspended; nil to use `clock`.
+    ///   - steadyClock: a clock that also runs while the machine is suspended; nil to use `clock`.
     package init(
         identity: NodeIdentity, options: NodeOptions, recovered: RecoveredNode, executor: any Executor,
         inbox: any NodeInbox, peers: any PeerSender, board: StatusBoard, logger: Logger, seed: UInt64,
-        clock: @escaping () -> UInt64 = { MonotonicClock.nanoseconds }, wallClock: (() -> UnixTime)? = nil,
-        steadyClock: (() -> UInt64)? = nil
+        clock: @escaping () -> MonotonicInstant = { MonotonicClock.now }, wallClock: (() -> UnixTime)? = nil,
+        steadyClock: (() -> MonotonicInstant)? = nil
     ) {
-        history = HistoryUpkeep(wallClock: wallClock)
-        history.replayedThrough = recovered.state.lastIndex
+        history = HistoryUpkeep(
+            wallClock: wallClock, steadyClock: steadyClock ?? clock, replayedThrough: recovered.state.lastIndex)
         self.clock = clock
-        self.steadyClock = steadyClock ?? clock
         var random = SplitMix64(seed: seed)
         self.identity = identity
         self.options = options
@@ -131,7 +120,7 @@ package final class NodeShell {
         disk = DiskSpace(options)
         upkeep = LogUpkeep(recovered)
         health = HealthMonitor(options)
-        weaknesses = LeaderWeaknesses(options)
+        handover = HandoverPolicy(options)
         status = StatusReporter(board)
         if identity.isReplicated { elections = ElectionLog(logger, members: members, options: options) }
         backups = BackupService(options: options, lanes: lanes, events: events, seed: random.next())
@@ -151,11 +140,14 @@ package final class NodeShell {
 
     /// How many ticks may be delivered at once if no input comes first. More than one only while the node is idle.
     package var ticksUntilDue: Int {
-        guard now > activeAt + .tick, phase == .running, writes.count == 0, admission.isEmpty, forwarded.count == 0,
-            applied == core.lastIndex, outgoing.isEmpty, !(core.isLeader && time.awaitsExpiry)
-        else { return 1 }
+        guard now > activeAt + .tick, phase == .running else { return 1 }
+        guard !hasPendingWrites, applied == core.lastIndex, outgoing.isEmpty else { return 1 }
+        if core.isLeader, expiry.time.awaitsExpiry { return 1 }
         return min(core.ticksUntilTimeout, options.maxIdleTime.ticks)
     }
+
+    /// Whether any client's write is waiting for admission or for its reply.
+    private var hasPendingWrites: Bool { !admission.isEmpty || writes.count > 0 || forwarded.count > 0 }
 
     /// The first invariant of admission that does not hold, for tests; nil if all do.
     package func violatedAdmissionInvariant() -> String? { admission.violatedInvariant() }
@@ -171,7 +163,7 @@ package final class NodeShell {
     // MARK: Inputs
 
     package func handle(_ input: NodeInput) {
-        if case .failed = phase { return refuseAfterFailure(input) }
+        if case .failed = phase { return rejectAfterFailure(input) }
         switch input {
         case .tick, .message(.heartbeat, _, _), .message(.heartbeatReply, _, _): break
         default: activeAt = now
@@ -209,29 +201,32 @@ package final class NodeShell {
         case .snapshotDisconnected(let member): outgoing.connection(to: member, isOpen: false)
         case .unknownToPeer(let hello):
             // Without a cluster of its own, this node may have to join that one.
-            if !bootstrap.exclude(hello), rejections.noteUnknown() { events.isUnknown(to: hello) }
-        case .storeRefused(let hello): noteRefused(by: hello)
+            let isExcluded = bootstrap.exclude(hello)
+            guard !isExcluded else { break }
+            let isFirstTime = rejections.noteUnknown()
+            if isFirstTime { events.isUnknown(to: hello) }
+        case .storeRejected(let hello): noteRejected(by: hello)
         case .acquainted(let hello): acquaint(hello)
 
-        case .persisted(let sequence, let nanoseconds):
-            status.metrics.syncLatency.observe(nanoseconds)
+        case .persisted(let sequence, let duration):
+            status.metrics.syncLatency.observe(duration)
             core.persisted(sequence)
             if core.isLeader { applier.stages.noteDurable(through: core.logEnd.durableIndex) }
-        case .persistenceRefused(let sequence, let path):
+        case .persistenceRejected(let sequence, let path):
             // The log is unchanged. The entries are written again once there is space.
-            core.persistenceRefused(sequence)
-            disk.setRefusedSegment(path)
+            core.persistenceRejected(sequence)
+            disk.setRejectedSegment(path)
             diskChanged()
         case .logHasRoom:
-            disk.setRefusedSegment(nil)
+            disk.setRejectedSegment(nil)
             core.logHasRoom()
             diskChanged()
-        case .applied(let run): finishApplying(run, nanoseconds: clock() - applier.runStart)
+        case .applied(let run): finishApplying(run, duration: clock() - applier.runStart)
         case .entriesPrefetched(let cause): applier.prefetch.finish(cause)
         case .writePrefetched(let ticket, let work): admission.finishPrefetch(ticket, work)
         case .deadlines(let scan, let term): finish(scan, in: term)
-        case .staleRecords(let scan): finish(scan)
-        case .historyExtent(let extent): (history.extent, history.isLookingUp) = (extent, false)
+        case .staleRecords(let scan): expiry.finish(scan, isDiskFull: disk.isFull, now: now)
+        case .historyExtent(let extent): history.finishLookup(extent)
         case .archiveScan(let scan): archive.finish(scan, now: now, wallTime: history.wallClock?())
         case .fetched(let entries, let member):
             // The log no longer has them, so the member needs a snapshot.
@@ -252,7 +247,7 @@ package final class NodeShell {
         case .failed(let error): fail(error)
         case .stop:
             if phase == .running { phase = .draining }
-            reads.queue.refuseWatchers(&replies)
+            reads.queue.rejectWatchers(&replies)
         case .closed: phase = .closed
         }
     }
@@ -265,20 +260,10 @@ package final class NodeShell {
         case .running, .draining:
             labelNewTerm()
             propose()
-            if isTimeDue { keepTime() }
-            isTimeDue = false
-            catchingUp.follow(core.leader)
-            if core.isLeader, !catchingUp.isComplete {
-                catchingUp.lead(committed: core.commit, inOwnTerm: core.termOfEntry(at: core.commit) == core.term)
-            }
-            // A follower learns of a commit from the next append or heartbeat, but watchers should not have to wait for
-            // that. Once all entries are durable locally and no more have arrived, they are probably committed.
-            let isIdle = core.durableIndex == core.lastIndex
-            let awaitsCommit =
-                core.commit < core.lastIndex && isIdle && !core.isLeader && core.leader != nil
-                && reads.queue.awaitsChanges
-            reads.queue.askForIndex(of: &core, isDue: catchingUp.needsReadIndex, forCommit: awaitsCommit, now: now)
-            catchingUp.needsReadIndex = false
+            if expiry.isStepDue { keepTime() }
+            expiry.noteStepTaken()
+            followCatchingUp()
+            requestReadIndex()
             carryOut(core.takeReady())
             outgoing.pump(&core, now: now)
             installation.replaceIfPossible(&core, isEngineQuiet: !applier.stage.isRunning && !background.isBusy)
@@ -286,7 +271,7 @@ package final class NodeShell {
             applyCommitted()
             // Once the node is stopping, a merge would only delay shutdown.
             if phase == .running, !installation.isReplacing {
-                background.startIfDue(on: lanes, probesDisk: disk.refusedTable != nil, options: options, now: now)
+                background.startIfDue(on: lanes, probesDisk: disk.rejectedTable != nil, options: options, now: now)
             }
             if phase == .draining { closeWhenDrained() }
         case .closing, .closed, .failed: break
@@ -299,14 +284,36 @@ package final class NodeShell {
         noteLeader()
     }
 
+    /// Updates the index that this node must apply before it counts as caught up.
+    private func followCatchingUp() {
+        catchingUp.follow(core.leader)
+        guard core.isLeader, !catchingUp.isComplete else { return }
+        let isCommitInOwnTerm = core.termOfEntry(at: core.commit) == core.term
+        catchingUp.lead(committed: core.commit, inOwnTerm: isCommitInOwnTerm)
+    }
+
+    /// Requests a read index if reads, watchers or a node that is catching up need one.
+    private func requestReadIndex() {
+        // A follower learns of a commit from the next append or heartbeat, but watchers should not have to wait for
+        // that. Once all entries are durable locally and no more have arrived, they are probably committed.
+        let isProbablyCommitted = core.durableIndex == core.lastIndex && core.commit < core.lastIndex
+        let awaitsCommit = isProbablyCommitted && isFollowingLeader && reads.queue.awaitsChanges
+        reads.queue.askForIndex(of: &core, isDue: catchingUp.needsReadIndex, forCommit: awaitsCommit, now: now)
+        catchingUp.needsReadIndex = false
+    }
+
+    /// Whether this node knows a leader other than itself.
+    var isFollowingLeader: Bool { !core.isLeader && core.leader != nil }
+
     private func tick() {
         now += .tick
         core.tick()
         applier.stage.tick(applicable: core.applicable, at: now)
         checkHealth()
-        isTimeDue = true
-        let pressure = max(lanes.engine.pressure, admission.isPaced ? .slowdown : .none)
-        status.metrics.pressure.tick(pressure, milliseconds: milliseconds(.tick))
+        expiry.tick()
+        var pressure = lanes.engine.pressure
+        if admission.isPaced { pressure = max(pressure, .slowdown) }
+        status.metrics.pressure.tick(pressure, lasting: .tick)
         outgoing.tick(&core, now: now)
         installation.tick(now: now)
         tickAdmission()
@@ -318,10 +325,7 @@ package final class NodeShell {
         peerRequests.expire(at: now, &replies)
         transferLeadershipToFitterVoter()
         hasTicked = true
-        // No job may follow the one that closes the log.
-        if now.isMultiple(of: options.housekeepingInterval), phase == .running || phase == .draining {
-            runHousekeeping()
-        }
+        if now.isMultiple(of: options.housekeepingInterval), phase.isLogOpen { runHousekeeping() }
     }
 
     /// Work for which once per tick is often enough, and which need not be repeated for each of several ticks.
@@ -334,7 +338,7 @@ package final class NodeShell {
 
     // MARK: Messages
 
-    /// Passes a message to the core, and refuses a member that violates the protocol.
+    /// Passes a message to the core, and rejects a member that violates the protocol.
     ///
     /// This node cannot tell whether that member is hostile or damaged, or whether another member is at fault. So it
     /// closes the connection and continues with the others. The one exception is a leader that lacks an entry committed
@@ -352,7 +356,7 @@ package final class NodeShell {
         do throws(PeerViolation) {
             let isForSnapshots = try core.step(message, from: member, store: store)
             // The engine accepts no more work once the log is closing.
-            guard isForSnapshots, phase == .running || phase == .draining else { return }
+            guard isForSnapshots, phase.isLogOpen else { return }
             switch message {
             case .snapshotOffer(let offer): installation.offered(offer, core: &core, disk: disk, now: now)
             case .snapshotChunk(let chunk): try installation.received(chunk, core: &core, disk: disk, now: now)
@@ -361,7 +365,7 @@ package final class NodeShell {
             default: preconditionFailure("the core returns only snapshot messages to the shell")
             }
         } catch {
-            refuse(member, error)
+            reject(member, error)
             // A majority elected this leader, so a majority has lost entries that are committed here. If this node
             // continued, it would serve data that the leader does not have.
             if case .contradictsCommitted(let index, let leaderTerm) = error {
@@ -370,10 +374,10 @@ package final class NodeShell {
         }
     }
 
-    func refuse(_ member: MemberID, _ violation: PeerViolation) {
+    func reject(_ member: MemberID, _ violation: PeerViolation) {
         status.board.count { $0.peerViolations += 1 }
-        events.refuses(member, because: violation, term: core.term)
-        peers.refuse(member, reason: "\(violation.cause)")
+        events.rejects(member, because: violation, term: core.term)
+        peers.reject(member, reason: "\(violation.cause)")
     }
 
     // MARK: Carrying out a Ready
@@ -387,7 +391,7 @@ package final class NodeShell {
         if let read = ready.confirmedRead {
             catchingUp.confirm(read.index)
             if let violation = reads.queue.confirm(read, at: now), let leader = core.leader {
-                refuse(leader, violation)
+                reject(leader, violation)
             }
         }
         if ready.lostLeadership {
@@ -407,18 +411,18 @@ package final class NodeShell {
         status.noteGroup(entries: group.entries.count)
         applier.prefetch.begin(logged: group.entries)
         lanes.run(.log) { [log = lanes.log] () throws(StorageError) in
-            let start = MonotonicClock.nanoseconds
+            let start = MonotonicClock.now
             // The hard state goes first: no entry on disk may be of a later term.
             if let state = group.hardState { try log.save(state) }
             if !group.entries.isEmpty {
                 do throws(StorageError) {
                     try log.append(group.entries)
                 } catch .full(let path) {
-                    return .persistenceRefused(sequence: group.sequence, path: path)
+                    return .persistenceRejected(sequence: group.sequence, path: path)
                 }
                 try log.sync()
             }
-            return .persisted(sequence: group.sequence, nanoseconds: MonotonicClock.nanoseconds - start)
+            return .persisted(sequence: group.sequence, duration: MonotonicClock.now - start)
         }
     }
 
@@ -431,15 +435,13 @@ package final class NodeShell {
 
     /// Tells the transport which members to dial.
     private func updatePeers() {
-        provisionalPeers.keep { core.mayBeNew($0) }
+        dialList.provisional.keep { core.mayBeNew($0) }
         // The transport has known the first peers since the start.
-        guard logTellsMembers || !provisionalPeers.members.isEmpty else { return }
-        let wanted = Array((knownPeers + provisionalPeers.members).prefix(WireLimits.maxMembers - 1))
-        guard wanted != lastPeers else { return }
-        lastPeers = wanted
-        peers.setPeers(wanted)
+        guard logTellsMembers || !dialList.provisional.members.isEmpty else { return }
+        if let changed = dialList.update(known: knownPeers) { peers.setPeers(changed) }
     }
 
+    /// Logs elections, and forgets earlier rejections by peers once this node follows a new leader.
     private func noteLeader() {
         let isLeaderNamed = leaderHello != nil
         if status.isNewLeader(core.leader, isKnown: isLeaderNamed) { rejections = PeerRejections() }
@@ -459,7 +461,7 @@ package final class NodeShell {
 
     /// A node must neither vote nor serve after a ``StoreLoss``.
     private func stopIfStoreIsLost() {
-        guard let loss = core.storeLoss, phase == .running || phase == .draining else { return }
+        guard let loss = core.storeLoss, phase.isLogOpen else { return }
         fail(.rolledBack(path: upkeep.logDirectory, reason: StoreTexts.loss(loss, members)))
     }
 
@@ -471,9 +473,9 @@ package final class NodeShell {
     }
 
     private func closeWhenDrained() {
-        guard admission.isEmpty, writes.count == 0, reads.queue.count == 0, forwarded.count == 0,
-            !applier.stage.isRunning, !background.isBusy, !installation.isReplacingTables
-        else { return }
+        guard !hasPendingWrites, reads.queue.count == 0 else { return }
+        let isEngineBusy = applier.stage.isRunning || background.isBusy || installation.isReplacingTables
+        guard !isEngineBusy else { return }
         phase = .closing
         let state = core.hardState
         lanes.run(.log) { [log = lanes.log] () throws(StorageError) in

@@ -167,7 +167,7 @@ final class JoinRounds {
     }
 }
 
-/// Stands in for a node that waits to join its cluster. It is live but not ready, and refuses every request with the
+/// Stands in for a node that waits to join its cluster. It is live but not ready, and rejects every request with the
 /// reason.
 package final class WaitingNode: KeyValueService {
     private static let reason = "it is not a member of its cluster yet; its log says what it is waiting for"
@@ -175,6 +175,7 @@ package final class WaitingNode: KeyValueService {
     private let nodeName: String
     package let tokens: any TokenDirectory = TokenRegistry()
     package let cutoffs: any HistoryCutoffSource = HistoryCutoffRegistry()
+    package let gatewayMetrics: GatewayMetrics = GatewayMetrics()
 
     /// - Parameter nodeName: `-node-id`.
     package init(nodeName: String) {
@@ -204,11 +205,11 @@ package final class WaitingNode: KeyValueService {
     }
 
     package func abandonBackup(_ id: UInt64) {}
-    package func observeAnswers(_ count: Int, nanoseconds: UInt64) {}
 
     package var status: NodeStatus {
         var status = NodeStatus(isReplicated: true, nodeID: nodeName)
-        (status.role, status.trouble) = (.unknown, Self.reason)
+        status.role = .unknown
+        status.trouble = Self.reason
         return status
     }
     package var counters: NodeCounters { NodeCounters() }

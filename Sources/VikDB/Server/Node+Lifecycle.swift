@@ -108,15 +108,15 @@ extension Node {
     /// Clients are still served meanwhile, and redirected once there is a new leader.
     private func transferLeadership() {
         let status = status.reportable
-        let mayFollow = status.members.contains { member in
-            member.role == .voter && !member.isLeader
-                && member.lastContactMilliseconds.map { $0 < Self.transferContactMilliseconds } ?? false
+        let hasSuccessor = status.members.contains { member in
+            guard member.role == .voter, !member.isLeader, let silence = member.sinceLastContact else { return false }
+            return silence < Self.transferContactLimit
         }
-        guard status.role == .leader, mayFollow else { return }
+        guard status.role == .leader, hasSuccessor else { return }
         inbox.post(.transferLeadership)
         let deadline = NIODeadline.now() + Self.transferLimit
         while NIODeadline.now() < deadline, self.status.role == .leader || self.status.leaderID == nil {
-            usleep(Self.transferPollMicroseconds)
+            sleepThread(for: Self.transferPollInterval)
         }
     }
 
@@ -171,7 +171,7 @@ private struct LoopParts: Sendable {
         let shell = NodeShell(
             identity: identity, options: settings.node, recovered: recovered, executor: executor, inbox: inbox,
             peers: sender, board: board, logger: logger, seed: seed, clock: settings.expiryClock,
-            wallClock: settings.wallClock, steadyClock: { MonotonicClock.nanosecondsSinceBoot })
+            wallClock: settings.wallClock, steadyClock: { MonotonicClock.nowIncludingSuspension })
         var options = TransportOptions(seed: seed)
         options.startupGrace = .seconds(5)
         options.credentials = settings.replication?.credentials

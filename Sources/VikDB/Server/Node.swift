@@ -10,6 +10,7 @@ package final class Node: KeyValueService {
     package let identity: NodeIdentity
     package let tokens: any TokenDirectory
     package let cutoffs: any HistoryCutoffSource
+    package let gatewayMetrics: GatewayMetrics = GatewayMetrics()
     let stores: StoreIdentity
     let inbox: LoopInbox
     private let board: StatusBoard
@@ -28,9 +29,9 @@ package final class Node: KeyValueService {
     static let endLimit = TimeAmount.seconds(9)
     /// How long a stop waits for a new leader, and the polling interval.
     static let transferLimit = TimeAmount.seconds(1)
-    static let transferPollMicroseconds: UInt32 = 2_000
+    static let transferPollInterval: TimeAmount = .milliseconds(2)
     /// A stop waits only for voters that were heard from within this time.
-    static let transferContactMilliseconds: UInt64 = 1_000
+    static let transferContactLimit: NodeDuration = .seconds(1)
 
     init(
         identity: NodeIdentity, tokens: any TokenDirectory, cutoffs: any HistoryCutoffSource, stores: StoreIdentity,
@@ -57,29 +58,29 @@ package final class Node: KeyValueService {
 
     package func write(_ proposal: Proposal, for caller: Caller<WriteOutcome>) {
         let offer = inbox.offer(.write(proposal, caller), bytes: proposal.payload.readableBytes)
-        if let refusal = offer.refusal { caller.deliver(.notApplied(refusal)) }
+        if let rejection = offer.rejection { caller.deliver(.notApplied(rejection)) }
     }
 
     package func read(_ query: Query, _ options: ReadOptions, for caller: Caller<ReadOutcome>) {
         let offer = inbox.offer(.read(query, options, caller), bytes: 0)
-        if let refusal = offer.refusal { caller.deliver(.notServed(refusal)) }
+        if let rejection = offer.rejection { caller.deliver(.notServed(rejection)) }
     }
 
     package func administer(
         _ request: AdminRequest, forwards: Bool, stamp: AuthorizationStamp, for caller: Caller<AdminOutcome>
     ) {
         let offer = inbox.offer(.administer(request, forwards: forwards, stamp: stamp, caller), bytes: 0)
-        if let refusal = offer.adminRefusal { caller.deliver(.notChanged(refusal)) }
+        if let rejection = offer.adminRejection { caller.deliver(.notChanged(rejection)) }
     }
 
     package func report(_ subject: PeerRequest.Subject, of nodeName: String, for caller: Caller<ReportOutcome>) {
         let offer = inbox.offer(.report(subject, of: nodeName, caller), bytes: 0)
-        if let refusal = offer.adminRefusal { caller.deliver(.noReport(refusal)) }
+        if let rejection = offer.adminRejection { caller.deliver(.noReport(rejection)) }
     }
 
     package func backUp(_ step: BackupStep, for caller: Caller<BackupOutcome>) {
         let offer = inbox.offer(.backUp(step, caller), bytes: 0)
-        if let refusal = offer.refusal { caller.deliver(.notServed(refusal)) }
+        if let rejection = offer.rejection { caller.deliver(.notServed(rejection)) }
     }
 
     /// If the inbox is full, the backup times out instead.
@@ -87,20 +88,13 @@ package final class Node: KeyValueService {
 
     package func flush() { inbox.flush() }
 
-    package func observeAnswers(_ count: Int, nanoseconds: UInt64) {
-        board.observeAnswers(count, nanoseconds: nanoseconds)
-    }
-
-    package func observeWatchers(_ change: Int) { board.observeWatchers(change) }
-    package func observeEtcdRequest() { board.observeEtcdRequest() }
-    package func observe(_ failure: AuthFailure, isRejected: Bool) { board.observe(failure, isRejected: isRejected) }
-    package func observeLostWatcher() { board.observeLostWatcher() }
-
     package var status: NodeStatus { board.status }
     package var isLeading: Bool { board.isLeading }
     package var metrics: NodeMetrics {
         var metrics = board.metrics
-        let (api, peers) = (certificates.api?.current.ends, certificates.peers?.current.ends)
+        gatewayMetrics.copy(into: &metrics)
+        let api = certificates.api?.current.ends
+        let peers = certificates.peers?.current.ends
         metrics.apiCertificateExpiry = api?.own?.upperBound
         metrics.peerCertificateExpiry = peers?.own?.upperBound
         metrics.apiAuthorityExpiry = api?.firstAuthorityEnd
@@ -118,7 +112,7 @@ package final class Node: KeyValueService {
 }
 
 extension LoopInbox.Offer {
-    fileprivate var refusal: Refusal? {
+    fileprivate var rejection: Rejection? {
         switch self {
         case .taken: nil
         case .closed: .stopping
@@ -126,10 +120,10 @@ extension LoopInbox.Offer {
         }
     }
 
-    fileprivate var adminRefusal: AdminRefusal? {
+    fileprivate var adminRejection: AdminRejection? {
         switch self {
         case .taken: nil
-        case .closed: .notReady(Refusal.stoppingReason)
+        case .closed: .notReady(Rejection.stoppingReason)
         case .full: .notReady("it has too many pending requests")
         }
     }

@@ -206,12 +206,12 @@ final class NodeLoop: TransportDelegate, NIOScheduledCallbackHandler {
         identityCheck?.start(asking: members.compactMap { try? HostPort.parse($0) }) { [unowned self] in shell.cluster }
     }
 
-    func transportIsRefused(by peer: Hello) {
-        handle(.storeRefused(peer))
+    func transportIsRejected(by peer: Hello) {
+        handle(.storeRejected(peer))
         schedulePump()
     }
 
-    func storeRefusal(of peer: Hello) -> String? { shell.storeRefusal(of: peer) }
+    func storeRejection(of peer: Hello) -> String? { shell.storeRejection(of: peer) }
 
     func isOnRecord(_ peer: Hello) -> Bool { shell.core.isOnRecord(peer.store, of: peer.member) }
 
@@ -246,8 +246,8 @@ final class TransportSender: PeerSender {
         transport?.closeSnapshotConnection(to: member)
     }
 
-    func refuse(_ member: MemberID, reason: String) {
-        transport?.refuse(member, reason: reason)
+    func reject(_ member: MemberID, reason: String) {
+        transport?.reject(member, reason: reason)
     }
 
     func flush() {

@@ -27,8 +27,8 @@ package struct NodeSettings: Sendable {
     package var log = LogOptions()
     package var engine = EngineOptions()
     package var node = NodeOptions()
-    /// Monotonic nanoseconds by which keys and leases expire. Tests replace it.
-    package var expiryClock: @Sendable () -> UInt64 = { MonotonicClock.nanoseconds }
+    /// The clock by which keys and leases expire. Tests replace it.
+    package var expiryClock: @Sendable () -> MonotonicInstant = { MonotonicClock.now }
     /// The time of day that history shows; nil to log no times.
     package var wallClock: (@Sendable () -> UnixTime)? = { WallClock.now }
     /// Tests stretch it, to tell what happens at once from what waits for a tick.

@@ -38,23 +38,23 @@ struct NodeStop {
     }
 
     mutating func wait(for executor: ThreadExecutor) {
-        let lanes = executor.shutdown(milliseconds: milliseconds(atMost: nil))
+        let lanes = executor.shutdown(atMost: timeLeft(atMost: nil))
         unfinished += lanes.map { "a job of the \($0) lane, which waits for a disk" }
     }
 
     mutating func wait(for log: AuditLog) {
-        if !log.drain(milliseconds: milliseconds(atMost: Self.auditLimit)) { unfinished.append("the audit log") }
+        if !log.drain(atMost: timeLeft(atMost: Self.auditLimit)) { unfinished.append("the audit log") }
     }
 
     @discardableResult
     private mutating func wait(for end: OneTimeEvent, _ what: String, atMost limit: TimeAmount?) -> Bool {
-        let isOver = end.wait(milliseconds: milliseconds(atMost: limit))
+        let isOver = end.wait(atMost: timeLeft(atMost: limit))
         if !isOver { unfinished.append(what) }
         return isOver
     }
 
-    private func milliseconds(atMost limit: TimeAmount?) -> UInt64 {
+    private func timeLeft(atMost limit: TimeAmount?) -> TimeAmount {
         let left = max(deadline - .now(), Self.minimumWait)
-        return UInt64(min(left, limit ?? left).nanoseconds / 1_000_000)
+        return min(left, limit ?? left)
     }
 }

@@ -60,21 +60,15 @@ package struct OwnAddress {
 
     /// Resolves `host`, and tries to bind a socket to one of its addresses, on any free port.
     @Sendable package static func isBindable(_ host: String) -> Bool? {
-        var hints = addrinfo()
-        hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
-        var results: UnsafeMutablePointer<addrinfo>?
-        guard getaddrinfo(host, nil, &hints, &results) == 0 else { return nil }
-        defer { freeaddrinfo(results) }
-        var next = results
-        while let address = next {
-            let descriptor = socket(address.pointee.ai_family, Int32(SOCK_STREAM.rawValue), 0)
-            if descriptor >= 0 {
-                defer { close(descriptor) }
-                if bind(descriptor, address.pointee.ai_addr, address.pointee.ai_addrlen) == 0 { return true }
-            }
-            next = address.pointee.ai_next
-        }
-        return false
+        guard let addresses = try? SystemHosts.lookUp(host) else { return nil }
+        return addresses.contains(where: canBind)
+    }
+
+    private static func canBind(to address: SocketAddress) -> Bool {
+        let descriptor = socket(Int32(address.protocol.rawValue), Int32(SOCK_STREAM.rawValue), 0)
+        guard descriptor >= 0 else { return false }
+        defer { close(descriptor) }
+        return address.withSockAddr { pointer, size in bind(descriptor, pointer, socklen_t(size)) == 0 }
     }
 }
 

@@ -36,18 +36,18 @@ package enum StartError: Error, CustomStringConvertible {
 /// A node is ready once a majority responds. That may depend on other machines or an operator, so a node that has been
 /// serving for a while counts as started anyway.
 package struct StartPatience: Sendable {
-    private static let limitNanoseconds: UInt64 = 60_000_000_000
+    private static let limit: TimeAmount = .minutes(1)
 
     /// When the node began serving clients, even if only to tell them what it is waiting for. On ``MonotonicClock``.
-    private var servingSince: UInt64?
+    private var servingSince: MonotonicInstant?
 
     package init() {}
 
-    package mutating func begin(at now: UInt64) {
+    package mutating func begin(at now: MonotonicInstant) {
         servingSince = servingSince ?? now
     }
 
-    package func isStarted(isLive: Bool, isReady: Bool, at now: UInt64) -> Bool {
-        isReady || isLive && (servingSince.map { now - $0 >= Self.limitNanoseconds } ?? false)
+    package func isStarted(isLive: Bool, isReady: Bool, at now: MonotonicInstant) -> Bool {
+        isReady || isLive && (servingSince.map { now - $0 >= Self.limit } ?? false)
     }
 }

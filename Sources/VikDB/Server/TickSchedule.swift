@@ -37,6 +37,7 @@ package struct TickSchedule {
 
     /// Called after the ticks up to the deadline were delivered.
     package mutating func restart(at now: NIODeadline, ticks: Int) {
-        (lastTick, remaining) = (now, ticks)
+        lastTick = now
+        remaining = ticks
     }
 }

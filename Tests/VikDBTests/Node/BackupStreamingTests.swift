@@ -18,11 +18,11 @@ import VikWire
     }
 
     private func ask(_ node: ShellHarness, _ step: BackupStep) -> AnyOutcome? {
-        let token = node.backUp(step)
+        let requestID = node.backUp(step)
         node.run(.log, .apply, .read, .disk, .fetch, .snapshot)
         // The frames of a part must be in order even if they are compressed in reverse.
         while node.waitingJobs(.compress) > 0 { node.runNewest(.compress) }
-        return node.outcome(of: token)
+        return node.outcome(of: requestID)
     }
 
     /// A backup reflects the moment it began, regardless of later writes.

@@ -101,10 +101,10 @@ import VikWire
     /// `-bootstrap-without` was left in the flags, and the member that it names has data. That member is reachable,
     /// rejects the new store, or only dials in.
     @Test func optionalFounderWithDataPreventsBootstrap() throws {
-        var refusal = Self.hello(2, .entries)
-        refusal.isStoreRefused = true
+        var rejection = Self.hello(2, .entries)
+        rejection.isStoreRejected = true
         let ways: [(inout Bootstrap) -> Void] = [
-            { $0.record(Self.hello(2, .entries)) }, { [refusal] in $0.record(refusal) },
+            { $0.record(Self.hello(2, .entries)) }, { [rejection] in $0.record(rejection) },
             { $0.noteCaller(Self.hello(2, .entries)) },
         ]
         for hear in ways {

@@ -34,25 +34,25 @@ import VikWire
     @Test func newClusterStartsAtTheHighestLevelItsMembersSupport() throws {
         let node = try Self.leader(others: 2, 2)
         #expect(node.core.configuration?.level == .transactions)
-        let token = node.propose(Self.createsKey)
+        let requestID = node.propose(Self.createsKey)
         node.run(.log)
         node.acknowledge(from: 2)
-        #expect(node.isWritten(token))
+        #expect(node.isWritten(requestID))
     }
 
     @Test func standaloneNodeAcceptsTransactionsImmediately() throws {
         let node = try ShellHarness()
-        let token = node.propose(Self.createsKey)
+        let requestID = node.propose(Self.createsKey)
         node.run(.log, .apply)
-        #expect(node.isWritten(token))
+        #expect(node.isWritten(requestID))
     }
 
     @Test func levelRisesOnceAllMembersSupportIt() throws {
         let node = try Self.leader(others: 1, 1)
         #expect(node.core.configuration?.level == .first)
-        let refused = node.propose(Self.createsKey)
+        let rejected = node.propose(Self.createsKey)
         node.run()
-        #expect(node.refusal(of: refused) == .notEnabled)
+        #expect(node.rejection(of: rejected) == .notEnabled)
         node.connect(2, version: 2)
         Self.pass(Self.interval, node, answering: [2, 3])
         #expect(node.core.configuration?.level == .first)
@@ -61,10 +61,10 @@ import VikWire
         Self.pass(Self.interval, node, answering: [2, 3])
         #expect(node.core.committedConfiguration?.configuration.level == .transactions)
         #expect(node.localHello(to: 3).level == .transactions)
-        let token = node.propose(Self.createsKey)
+        let requestID = node.propose(Self.createsKey)
         node.run(.log)
         node.acknowledge(from: 2)
-        #expect(node.isWritten(token))
+        #expect(node.isWritten(requestID))
     }
 
     /// `-hold-level` at any member.

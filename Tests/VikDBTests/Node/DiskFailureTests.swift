@@ -25,13 +25,13 @@ import VikWire
         var options = EngineOptions()
         options.history = HistoryOptions()
         let node = try ShellHarness(engineOptions: options, fileSystem: fileSystem)
-        for (isRefused, warnings) in [(false, 0), (true, 1), (true, 1), (false, 1), (true, 2)] {
+        for (isRejected, warnings) in [(false, 0), (true, 1), (true, 1), (false, 1), (true, 2)] {
             for value in 1...2 as ClosedRange<UInt8> { _ = node.put([value]) }
             node.tick(5)
-            if isRefused { fileSystem.failNext("write", code: EFBIG) }
+            if isRejected { fileSystem.failNext("write", code: EFBIG) }
             node.engine.requestFlush()
             node.tick(300, running: Lane.allCases)
-            #expect((node.engine.statistics.historyTables == 0) == isRefused)
+            #expect((node.engine.statistics.historyTables == 0) == isRejected)
             #expect(node.lines.count { $0.contains("all history was dropped") } == warnings)
         }
     }
@@ -55,12 +55,13 @@ import VikWire
         #expect(node.status.failure?.contains("sync") == true)
         // Nothing is written, synced or read again, whatever happens.
         let calls = fileSystem.callCount
-        let (later, read) = (node.put([2]), node.get())
+        let later = node.put([2])
+        let read = node.get()
         node.tick(300, running: Lane.allCases)
         node.handle(.stop)
         node.tick(10, running: Lane.allCases)
         #expect(fileSystem.callCount == calls)
-        guard case .failed? = node.refusal(of: later), case .notServed(.failed)? = node.outcome(of: read) else {
+        guard case .failed? = node.rejection(of: later), case .notServed(.failed)? = node.outcome(of: read) else {
             Issue.record(
                 "\(String(describing: node.outcome(of: later))), \(String(describing: node.outcome(of: read)))")
             return
@@ -116,10 +117,12 @@ import VikWire
         let fileSystem = MemoryFileSystem()
         let (node, waiting) = try Self.fullNode(fileSystem)
         #expect(node.outcome(of: waiting) == nil && node.failure == nil)
-        let (put, delete, read) = (node.put([1]), node.delete("key"), node.get())
+        let put = node.put([1])
+        let delete = node.delete("key")
+        let read = node.get()
         node.tick(5)
-        #expect(node.refusal(of: put) == .diskFull)
-        #expect(node.refusal(of: delete) == .diskFull, "there is no place for it in the log")
+        #expect(node.rejection(of: put) == .diskFull)
+        #expect(node.rejection(of: delete) == .diskFull, "there is no place for it in the log")
         guard case .served? = node.outcome(of: read) else {
             Issue.record("a read at a full node ended as \(String(describing: node.outcome(of: read)))")
             return
@@ -164,7 +167,7 @@ import VikWire
         let node = try ShellHarness(options: options)
         func isTaken(_ write: UInt64) -> Bool {
             node.run(.log, .apply)
-            if node.refusal(of: write) == .diskFull { return false }
+            if node.rejection(of: write) == .diskFull { return false }
             #expect(node.isWritten(write))
             return true
         }
@@ -199,10 +202,12 @@ import VikWire
         node.tick(45, running: Lane.allCases)
         #expect(node.status.isDiskFull && node.failure == nil)
         #expect(
-            node.status.refusedFile?.hasPrefix("/tables/") == true, "\(String(describing: node.status.refusedFile))")
-        let (put, delete, read) = (node.put([2]), node.delete("key"), node.get())
+            node.status.rejectedFile?.hasPrefix("/tables/") == true, "\(String(describing: node.status.rejectedFile))")
+        let put = node.put([2])
+        let delete = node.delete("key")
+        let read = node.get()
         node.tick(2, running: Lane.allCases)
-        #expect(node.refusal(of: put) == .diskFull)
+        #expect(node.rejection(of: put) == .diskFull)
         #expect(node.isWritten(delete), "it may make room")
         guard case .served? = node.outcome(of: read) else {
             Issue.record("a read ended as \(String(describing: node.outcome(of: read)))")
@@ -211,10 +216,10 @@ import VikWire
         // The state persists across retries, which leave no files behind.
         let files = fileSystem.fileCount
         node.tick(200, running: Lane.allCases)
-        #expect(node.status.isDiskFull && node.status.refusedFile != nil && fileSystem.fileCount <= files)
+        #expect(node.status.isDiskFull && node.status.rejectedFile != nil && fileSystem.fileCount <= files)
         fileSystem.fileCapacity = .max
         node.tick(45, running: Lane.allCases)
-        #expect(!node.status.isDiskFull && node.status.refusedFile == nil)
+        #expect(!node.status.isDiskFull && node.status.rejectedFile == nil)
         let next = node.put([3])
         node.tick(2)
         #expect(node.isWritten(next))
@@ -229,15 +234,15 @@ import VikWire
     @Test func fullDiskStateClearsWithoutAnotherFlush() throws {
         let fileSystem = MemoryFileSystem()
         let node = try Self.watchfulNode(fileSystem) { $0.minFreeFiles = 0 }
-        node.handle(.backgroundDone(.refused(path: "/tables/000009.sst")))
+        node.handle(.backgroundDone(.rejected(path: "/tables/000009.sst")))
         node.tick()
-        #expect(node.status.isDiskFull && node.status.refusedFile == "/tables/000009.sst")
+        #expect(node.status.isDiskFull && node.status.rejectedFile == "/tables/000009.sst")
         fileSystem.fileCapacity = fileSystem.fileCount
         node.tick(100, running: Lane.allCases)
         #expect(node.status.isDiskFull)
         fileSystem.fileCapacity = .max
         node.tick(45, running: Lane.allCases)
-        #expect(!node.status.isDiskFull && node.status.refusedFile == nil)
+        #expect(!node.status.isDiskFull && node.status.rejectedFile == nil)
         let tables = try fileSystem.list("/tables").filter { $0.hasSuffix(".sst") }
         #expect(tables.count == node.engine.statistics.tableCount, "\(tables)")
     }
@@ -249,7 +254,7 @@ import VikWire
         for (free, isFull) in [(15, true), (16, false), (0, true), (100, false)] {
             fileSystem.fileCapacity = fileSystem.fileCount + free
             node.tick(25)
-            #expect(node.status.isDiskFull == isFull && node.status.refusedFile == nil, "\(free) files")
+            #expect(node.status.isDiskFull == isFull && node.status.rejectedFile == nil, "\(free) files")
         }
     }
 
@@ -270,13 +275,13 @@ import VikWire
             node.tick()
             #expect(node.core.isLogFull && node.status.isDiskFull)
         }
-        #expect(node.status.refusedFile?.hasPrefix("/wal/") == true, "\(String(describing: node.status.refusedFile))")
+        #expect(node.status.rejectedFile?.hasPrefix("/wal/") == true, "\(String(describing: node.status.rejectedFile))")
         let put = node.put([1])
         node.tick(2)
-        #expect(node.refusal(of: put) == .diskFull && node.outcome(of: waiting) == nil)
+        #expect(node.rejection(of: put) == .diskFull && node.outcome(of: waiting) == nil)
         fileSystem.fileCapacity = .max
         node.tick(45)
-        #expect(node.isWritten(waiting) && !node.status.isDiskFull && node.status.refusedFile == nil)
+        #expect(node.isWritten(waiting) && !node.status.isDiskFull && node.status.rejectedFile == nil)
     }
 
     private static func nodeWhoseFlushFails(_ code: Int32) throws -> ShellHarness {
@@ -295,7 +300,7 @@ import VikWire
         let node = try Self.nodeWhoseFlushFails(code)
         node.tick()
         #expect(node.failure == nil)
-        #expect(node.status.isDiskFull && node.status.refusedFile?.hasPrefix("/tables/") == true)
+        #expect(node.status.isDiskFull && node.status.rejectedFile?.hasPrefix("/tables/") == true)
     }
 
     /// Any other error stops the node, as usual.
@@ -310,10 +315,10 @@ import VikWire
     /// An operator can ask any node, leader or not, and gets a response before the work is done.
     @Test(arguments: [1, 3]) func tablesAreMergedOnRequest(members: Int) throws {
         let node = try ShellHarness(members: members)
-        let token = node.administer(.mergeTables)
+        let requestID = node.administer(.mergeTables)
         node.tick()
-        guard case .changed? = node.outcome(of: token) else {
-            Issue.record("it ended as \(String(describing: node.outcome(of: token)))")
+        guard case .changed? = node.outcome(of: requestID) else {
+            Issue.record("it ended as \(String(describing: node.outcome(of: requestID)))")
             return
         }
         #expect(node.metrics.isSweeping)

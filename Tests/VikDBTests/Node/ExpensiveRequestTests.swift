@@ -35,7 +35,7 @@ import VikWire
         Self.wait(NodeOptions().maxQueueTime.ticks, node)
         let late = [node.propose(Self.transaction), node.put([4])]
         node.run(.log)
-        #expect(late.allSatisfy { node.refusal(of: $0) == .overloaded })
+        #expect(late.allSatisfy { node.rejection(of: $0) == .overloaded })
         node.acknowledge(from: 2)
         #expect(early.allSatisfy { node.isWritten($0) })
         // At once, not after the next tick.

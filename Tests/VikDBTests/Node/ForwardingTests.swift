@@ -39,16 +39,16 @@ import VikWire
 
     @Test func onlyTheLeadersReplyCompletesAForwardedWrite() throws {
         let node = try Self.follower()
-        let token = node.propose(Self.put())
+        let requestID = node.propose(Self.put())
         node.run()
         let write = try #require(Self.sent(by: node).first)
         #expect(write.kind == .command && write.payload == Self.put().payload)
         // No other member can respond to it.
         node.step(.forwardedReply(ForwardedReply(id: write.id, outcome: .applied(7))), from: 3)
-        #expect(node.outcome(of: token) == nil)
+        #expect(node.outcome(of: requestID) == nil)
         node.step(.forwardedReply(ForwardedReply(id: write.id, outcome: .applied(9))), from: 2)
-        guard case .written(9, .applied)? = node.outcome(of: token) else {
-            Issue.record("\(String(describing: node.outcome(of: token)))")
+        guard case .written(9, .applied)? = node.outcome(of: requestID) else {
+            Issue.record("\(String(describing: node.outcome(of: requestID)))")
             return
         }
     }
@@ -56,21 +56,21 @@ import VikWire
     /// Like any write, it waits for a leader. It is then forwarded instead of redirected.
     @Test func writeIsForwardedOnceALeaderIsKnown() throws {
         let node = try ShellHarness(members: 3)
-        let token = node.propose(Self.put())
+        let requestID = node.propose(Self.put())
         node.run()
-        #expect(node.outcome(of: token) == nil && Self.sent(by: node).isEmpty)
+        #expect(node.outcome(of: requestID) == nil && Self.sent(by: node).isEmpty)
         node.step(Self.firstAppend(to: node), from: 2)
         node.run(.log, .apply)
-        #expect(Self.sent(by: node).count == 1 && node.outcome(of: token) == nil)
+        #expect(Self.sent(by: node).count == 1 && node.outcome(of: requestID) == nil)
     }
 
     @Test func brokenConnectionMakesTheOutcomeUnknown() throws {
         let node = try Self.follower()
-        let token = node.propose(Self.put())
+        let requestID = node.propose(Self.put())
         node.run()
         node.handle(.appendsCutOff(ShellHarness.member(2)))
-        guard case .unknown(.connectionLost)? = node.outcome(of: token) else {
-            Issue.record("\(String(describing: node.outcome(of: token)))")
+        guard case .unknown(.connectionLost)? = node.outcome(of: requestID) else {
+            Issue.record("\(String(describing: node.outcome(of: requestID)))")
             return
         }
         // Perhaps the leader has crashed, so the next write waits for one that can be reached.
@@ -89,7 +89,8 @@ import VikWire
         let node = try Self.follower(options)
         var resendable = Self.put()
         resendable.mayBeResent = true
-        let (early, late) = (node.propose(resendable), node.propose(Self.put()))
+        let early = node.propose(resendable)
+        let late = node.propose(Self.put())
         node.run()
         func follow(for ticks: Int) {
             for _ in 0..<ticks {
@@ -114,7 +115,8 @@ import VikWire
                 node.tick()
             }
         }
-        let (answered, lost) = (node.propose(Self.put()), node.propose(Self.put()))
+        let answered = node.propose(Self.put())
+        let lost = node.propose(Self.put())
         node.run()
         let first = try #require(Self.sent(by: node).first)
         func accept(_ number: Int, _ channel: PeerChannel) {
@@ -142,7 +144,7 @@ import VikWire
     /// More bytes would delay other writes, and could fill the connection's queue and break it for the log too.
     @Test func bulkWritesWaitAtTheFollowerAndSmallOnesOvertakeThem() throws {
         let node = try Self.follower()
-        let tokens = (0..<20).map { node.put("bulk\($0)", bytes: 1 << 20, forwards: true) }
+        let requestIDs = (0..<20).map { node.put("bulk\($0)", bytes: 1 << 20, forwards: true) }
         _ = node.put("small", bytes: 1, forwards: true)
         node.run()
         var sent = Self.sent(by: node)
@@ -151,7 +153,7 @@ import VikWire
             node.step(.forwardedReply(ForwardedReply(id: write.id, outcome: .applied(9))), from: 2)
             sent += Self.sent(by: node)
         }
-        #expect(tokens.allSatisfy { node.isWritten($0) })
+        #expect(requestIDs.allSatisfy { node.isWritten($0) })
     }
 
     @Test(arguments: [true, false]) func shortReplyUsesTheControlChannelIfTheFollowerSupportsIt(understands: Bool)
@@ -184,28 +186,28 @@ import VikWire
             [.decided(9, Decision(.then, deletions: [one]), []), .decided(9, Decision(.then), [])]
             + (isTransaction ? [.applied(9), .decided(9, right, [.omitted])] : [.decided(9, right, [])])
         for outcome in wrong {
-            let token = node.propose(isTransaction ? Self.forwarded(Proposal(deletion)) : Self.put())
+            let requestID = node.propose(isTransaction ? Self.forwarded(Proposal(deletion)) : Self.put())
             node.run()
             let write = try #require(Self.sent(by: node).last)
             node.step(.forwardedReply(ForwardedReply(id: write.id, outcome: outcome)), from: 2)
-            guard case .unknown? = node.outcome(of: token) else {
-                Issue.record("\(String(describing: node.outcome(of: token)))")
+            guard case .unknown? = node.outcome(of: requestID) else {
+                Issue.record("\(String(describing: node.outcome(of: requestID)))")
                 return
             }
         }
-        #expect(node.peers.refused.map(\.member) == wrong.map { _ in ShellHarness.member(2) })
+        #expect(node.peers.rejected.map(\.member) == wrong.map { _ in ShellHarness.member(2) })
         #expect(node.failure == nil)
     }
 
     /// The node that a write was forwarded to has lost leadership, and this node has since been elected.
     @Test func notLeaderReplyNeverRedirectsToThisNodeItself() throws {
         let node = try Self.follower(NodeOptions())
-        let token = node.propose(Self.put())
+        let requestID = node.propose(Self.put())
         node.run()
         let write = try #require(Self.sent(by: node).first)
         node.elect()
         node.step(.forwardedReply(ForwardedReply(id: write.id, outcome: .notApplied(.notLeader))), from: 2)
-        #expect(node.refusal(of: token) == .notLeader(leader: nil))
+        #expect(node.rejection(of: requestID) == .notLeader(leader: nil))
     }
 
     @Test func leaderRepliesToEachForwardedWrite() throws {
@@ -262,7 +264,7 @@ import VikWire
         proposal.reads = TransactionReads(
             then: [.init(key: [1], place: 0), .init(key: [1], place: 1)], maxBytes: 1 << 20)
         let follower = try Self.follower()
-        let token = follower.propose(proposal)
+        let requestID = follower.propose(proposal)
         follower.run()
         let write = try #require(Self.sent(by: follower).first)
 
@@ -275,8 +277,8 @@ import VikWire
             leader.peers.take(to: 3).compactMap { if case .forwardedReply(let reply) = $0 { reply } else { nil } }
                 .first)
         follower.step(.forwardedReply(reply), from: 2)
-        guard case .written(let version, .decided(_, let reads))? = follower.outcome(of: token) else {
-            Issue.record("\(String(describing: follower.outcome(of: token)))")
+        guard case .written(let version, .decided(_, let reads))? = follower.outcome(of: requestID) else {
+            Issue.record("\(String(describing: follower.outcome(of: requestID)))")
             return
         }
         #expect(reads == [.value(nil), .value(StoredValue(bytes: [2], version: version))])

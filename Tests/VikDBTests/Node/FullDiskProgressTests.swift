@@ -10,13 +10,17 @@ import VikWire
     private static let keys = 3_000
 
     /// A standalone node with 3 MB in tables, a lease, and a quarter of its reserve free.
-    private static func fullNode(_ disk: MemoryFileSystem, seed: UInt64) throws -> (ShellHarness, lease: LogIndex) {
+    private static func fullNode(_ disk: MemoryFileSystem, seed: UInt64) throws -> (ShellHarness, lease: LeaseID) {
         var options = ShellHarness.impatient
-        (options.housekeepingInterval, options.sweepInterval) = (10, 50)
-        (options.minFreeBytes, options.logTailBytes) = (UInt64(reserve), 64 << 10)
+        options.housekeepingInterval = 10
+        options.sweepInterval = 50
+        options.minFreeBytes = UInt64(reserve)
+        options.logTailBytes = 64 << 10
         var engineOptions = EngineOptions()
-        (engineOptions.memtableMaxBytes, engineOptions.maxUnflushedLogBytes) = (256 << 10, 256 << 10)
-        (engineOptions.maxTableBytes, engineOptions.space) = (128 << 10, SpaceBudget(reserve: options.minFreeBytes))
+        engineOptions.memtableMaxBytes = 256 << 10
+        engineOptions.maxUnflushedLogBytes = 256 << 10
+        engineOptions.maxTableBytes = 128 << 10
+        engineOptions.space = SpaceBudget(reserve: options.minFreeBytes)
         let node = try ShellHarness(
             options: options, logOptions: LogOptions(segmentBytes: 128 << 10), engineOptions: engineOptions,
             fileSystem: disk)
@@ -25,7 +29,7 @@ import VikWire
             _ = node.put((0..<1_000).map { _ in UInt8.random(in: 0...255, using: &random) }, key: "key\(key)")
             node.tick(running: Lane.allCases)
         }
-        let grant = node.propose(Proposal(LeaseCommand.grant(milliseconds: 3_600_000)))
+        let grant = node.propose(Proposal(LeaseCommand.grant(ttl: .seconds(3_600))))
         // Its effects end up in a table of live keys.
         _ = node.propose(Proposal(Transaction(then: [.put(key: [0x7A], value: [1])])))
         node.tick(20, running: Lane.allCases)
@@ -33,7 +37,7 @@ import VikWire
         // The flush of the memtable takes nearly all of that, until the log has made room.
         node.tick(50, running: Lane.allCases)
         try #require(node.status.isDiskFull)
-        return (node, try #require(node.version(of: grant)))
+        return (node, LeaseID(grantedAt: try #require(node.version(of: grant))))
     }
 
     private static func expectWritten(_ write: UInt64, _ node: ShellHarness, _ disk: MemoryFileSystem) throws {
@@ -63,7 +67,7 @@ import VikWire
         try Self.expectWritten(node.propose(Proposal(Transaction(then: deletes, otherwise: deletes))), node, disk)
         let mixed = node.propose(Proposal(Transaction(then: deletes, otherwise: [.put(key: [1], value: [])])))
         node.tick(running: Lane.allCases)
-        #expect(node.refusal(of: mixed) == .diskFull)
+        #expect(node.rejection(of: mixed) == .diskFull)
     }
 
     @Test func deletesThatChangeNothingDoNotSlowLaterOnes() throws {

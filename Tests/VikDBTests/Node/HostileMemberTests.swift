@@ -16,7 +16,7 @@ import VikWire
     @Test func followerDisconnectsASecondLeaderOfTheSameTerm() throws {
         let node = try Self.follower()
         for _ in 0..<3 { node.step(.heartbeat(1), from: 3) }
-        #expect(node.peers.refused.map(\.member) == Array(repeating: ShellHarness.member(3), count: 3))
+        #expect(node.peers.rejected.map(\.member) == Array(repeating: ShellHarness.member(3), count: 3))
         #expect(node.core.leader == ShellHarness.member(2) && node.failure == nil)
         // Each connection is closed, and one line is logged.
         #expect(node.detailedLines.count { $0.contains("Raft protocol violation") } == 1, "\(node.detailedLines)")
@@ -27,7 +27,7 @@ import VikWire
         let node = try ShellHarness(members: 3)
         node.elect()
         node.step(.heartbeat(node.core.term), from: 3)
-        #expect(node.peers.refused.map(\.member) == [ShellHarness.member(3)])
+        #expect(node.peers.rejected.map(\.member) == [ShellHarness.member(3)])
         #expect(node.core.isLeader)
         let line = try #require(node.detailedLines.first { $0.contains("Raft protocol violation") })
         // Both names.
@@ -37,15 +37,15 @@ import VikWire
     /// A read index beyond every log blocks only the reads that received it.
     @Test func impossibleReadIndexBlocksOnlyTheReadsThatReceivedIt() throws {
         let node = try Self.follower()
-        func ask() throws -> (token: UInt64, context: UInt64) {
+        func ask() throws -> (requestID: UInt64, context: UInt64) {
             _ = node.peers.take(to: 2)
-            let token = node.get()
+            let requestID = node.get()
             node.run(.log)
             let context = try #require(
                 node.peers.take(to: 2).compactMap {
                     if case .readIndexRequest(let request) = $0 { request.context } else { nil }
                 }.last)
-            return (token, context)
+            return (requestID, context)
         }
         func answer(_ context: UInt64, _ index: LogIndex) {
             node.step(.readIndexReply(ReadIndexReply(term: 1, context: context, index: index)), from: 2)
@@ -57,14 +57,14 @@ import VikWire
         answer(first.context, WireLimits.maxIndex)
         let second = try ask()
         answer(second.context, 1)
-        #expect(node.peers.refused.map(\.member) == [ShellHarness.member(2)])
-        #expect(node.outcome(of: second.token) != nil && node.outcome(of: first.token) == nil)
+        #expect(node.peers.rejected.map(\.member) == [ShellHarness.member(2)])
+        #expect(node.outcome(of: second.requestID) != nil && node.outcome(of: first.requestID) == nil)
         let third = try ask()
         answer(third.context, 1)
-        #expect(node.outcome(of: third.token) != nil)
+        #expect(node.outcome(of: third.requestID) != nil)
         node.waitInVain()
-        guard case .notServed(.behind)? = node.outcome(of: first.token) else {
-            Issue.record("\(String(describing: node.outcome(of: first.token)))")
+        guard case .notServed(.behind)? = node.outcome(of: first.requestID) else {
+            Issue.record("\(String(describing: node.outcome(of: first.requestID)))")
             return
         }
         #expect(node.failure == nil)
@@ -84,7 +84,8 @@ import VikWire
         }
         var messages: [Message] = []
         node.connect(2, features: .questions)
-        var (forwarded, asked): (UInt64, UInt64) = (0, 0)
+        var forwarded: UInt64 = 0
+        var asked: UInt64 = 0
         for _ in 0..<150 {
             let commit = node.core.commit
             switch Int.random(in: 0..<9, using: &random) {
@@ -206,7 +207,7 @@ import VikWire
             return .peerReply(PeerReply(id: asked, outcomes.randomElement(using: &random)!))
         default:
             let outcomes: [SnapshotReply.Outcome] = [
-                .wants(sequence: .random(in: 1...4, using: &random)), .installed(max(1, place)), .refused,
+                .wants(sequence: .random(in: 1...4, using: &random)), .installed(max(1, place)), .rejected,
             ]
             return .snapshotReply(
                 SnapshotReply(term: term, transfer: transfer, outcome: outcomes.randomElement(using: &random)!))

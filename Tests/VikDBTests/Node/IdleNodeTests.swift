@@ -66,7 +66,7 @@ import VikWire
             } > 0
         }
         #expect(everSleeps())
-        _ = node.propose(Proposal(LeaseCommand.grant(milliseconds: 600_000)))
+        _ = node.propose(Proposal(LeaseCommand.grant(ttl: .seconds(600))))
         #expect(!everSleeps())
     }
 

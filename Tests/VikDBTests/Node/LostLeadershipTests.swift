@@ -31,14 +31,15 @@ import VikWire
         let lost = (0..<4).map { _ in node.propose(Self.put(2, reading: [1])) }
         node.run(.log)
         Self.depose(node, after: end)
-        for token in lost {
-            guard case .unknown(.leadershipLost)? = node.outcome(of: token) else {
-                Issue.record("\(String(describing: node.outcome(of: token)))")
+        for requestID in lost {
+            guard case .unknown(.leadershipLost)? = node.outcome(of: requestID) else {
+                Issue.record("\(String(describing: node.outcome(of: requestID)))")
                 return
             }
         }
         node.elect()
-        let (silent, reading) = (node.propose(Self.put(3)), node.propose(Self.put(4, reading: [1])))
+        let silent = node.propose(Self.put(3))
+        let reading = node.propose(Self.put(4, reading: [1]))
         node.run(.log)
         node.acknowledge(from: 2)
         guard case .written(let version, .decided(_, let nothing))? = node.outcome(of: silent),

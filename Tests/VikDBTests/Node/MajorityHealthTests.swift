@@ -30,7 +30,7 @@ import VikWire
         let writes = [node.put([1]), node.delete("a", "b"), node.propose(Proposal(LeaseCommand.renew([1])))]
         node.run(.log)
         node.acknowledge(from: 2, 3)
-        #expect(writes.allSatisfy { node.isWritten($0) || node.refusal(of: $0) == .diskFull })
+        #expect(writes.allSatisfy { node.isWritten($0) || node.rejection(of: $0) == .diskFull })
         return writes.map(node.isWritten)
     }
 
@@ -55,7 +55,7 @@ import VikWire
         }
         let write = node.put([1])
         node.run(.log)
-        #expect(node.refusal(of: write) == .diskFull)
+        #expect(node.rejection(of: write) == .diskFull)
     }
 
     @Test func memberWhoseLogHangsDoesNotCountAsHavingRoom() throws {
@@ -97,7 +97,7 @@ import VikWire
 
     @Test func leaseDoesNotExpireWhileTheLogsOfAllFollowersHang() throws {
         let node = try Self.leader()
-        let grant = node.propose(Proposal(LeaseCommand.grant(milliseconds: 5_000)))
+        let grant = node.propose(Proposal(LeaseCommand.grant(ttl: .seconds(5))))
         node.run(.log)
         node.acknowledge(from: 2, 3)
         let lease = try #require(node.lease(grantedBy: grant))

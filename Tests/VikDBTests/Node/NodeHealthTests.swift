@@ -15,7 +15,7 @@ import VikWire
         node.run(.log, .apply)
         if lane == .background || lane == .disk { node.engine.requestFlush() }
         if lane == .disk { node.run(.background) }
-        if lane == .fetch { _ = node.propose(Proposal(LeaseCommand.grant(milliseconds: 1_000))) }
+        if lane == .fetch { _ = node.propose(Proposal(LeaseCommand.grant(ttl: .seconds(1)))) }
         _ = lane == .watch ? node.read(.changes(after: node.core.lastIndex - 1, maxBytes: 1 << 20)) : node.get()
     }
 
@@ -28,9 +28,9 @@ import VikWire
         #expect(node.status.diskStall == nil)
         node.tick(105, running: others)
         #expect(node.status.diskStall?.hasPrefix("a job of the \(lane) lane has made no progress for") == true)
-        #expect(node.metrics.laneIdleMilliseconds[lane.rawValue] >= 5_000)
+        #expect(node.metrics.laneIdleTimes[lane.rawValue] >= .seconds(5))
         node.tick(2, running: Lane.allCases)
-        #expect(node.status.diskStall == nil && node.metrics.laneIdleMilliseconds.allSatisfy { $0 <= 10 })
+        #expect(node.status.diskStall == nil && node.metrics.laneIdleTimes.allSatisfy { $0 <= .tick })
         #expect(node.lines.count { $0.contains("a job makes no progress") } == 1)
     }
 

@@ -23,13 +23,13 @@ import VikWire
         }
         try #require(node.engine.isStalled)
         node.tick()
-        let refused = node.put(value)
+        let rejected = node.put(value)
         let read = node.get()
         node.tick(29)
         #expect(node.metrics.pressure.current == .stall)
-        #expect(node.metrics.pressure.stalls.count == 1 && node.metrics.pressure.stalls.milliseconds == 300)
-        guard case .notApplied(.engineBehind)? = node.outcome(of: refused) else {
-            Issue.record("a write at a stalled engine ended as \(String(describing: node.outcome(of: refused)))")
+        #expect(node.metrics.pressure.stalls.count == 1 && node.metrics.pressure.stalls.duration == .milliseconds(300))
+        guard case .notApplied(.engineBehind)? = node.outcome(of: rejected) else {
+            Issue.record("a write at a stalled engine ended as \(String(describing: node.outcome(of: rejected)))")
             return
         }
         guard case .served? = node.outcome(of: read) else {
@@ -44,7 +44,7 @@ import VikWire
             return
         }
         node.tick()
-        #expect(node.metrics.pressure.current == .none && node.metrics.pressure.stalls.milliseconds == 300)
+        #expect(node.metrics.pressure.current == .none && node.metrics.pressure.stalls.duration == .milliseconds(300))
         #expect(node.metrics.pressure.slowdowns.count == 0)
     }
 
@@ -71,12 +71,12 @@ import VikWire
         func member(_ number: Int) throws -> MemberStatus {
             try #require(node.status.members.first { $0.id == ShellHarness.member(number) })
         }
-        #expect(try member(2).lastContactMilliseconds != nil)
+        #expect(try member(2).sinceLastContact != nil)
         let silent = try member(3)
-        #expect(silent.lastContactMilliseconds == nil && silent.silentMilliseconds ?? 0 >= 190)
+        #expect(silent.sinceLastContact == nil && silent.silence ?? .zero >= .milliseconds(190))
         node.acknowledge(from: 3)
         node.tick()
-        #expect(try member(3).lastContactMilliseconds ?? .max <= 20)
+        #expect(try #require(try member(3).sinceLastContact) <= .milliseconds(20))
     }
 
     /// A read whose index a majority has confirmed was waiting for the engine, not for a majority.
@@ -121,11 +121,11 @@ import VikWire
             { [node.propose(Proposal(Transaction(then: [.put(key: [1], value: [1])])))] },
         ]
         for write in dear {
-            let tokens = write()
+            let requestIDs = write()
             node.run(.log)
-            #expect(node.waitingJobs(.apply) == 1 && !tokens.contains(where: node.isWritten))
+            #expect(node.waitingJobs(.apply) == 1 && !requestIDs.contains(where: node.isWritten))
             node.run(.apply)
-            #expect(tokens.allSatisfy(node.isWritten))
+            #expect(requestIDs.allSatisfy(node.isWritten))
         }
     }
 }

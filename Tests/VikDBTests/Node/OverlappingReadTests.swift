@@ -22,10 +22,10 @@ import VikWire
         }
     }
 
-    private func read() throws -> (token: UInt64, context: UInt64) {
-        let token = node.get()
+    private func read() throws -> (requestID: UInt64, context: UInt64) {
+        let requestID = node.get()
         node.tick()
-        return (token, try #require(requests().last))
+        return (requestID, try #require(requests().last))
     }
 
     private func reply(to context: UInt64, index: LogIndex = 1) {
@@ -46,14 +46,15 @@ import VikWire
     @Test func aReplyServesEarlierReadsButNoLaterOnes() throws {
         let reads = [try read(), try read(), try read()]
         reply(to: reads[1].context)
-        #expect(reads.map { node.outcome(of: $0.token) != nil } == [true, true, false])
+        #expect(reads.map { node.outcome(of: $0.requestID) != nil } == [true, true, false])
     }
 
     @Test func requestsThatOvertookEachOtherAreNoViolation() throws {
-        let (first, second) = (try read(), try read())
+        let first = try read()
+        let second = try read()
         reply(to: first.context, index: 2)
         reply(to: second.context, index: 1)
-        #expect(node.peers.refused.isEmpty)
-        #expect(node.outcome(of: first.token) == nil && node.outcome(of: second.token) != nil)
+        #expect(node.peers.rejected.isEmpty)
+        #expect(node.outcome(of: first.requestID) == nil && node.outcome(of: second.requestID) != nil)
     }
 }

@@ -29,10 +29,10 @@ import VikWire
         node.run()
         node.step(.heartbeat(1), from: 3)
         for write in writes {
-            #expect(node.refusal(of: write) == .notLeader(leader: APIAddress(ShellHarness.apiAddress(3))))
+            #expect(node.rejection(of: write) == .notLeader(leader: APIAddress(ShellHarness.apiAddress(3))))
         }
         // And so is the next one, at once.
-        #expect(node.refusal(of: node.putAndRun([1])) == .notLeader(leader: APIAddress(ShellHarness.apiAddress(3))))
+        #expect(node.rejection(of: node.putAndRun([1])) == .notLeader(leader: APIAddress(ShellHarness.apiAddress(3))))
     }
 
     @Test func parkedWritesTimeOutWithoutALeader() throws {
@@ -43,11 +43,11 @@ import VikWire
         node.tick(9)
         #expect(node.outcome(of: early) == nil)
         node.tick(1)
-        #expect(node.refusal(of: early) == .noQuorum && node.outcome(of: late) == nil)
+        #expect(node.rejection(of: early) == .noQuorum && node.outcome(of: late) == nil)
         node.tick(9)
         #expect(node.outcome(of: late) == nil)
         node.tick(1)
-        #expect(node.refusal(of: late) == .noQuorum)
+        #expect(node.rejection(of: late) == .noQuorum)
     }
 
     @Test func parkedWritesAreBoundedInNumber() throws {
@@ -58,13 +58,13 @@ import VikWire
         let early = node.put([1])
         node.tick(10)
         let late = (0..<2).map { _ in node.put([1]) }
-        #expect(node.refusal(of: node.putAndRun([1])) == .overloaded)
+        #expect(node.rejection(of: node.putAndRun([1])) == .overloaded)
         #expect(([early] + late).allSatisfy { node.outcome(of: $0) == nil })
         // The first one has timed out, which frees one slot.
         node.tick(10)
-        #expect(node.refusal(of: early) == .noQuorum)
+        #expect(node.rejection(of: early) == .noQuorum)
         #expect(node.outcome(of: node.putAndRun([1])) == nil)
-        #expect(node.refusal(of: node.putAndRun([1])) == .overloaded)
+        #expect(node.rejection(of: node.putAndRun([1])) == .overloaded)
     }
 
     @Test func parkedWritesAreBoundedInBytes() throws {
@@ -76,11 +76,11 @@ import VikWire
         let value = [UInt8](repeating: 7, count: 60_000)
         for _ in 0..<2 {
             let parked = [node.put(value), node.put(value)]
-            #expect(node.refusal(of: node.putAndRun(value)) == .overloaded)
+            #expect(node.rejection(of: node.putAndRun(value)) == .overloaded)
             #expect(parked.allSatisfy { node.outcome(of: $0) == nil })
             // Writes that have timed out no longer count.
             node.tick(20)
-            #expect(parked.allSatisfy { node.refusal(of: $0) == .noQuorum })
+            #expect(parked.allSatisfy { node.rejection(of: $0) == .noQuorum })
         }
     }
 
@@ -88,7 +88,7 @@ import VikWire
         let node = try Self.node()
         let write = node.putAndRun([1])
         node.handle(.stop)
-        #expect(node.refusal(of: write) == .noQuorum)
+        #expect(node.rejection(of: write) == .noQuorum)
     }
 
     // MARK: During a leadership transfer
@@ -113,7 +113,7 @@ import VikWire
         node.run(.log)
         #expect(node.peers.take(to: 2).contains(.vote(2, granted: true)) && node.outcome(of: write) == nil)
         node.step(.heartbeat(2), from: 2)
-        #expect(node.refusal(of: write) == .notLeader(leader: APIAddress(ShellHarness.apiAddress(2))))
+        #expect(node.rejection(of: write) == .notLeader(leader: APIAddress(ShellHarness.apiAddress(2))))
         guard case .changed? = node.outcome(of: change) else {
             Issue.record("the hand-over ended as \(String(describing: node.outcome(of: change)))")
             return
@@ -142,15 +142,15 @@ import VikWire
         let proposed = node.putAndRun([1])
         _ = node.administer(.transferLeadership(to: "node2"))
         let parked = node.putAndRun([1])
-        #expect(node.refusal(of: node.putAndRun([1])) == .overloaded)
+        #expect(node.rejection(of: node.putAndRun([1])) == .overloaded)
         #expect(node.outcome(of: proposed) == nil && node.outcome(of: parked) == nil)
     }
 }
 
 extension ShellHarness {
     fileprivate func putAndRun(_ value: [UInt8]) -> UInt64 {
-        let token = put(value)
+        let requestID = put(value)
         run()
-        return token
+        return requestID
     }
 }

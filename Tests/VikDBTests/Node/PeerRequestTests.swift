@@ -20,47 +20,46 @@ import VikWire
         node.peers.take(to: number).compactMap { if case .peerRequest(let question) = $0 { question } else { nil } }
     }
 
-    private static func refusal(_ outcome: AnyOutcome?) -> AdminRefusal? {
-        if case .notChanged(let refusal)? = outcome { refusal } else { nil }
+    private static func rejection(_ outcome: AnyOutcome?) -> AdminRejection? {
+        if case .notChanged(let rejection)? = outcome { rejection } else { nil }
     }
 
     @Test func onlyTheAddressedMembersReplyCompletesARequest() throws {
         let node = try Self.follower()
-        let token = node.ask(.status, of: "node2")
+        let requestID = node.ask(.status, of: "node2")
         let question = try #require(Self.asked(by: node).first)
         #expect(question.subject == .status)
         let text = ByteBuffer(string: "{}")
         // No other member can respond to it.
         node.step(.peerReply(PeerReply(id: question.id, .text(text))), from: 3)
-        #expect(node.outcome(of: token) == nil)
+        #expect(node.outcome(of: requestID) == nil)
         node.step(.peerReply(PeerReply(id: question.id, .text(text))), from: 2)
-        guard case .report(text)? = node.outcome(of: token) else {
-            Issue.record("\(String(describing: node.outcome(of: token)))")
+        guard case .report(text)? = node.outcome(of: requestID) else {
+            Issue.record("\(String(describing: node.outcome(of: requestID)))")
             return
         }
     }
 
     @Test func requestsToUnknownOutdatedOrDisconnectedMembersFail() throws {
         let node = try Self.follower()
-        #expect(Self.refusal(node.outcome(of: node.ask(.status, of: "node9"))) == .noSuchMember("node9"))
-        guard case .notReady(let why)? = Self.refusal(node.outcome(of: node.ask(.status, of: "node3"))) else {
+        #expect(Self.rejection(node.outcome(of: node.ask(.status, of: "node9"))) == .noSuchMember("node9"))
+        guard case .notReady(let why)? = Self.rejection(node.outcome(of: node.ask(.status, of: "node3"))) else {
             Issue.record("a member that does not know questions was asked")
             return
         }
         #expect(why.contains("older version"))
-        let token = node.ask(.metrics, of: "node2")
+        let requestID = node.ask(.metrics, of: "node2")
         node.handle(.appendsCutOff(ShellHarness.member(2)))
-        #expect(Self.refusal(node.outcome(of: token)) == .notReady("the member is not responding"))
-        #expect(Self.refusal(node.outcome(of: node.ask(.status, of: "node2"))) != nil)
+        #expect(Self.rejection(node.outcome(of: requestID)) == .notReady("the member is not responding"))
+        #expect(Self.rejection(node.outcome(of: node.ask(.status, of: "node2"))) != nil)
     }
 
     @Test func requestsWithoutAReplyTimeOut() throws {
         let node = try Self.follower()
-        let (text, change) = (
-            node.ask(.status, of: "node2"), node.administer(.promote(nodeName: "node3"), forwards: true)
-        )
+        let text = node.ask(.status, of: "node2")
+        let change = node.administer(.promote(nodeName: "node3"), forwards: true)
         node.waitInVain()
-        #expect(Self.refusal(node.outcome(of: text)) == .notReady("the member is not responding"))
+        #expect(Self.rejection(node.outcome(of: text)) == .notReady("the member is not responding"))
         guard case .unknown? = node.outcome(of: change) else {
             Issue.record("\(String(describing: node.outcome(of: change)))")
             return
@@ -73,11 +72,11 @@ import VikWire
         let change = AdminRequest.setMember(nodeName: "node4", address: "host4:7000", becomesVoter: true)
         let alone = follower.administer(change)
         follower.run()
-        guard case .notLeader? = Self.refusal(follower.outcome(of: alone)) else {
+        guard case .notLeader? = Self.rejection(follower.outcome(of: alone)) else {
             Issue.record("\(String(describing: follower.outcome(of: alone)))")
             return
         }
-        let token = follower.administer(change, forwards: true)
+        let requestID = follower.administer(change, forwards: true)
         let question = try #require(Self.asked(by: follower).first)
 
         let leader = try ShellHarness(members: 3)
@@ -91,8 +90,8 @@ import VikWire
         }
         #expect(leader.core.configuration?.members.count == 4)
         follower.step(.peerReply(try #require(answers.first)), from: 2)
-        guard case .changed(leader.core.commit)? = follower.outcome(of: token) else {
-            Issue.record("\(String(describing: follower.outcome(of: token))), \(answers)")
+        guard case .changed(leader.core.commit)? = follower.outcome(of: requestID) else {
+            Issue.record("\(String(describing: follower.outcome(of: requestID))), \(answers)")
             return
         }
     }
@@ -117,10 +116,10 @@ import VikWire
         let leader = try ShellHarness(members: 3)
         leader.elect()
         for (nodeName, address) in [("node4", "no port here"), ("a\nb", "host4:7000")] {
-            let token = leader.administer(.setMember(nodeName: nodeName, address: address, becomesVoter: true))
+            let requestID = leader.administer(.setMember(nodeName: nodeName, address: address, becomesVoter: true))
             leader.run()
-            guard case .impossible? = Self.refusal(leader.outcome(of: token)) else {
-                Issue.record("\(nodeName) at \(address): \(String(describing: leader.outcome(of: token)))")
+            guard case .impossible? = Self.rejection(leader.outcome(of: requestID)) else {
+                Issue.record("\(nodeName) at \(address): \(String(describing: leader.outcome(of: requestID)))")
                 return
             }
         }
@@ -130,11 +129,11 @@ import VikWire
     /// Clients with the same request share one question.
     @Test func identicalClientRequestsShareOnePeerRequest() throws {
         let node = try Self.follower()
-        let tokens = (0..<50).map { _ in node.ask(.status, of: "node2") }
+        let requestIDs = (0..<50).map { _ in node.ask(.status, of: "node2") }
         let questions = Self.asked(by: node)
         #expect(questions.count == 1)
         node.step(.peerReply(PeerReply(id: questions[0].id, .text(ByteBuffer(string: "{}")))), from: 2)
-        #expect(tokens.allSatisfy { if case .report? = node.outcome(of: $0) { true } else { false } })
+        #expect(requestIDs.allSatisfy { if case .report? = node.outcome(of: $0) { true } else { false } })
     }
 
     @Test func replyToAnotherKindOfRequestIsRejected() throws {
@@ -142,6 +141,6 @@ import VikWire
         _ = node.ask(.status, of: "node2")
         let question = try #require(Self.asked(by: node).first)
         node.step(.peerReply(PeerReply(id: question.id, .changed(3))), from: 2)
-        #expect(node.peers.refused.map(\.member) == [ShellHarness.member(2)])
+        #expect(node.peers.rejected.map(\.member) == [ShellHarness.member(2)])
     }
 }

@@ -6,16 +6,17 @@ import VikWire
 /// A write whose request does not bound its work is read ahead and measured before it is proposed.
 @Suite struct PrefetchTests {
     private static let keys = (0..<400).map { Array("key\($0)".utf8) }
-    private static let batch = Transaction(then: keys.map { .put(key: $0, value: [1], .limited(1_000)) })
+    private static let batch = Transaction(then: keys.map { .put(key: $0, value: [1], .limited(.seconds(1))) })
 
     private static func touch(_ key: String) -> Proposal {
-        Proposal(Transaction(then: [.touch(key: Array(key.utf8), milliseconds: 60_000, version: nil)]))
+        Proposal(Transaction(then: [.touch(key: Array(key.utf8), ttl: .seconds(60), version: nil)]))
     }
 
     /// A standalone node that has ``keys`` in a table, each in a block of its own, and none in the cache.
     private static func coldNode(_ lifetime: (ShellHarness) -> Lifetime = { _ in .unlimited }) throws -> ShellHarness {
         let node = try ShellHarness(options: NodeOptions())
-        let (value, lifetime) = ([UInt8](repeating: 7, count: 5_000), lifetime(node))
+        let value = [UInt8](repeating: 7, count: 5_000)
+        let lifetime = lifetime(node)
         _ = node.propose(Proposal(Transaction(then: keys.map { .put(key: $0, value: value, lifetime) })))
         // The search for stale records would warm the cache if it came later.
         node.tick(150)
@@ -27,7 +28,8 @@ import VikWire
     /// How many blocks the apply lane reads itself for the entries that are proposed by now.
     private static func missesOfApplying(_ node: ShellHarness) -> UInt64 {
         node.holdsPrefetch = true
-        let (misses, applied) = (node.engine.statistics.blockCache.misses, node.engine.appliedIndex)
+        let misses = node.engine.statistics.blockCache.misses
+        let applied = node.engine.appliedIndex
         node.run(.log, .apply)
         #expect(node.engine.appliedIndex > applied)
         return node.engine.statistics.blockCache.misses - misses
@@ -37,7 +39,8 @@ import VikWire
         let node = try Self.coldNode()
         node.holdsPrefetch = true
         let batch = node.propose(Proposal(Self.batch))
-        let (other, same) = (node.put("other", bytes: 1), node.put("key7", bytes: 1))
+        let other = node.put("other", bytes: 1)
+        let same = node.put("key7", bytes: 1)
         node.run(.log, .apply)
         #expect(node.isWritten(other) && node.outcome(of: batch) == nil && node.outcome(of: same) == nil)
         node.runOnce(.prefetch)
@@ -55,9 +58,9 @@ import VikWire
     }
 
     @Test func keysOfALeaseAreReadBeforeItIsRevoked() throws {
-        var lease: LogIndex = 0
+        var lease: LeaseID = 0
         let node = try Self.coldNode { node in
-            let grant = node.propose(Proposal(LeaseCommand.grant(milliseconds: 60_000)))
+            let grant = node.propose(Proposal(LeaseCommand.grant(ttl: .seconds(60))))
             node.run(.log, .apply)
             lease = node.lease(grantedBy: grant) ?? 0
             return .leased(lease)
@@ -69,7 +72,7 @@ import VikWire
     }
 
     @Test func keysAreReadBeforeTheirExpiryIsProposed() throws {
-        let node = try Self.coldNode { _ in .limited(3_000) }
+        let node = try Self.coldNode { _ in .limited(.seconds(3)) }
         for _ in 0..<300 where node.engine.statistics.blockCache.misses < 100 {
             node.run(.log, .apply)
             node.tick(running: [.fetch])
@@ -107,25 +110,30 @@ import VikWire
     @Test func writeWhoseKeysTakeTooLongToReadIsServedAnyway() throws {
         let node = try Self.coldNode()
         node.holdsPrefetch = true
-        let (last, batch) = (node.core.lastIndex, node.propose(Proposal(Self.batch)))
+        let last = node.core.lastIndex
+        let batch = node.propose(Proposal(Self.batch))
         node.tick(NodeOptions().maxQueueTime.ticks - 60)
         #expect(node.core.lastIndex == last)
         node.tick(20)
         #expect(node.isWritten(batch))
     }
 
-    @Test func prefetchThatOutlastsItsWriteReleasesNoOther() throws {
+    @Test func latePrefetchResultDoesNotReleaseAnotherWrite() throws {
         let node = try ShellHarness()
         node.holdsPrefetch = true
         let first = node.propose(Self.touch("a"))
         node.tick(ShellHarness.impatient.maxQueueTime.ticks)
         let second = node.propose(Self.touch("b"))
         node.run(.log)
+        #expect(node.isWritten(first))
+        node.runOldest(.prefetch)
+        node.run(.log, .apply)
+        #expect(node.outcome(of: second) == nil)
         node.run(.prefetch, .log, .apply)
-        #expect(node.isWritten(first) && node.isWritten(second) && node.core.lastIndex == node.version(of: second))
+        #expect(node.isWritten(second))
     }
 
-    @Test func revocationIsPrefetchedHoweverManyOtherWritesAre() throws {
+    @Test func revocationDoesNotWaitForThePrefetchesOfOtherWrites() throws {
         let node = try ShellHarness()
         node.holdsPrefetch = true
         for number in 0..<100 { _ = node.propose(Self.touch("key\(number)")) }

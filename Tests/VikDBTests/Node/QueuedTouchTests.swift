@@ -12,7 +12,7 @@ import VikWire
         var options = NodeOptions()
         options.maxRecordsPerEntry = 4
         node = try ShellHarness(options: options)
-        _ = send((0..<1_000).map { put($0, ttl: 1_000) })
+        _ = send((0..<1_000).map { put($0, ttl: .seconds(1)) })
         node.tick(99)
         step(80)
         _ = send((1_000..<2_000).map { put($0) })
@@ -21,12 +21,12 @@ import VikWire
 
     private func key(_ number: Int) -> [UInt8] { Array("\(10_000 + number)".utf8) }
 
-    private func put(_ number: Int, ttl: UInt64 = 60_000) -> Transaction.Operation {
+    private func put(_ number: Int, ttl: ClusterDuration = .seconds(60)) -> Transaction.Operation {
         .put(key: key(number), value: [], .limited(ttl))
     }
 
     private func touch(_ number: Int) -> Transaction.Operation {
-        .touch(key: key(number), milliseconds: 60_000, version: nil)
+        .touch(key: key(number), ttl: .seconds(60), version: nil)
     }
 
     private func send(_ operations: [Transaction.Operation]) -> UInt64 {
@@ -57,9 +57,11 @@ import VikWire
 
     @Test func throttledWriteIsRejectedIfItBlocksTheTouchOfADueKey() throws {
         let due = try nextToExpire() + 20
-        let (unrelated, blocker, renewal) = (send([put(2_000)]), send([put(due)]), send([touch(due)]))
+        let unrelated = send([put(2_000)])
+        let blocker = send([put(due)])
+        let renewal = send([touch(due)])
         step(40)
-        #expect(node.refusal(of: blocker) == .expiryBehind && node.isWritten(renewal))
+        #expect(node.rejection(of: blocker) == .expiryBehind && node.isWritten(renewal))
         #expect(try exists(due) && !exists(due + 20))
         #expect(node.outcome(of: unrelated) == nil)
     }
@@ -71,7 +73,7 @@ import VikWire
             send([.delete(key: key(2_000)), .delete(key: key(2_001))]), send([.delete(key: key(2_001)), touch(due)]),
         ]
         step(40)
-        #expect(node.refusal(of: blocker) == .expiryBehind && others.allSatisfy(node.isWritten))
+        #expect(node.rejection(of: blocker) == .expiryBehind && others.allSatisfy(node.isWritten))
         #expect(try exists(due) && !exists(due + 20))
     }
 
@@ -80,7 +82,7 @@ import VikWire
         let keys = [next + 20, next + 20, next + 40]
         let writes = keys.map { (put: send([put($0)]), touch: send([touch($0), touch($0)])) }
         step(60)
-        #expect(writes.allSatisfy { node.refusal(of: $0.put) == .expiryBehind && node.isWritten($0.touch) })
+        #expect(writes.allSatisfy { node.rejection(of: $0.put) == .expiryBehind && node.isWritten($0.touch) })
         #expect(try keys.allSatisfy(exists) && !exists(next + 60))
     }
 
@@ -88,7 +90,7 @@ import VikWire
         let due = try nextToExpire() + 20
         let write = send([touch(due), put(2_000)])
         step(40)
-        #expect(node.refusal(of: write) == .expiryBehind)
+        #expect(node.rejection(of: write) == .expiryBehind)
         #expect(try !exists(2_000) && !exists(due + 20))
     }
 }

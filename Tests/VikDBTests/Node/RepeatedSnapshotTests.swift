@@ -82,7 +82,9 @@ import VikWire
                 reply(.wants(sequence: chunk.sequence + 1))
             }
             if hasEnded, taken.isEmpty, let offer {
-                (hasEnded, self.offer, last) = (false, nil, offer.index)
+                hasEnded = false
+                self.offer = nil
+                last = offer.index
                 reply(.installed(offer.index), to: offer)
             }
         }
@@ -101,11 +103,13 @@ import VikWire
                     return taken.isEmpty ? reply(.wants(sequence: lastChunk + 1)) : ()
                 }
                 snapshots += 1
-                (self.offer, lastChunk) = (offer, 0)
+                self.offer = offer
+                lastChunk = 0
                 reply(.wants(sequence: 1))
             case .snapshotChunk(let chunk):
                 #expect(chunk.sequence == lastChunk + 1)
-                (lastChunk, chunks) = (chunk.sequence, chunks + 1)
+                lastChunk = chunk.sequence
+                chunks += 1
                 taken.append((max(now, taken.last?.due ?? 0) + ticksOfChunk, chunk.sequence))
             case .snapshotEnd(let end):
                 #expect(end.chunks == lastChunk)

@@ -10,7 +10,8 @@ import VikWire
     private static func create(_ name: String, at node: ShellHarness) -> AuthorizationStamp {
         _ = node.propose(Proposal(.create(name: name, secret, Rights([.write([])]))))
         node.run(.log, .apply)
-        return AuthorizationStamp(token: node.engine.tokens.version, version: node.engine.tokens.version)
+        let version = node.engine.tokens.version
+        return AuthorizationStamp(token: TokenID(createdAt: version), version: version)
     }
 
     private static func put(_ stamp: AuthorizationStamp) -> Proposal {
@@ -21,13 +22,15 @@ import VikWire
 
     @Test func aRevocationRejectsOnlyItsTokensLaterWritesInTheSameBatch() throws {
         let node = try ShellHarness()
-        let (revoked, other) = (Self.create("revoked", at: node), Self.create("other", at: node))
+        let revoked = Self.create("revoked", at: node)
+        let other = Self.create("other", at: node)
         let before = node.propose(Self.put(revoked))
         _ = node.propose(Proposal(.delete(name: "revoked")))
-        let (after, unrelated) = (node.propose(Self.put(revoked)), node.propose(Self.put(other)))
+        let after = node.propose(Self.put(revoked))
+        let unrelated = node.propose(Self.put(other))
         node.run(.log, .apply)
         #expect(node.isWritten(before))
-        #expect(node.refusal(of: after) == .tokensChanged)
+        #expect(node.rejection(of: after) == .tokensChanged)
         #expect(node.isWritten(unrelated))
     }
 
@@ -36,7 +39,7 @@ import VikWire
         _ = node.propose(Proposal(.setMode(.enforce)))
         let unchecked = node.propose(Self.put(.none))
         node.run(.log, .apply)
-        #expect(node.refusal(of: unchecked) == .tokensChanged)
+        #expect(node.rejection(of: unchecked) == .tokensChanged)
     }
 
     @Test func creatingATokenHoldsUpNoWrite() throws {
@@ -54,15 +57,15 @@ import VikWire
         _ = node.propose(Proposal(.delete(name: "any")))
         let write = node.propose(Self.put(.none))
         node.tick(1_000, running: [.log])
-        #expect(node.refusal(of: write) == .notReady("earlier entries are not applied yet"))
+        #expect(node.rejection(of: write) == .notReady("earlier entries are not applied yet"))
     }
 
     @Test func expiryDoesNotOvertakeATouchThatWaitsForARevocation() throws {
         let node = try ShellHarness(options: NodeOptions())
-        _ = node.propose(Proposal(Transaction(then: [.put(key: [1], value: [], .limited(1_000))])))
+        _ = node.propose(Proposal(Transaction(then: [.put(key: [1], value: [], .limited(.seconds(1)))])))
         node.tick(98)
         _ = node.propose(Proposal(.delete(name: "any")))
-        _ = node.propose(Proposal(Transaction(then: [.touch(key: [1], milliseconds: 60_000, version: nil)])))
+        _ = node.propose(Proposal(Transaction(then: [.touch(key: [1], ttl: .seconds(60), version: nil)])))
         node.tick(30, running: [.log, .fetch])
         node.tick(30)
         #expect(try node.engine.view().execute(.get(key: [1])) != .value(nil))
@@ -70,7 +73,7 @@ import VikWire
 
     @Test func onlyUnrenewedLeasesExpireDuringAStreamOfTokenChanges() throws {
         let node = try ShellHarness(options: NodeOptions())
-        let grants = [0, 1].map { _ in node.propose(Proposal(LeaseCommand.grant(milliseconds: 1_500))) }
+        let grants = [0, 1].map { _ in node.propose(Proposal(LeaseCommand.grant(ttl: .milliseconds(1_500)))) }
         node.tick()
         let leases = try grants.map { try #require(node.lease(grantedBy: $0)) }
         func isAlive(_ renewal: UInt64) -> Bool {
@@ -95,14 +98,14 @@ import VikWire
 
     @Test func expiryWaitsForTheRetryOfARenewalThatARevocationHeldTooLong() throws {
         let node = try ShellHarness(options: NodeOptions())
-        let grant = node.propose(Proposal(LeaseCommand.grant(milliseconds: 1_500)))
+        let grant = node.propose(Proposal(LeaseCommand.grant(ttl: .milliseconds(1_500))))
         node.tick(100)
         let renew = Proposal(LeaseCommand.renew([try #require(node.lease(grantedBy: grant))]))
         _ = node.propose(Proposal(.delete(name: "any")))
         node.run()
         let first = node.propose(renew)
         node.tick(450, running: [.log, .fetch])
-        #expect(node.refusal(of: first) == .notReady("earlier entries are not applied yet"))
+        #expect(node.rejection(of: first) == .notReady("earlier entries are not applied yet"))
         let retry = node.propose(renew)
         node.tick(50)
         guard case .written(_, .leased(.renewed(_, gone: [])))? = node.outcome(of: retry) else {
@@ -115,9 +118,10 @@ import VikWire
         let node = try ShellHarness()
         _ = node.propose(Self.put(.none))
         node.tick(40, running: [.log])
-        let (write, revocation) = (node.propose(Self.put(.none)), node.propose(Proposal(.delete(name: "any"))))
+        let write = node.propose(Self.put(.none))
+        let revocation = node.propose(Proposal(.delete(name: "any")))
         node.run(.log, .apply)
-        #expect(node.refusal(of: write) == .overloaded)
+        #expect(node.rejection(of: write) == .overloaded)
         #expect(node.isWritten(revocation))
     }
 

@@ -22,7 +22,7 @@ final class ShellHarness {
     private let stores: StoreIdentity
     private let options: NodeOptions
     private let memberCount: Int
-    private var lastToken: UInt64 = 0
+    private var lastRequestID: UInt64 = 0
     /// In nanoseconds. Only ticks advance it.
     private let clock = Shared<UInt64>(1)
 
@@ -55,7 +55,8 @@ final class ShellHarness {
         board = StatusBoard(NodeStatus(isReplicated: members > 1, nodeID: "node1"))
         shell = NodeShell(
             identity: identity, options: options, recovered: recovered, executor: executor, inbox: inbox, peers: peers,
-            board: board, logger: Logger(label: "shell") { [log] _ in log }, seed: 1, clock: { [clock] in clock.value })
+            board: board, logger: Logger(label: "shell") { [log] _ in log }, seed: 1,
+            clock: { [clock] in MonotonicInstant(nanoseconds: clock.value) })
         if members == 1 {
             for _ in 0..<200 where !core.isLeader || shell.applied < core.lastIndex { tick() }
             guard core.isLeader else { throw TimedOut(description: "a standalone node must elect itself") }
@@ -98,7 +99,7 @@ final class ShellHarness {
     }
 
     func localHello(to number: Int) -> LocalHello { shell.localHello(to: Self.member(number)) }
-    func storeRefusal(of hello: Hello) -> String? { shell.storeRefusal(of: hello) }
+    func storeRejection(of hello: Hello) -> String? { shell.storeRejection(of: hello) }
 
     /// The logged lines, without metadata.
     var lines: [String] { log.lines.withLock { $0.map(\.text) } }
@@ -139,6 +140,14 @@ final class ShellHarness {
         run([])
     }
 
+    /// Runs the oldest pending job of a lane.
+    func runOldest(_ lane: Lane) {
+        let jobs = executor.takeAll([lane])
+        for job in jobs.dropFirst() { executor.submit(lane, job) }
+        jobs.first?()
+        run([])
+    }
+
     func tick(_ count: Int = 1, running lanes: [Lane] = [.log, .apply, .read, .disk, .fetch, .watch]) {
         for _ in 0..<count {
             clock.change { $0 += 10_000_000 }
@@ -154,7 +163,7 @@ final class ShellHarness {
 
     // MARK: Requests
 
-    /// - Returns: the token of the request.
+    /// - Returns: the id of the request.
     func put(_ value: [UInt8], key: String = "key") -> UInt64 {
         write(Command.put(key: Array(key.utf8), value: value))
     }
@@ -173,9 +182,9 @@ final class ShellHarness {
     }
 
     func propose(_ proposal: Proposal) -> UInt64 {
-        lastToken += 1
-        shell.handle(.write(proposal, replies.sink.caller(lastToken)))
-        return lastToken
+        lastRequestID += 1
+        shell.handle(.write(proposal, replies.sink.caller(lastRequestID)))
+        return lastRequestID
     }
 
     func get(_ key: String = "key") -> UInt64 {
@@ -183,52 +192,53 @@ final class ShellHarness {
     }
 
     func read(_ query: Query, as token: TokenID = 0) -> UInt64 {
-        lastToken += 1
+        lastRequestID += 1
         var options = ReadOptions.linearizable
         options.token = token
-        shell.handle(.read(query, options, replies.sink.caller(lastToken)))
-        return lastToken
+        shell.handle(.read(query, options, replies.sink.caller(lastRequestID)))
+        return lastRequestID
     }
 
     func backUp(_ step: BackupStep) -> UInt64 {
-        lastToken += 1
-        shell.handle(.backUp(step, replies.sink.caller(lastToken)))
-        return lastToken
+        lastRequestID += 1
+        shell.handle(.backUp(step, replies.sink.caller(lastRequestID)))
+        return lastRequestID
     }
 
     func administer(_ request: AdminRequest, forwards: Bool = false, stamp: AuthorizationStamp = .none) -> UInt64 {
-        lastToken += 1
-        shell.handle(.administer(request, forwards: forwards, stamp: stamp, replies.sink.caller(lastToken)))
-        return lastToken
+        lastRequestID += 1
+        shell.handle(.administer(request, forwards: forwards, stamp: stamp, replies.sink.caller(lastRequestID)))
+        return lastRequestID
     }
 
     func ask(_ subject: PeerRequest.Subject, of nodeName: String) -> UInt64 {
-        lastToken += 1
-        handle(.report(subject, of: nodeName, replies.sink.caller(lastToken)))
-        return lastToken
+        lastRequestID += 1
+        handle(.report(subject, of: nodeName, replies.sink.caller(lastRequestID)))
+        return lastRequestID
     }
 
     /// The request's client no longer waits for the reply.
-    func abandon(_ token: UInt64) { replies.abandoned.insert(token) }
+    func abandon(_ requestID: UInt64) { replies.abandoned.insert(requestID) }
 
-    func version(of token: UInt64) -> LogIndex? {
-        if case .written(let version, _)? = outcome(of: token) { version } else { nil }
+    func version(of requestID: UInt64) -> LogIndex? {
+        if case .written(let version, _)? = outcome(of: requestID) { version } else { nil }
     }
 
-    func lease(grantedBy token: UInt64) -> LogIndex? {
-        if case .written(let version, .leased(.granted(let id)))? = outcome(of: token) { id ?? version } else { nil }
+    func lease(grantedBy requestID: UInt64) -> LeaseID? {
+        guard case .written(let version, .leased(.granted(let id)))? = outcome(of: requestID) else { return nil }
+        return id ?? LeaseID(grantedAt: version)
     }
 
-    func outcome(of token: UInt64) -> AnyOutcome? {
-        replies.outcomes[token]
+    func outcome(of requestID: UInt64) -> AnyOutcome? {
+        replies.outcomes[requestID]
     }
 
-    func refusal(of token: UInt64) -> Refusal? {
-        if case .notApplied(let refusal)? = outcome(of: token) { refusal } else { nil }
+    func rejection(of requestID: UInt64) -> Rejection? {
+        if case .notApplied(let rejection)? = outcome(of: requestID) { rejection } else { nil }
     }
 
-    func isWritten(_ token: UInt64) -> Bool {
-        if case .written? = outcome(of: token) { true } else { false }
+    func isWritten(_ requestID: UInt64) -> Bool {
+        if case .written? = outcome(of: requestID) { true } else { false }
     }
 
     func handle(_ input: NodeInput) {
@@ -357,13 +367,13 @@ final class RecordedPeers: PeerSender {
     /// How many it has opened so far.
     private(set) var snapshotConnections = 0
     /// The members that the node rejected, and why.
-    private(set) var refused: [(member: MemberID, reason: String)] = []
+    private(set) var rejected: [(member: MemberID, reason: String)] = []
 
     func send(_ message: Message, to member: MemberID) { sent.append((message, member)) }
     func setPeers(_ members: [Member]) {}
     func openSnapshotConnection(to member: MemberID) { snapshotConnections += 1 }
     func closeSnapshotConnection(to member: MemberID) {}
-    func refuse(_ member: MemberID, reason: String) { refused.append((member, reason)) }
+    func reject(_ member: MemberID, reason: String) { rejected.append((member, reason)) }
     func flush() {}
 
     /// Messages to one member.
@@ -382,7 +392,9 @@ struct ReplyRecorder: Sendable {
 
     init() {
         sink = AnySink(abandoned: abandoned) { [replies] reply in
-            replies.change { precondition($0.updateValue(reply.outcome, forKey: reply.token) == nil, "a second reply") }
+            replies.change {
+                precondition($0.updateValue(reply.outcome, forKey: reply.requestID) == nil, "a second reply")
+            }
         }
     }
 

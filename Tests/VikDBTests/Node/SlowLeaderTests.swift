@@ -32,7 +32,8 @@ import VikWire
             eachTick(tick)
             node.tick(running: lanes)
             for number in [2, 3] {
-                let (term, health) = (node.core.term, number == 3 ? third ?? health : health)
+                let term = node.core.term
+                let health = number == 3 ? third ?? health : health
                 node.step(.appendReply(AppendReply(term: term, outcome: .matched(node.core.lastIndex))), from: number)
                 node.step(
                     .heartbeatReply(HeartbeatReply(term: term, round: 0, verified: 0, health: health)), from: number)
@@ -59,7 +60,8 @@ import VikWire
             if phase == 0 { _ = node.put("key", bytes: 1) }
             node.tick(running: phase == own - 1 ? [.log, .apply, .fetch] : [.apply, .fetch])
             for number in [2, 3] {
-                let (term, last) = (node.core.term, node.core.lastIndex)
+                let term = node.core.term
+                let last = node.core.lastIndex
                 if phase == others - 1 {
                     node.step(.appendReply(AppendReply(term: term, outcome: .matched(last))), from: number)
                 }

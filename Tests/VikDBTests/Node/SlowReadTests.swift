@@ -28,7 +28,9 @@ import VikWire
 
     @Test func aGetFromMemoryOvertakesThoseThatNeedTheDisk() throws {
         let node = try node()
-        let (before, hot, after) = (node.get("cold1"), node.get("hot"), node.get("cold2"))
+        let before = node.get("cold1")
+        let hot = node.get("hot")
+        let after = node.get("cold2")
         node.run(.read)
         #expect(hasValue(node.outcome(of: hot)))
         #expect(node.outcome(of: before) == nil && node.outcome(of: after) == nil)
@@ -44,11 +46,11 @@ import VikWire
 
     @Test func aRangeThatStartsAgainOnTheDiskLanePinsOneView() throws {
         let node = try node()
-        let token = node.read(.pinned(.new, RangeQuery(start: [], end: [], limit: 2, maxBytes: 1 << 20)))
+        let requestID = node.read(.pinned(.new, RangeQuery(start: [], end: [], limit: 2, maxBytes: 1 << 20)))
         node.run(.read)
-        #expect(node.outcome(of: token) == nil)
+        #expect(node.outcome(of: requestID) == nil)
         node.tick()
-        guard case .served(.page(let page), _)? = node.outcome(of: token) else {
+        guard case .served(.page(let page), _)? = node.outcome(of: requestID) else {
             Issue.record("no page")
             return
         }
@@ -88,7 +90,7 @@ import VikWire
         node.run(.read)
         try #require(node.waitingJobs(.disk) == 1)
         let changes = node.read(.changes(after: node.core.lastIndex - 1, maxBytes: 1 << 20))
-        _ = node.propose(Proposal(LeaseCommand.grant(milliseconds: 600_000)))
+        _ = node.propose(Proposal(LeaseCommand.grant(ttl: .seconds(600))))
         node.tick(40, running: [.log, .apply, .read, .fetch, .watch])
         guard case .served(.changes, _)? = node.outcome(of: changes) else {
             Issue.record("no changes")
@@ -129,7 +131,8 @@ import VikWire
 
     @Test func tokensTakeTurnsAtTheDiskAndShareItsQueue() throws {
         let node = try node()
-        let (flood, other) = (get(120, as: 1, node), get(1, as: 2, node))
+        let flood = get(120, as: 1, node)
+        let other = get(1, as: 2, node)
         #expect(flood.count { node.outcome(of: $0) != nil } == 21)
         for _ in 0..<2 { node.runNewest(.disk) }
         #expect(hasValue(node.outcome(of: other[0])))
@@ -147,16 +150,16 @@ import VikWire
     @Test func readsBeyondTheDiskLimitAreRejectedUntilItCatchesUp() throws {
         let node = try node(maxDiskReads: 2)
         for _ in 0..<2 {
-            let tokens = (1...3).map { node.get("cold\($0)") }
+            let requestIDs = (1...3).map { node.get("cold\($0)") }
             let hot = node.get("hot")
             node.run(.read)
-            guard case .notServed(.overloaded)? = node.outcome(of: tokens[2]) else {
+            guard case .notServed(.overloaded)? = node.outcome(of: requestIDs[2]) else {
                 Issue.record("the third read was admitted")
                 return
             }
             #expect(hasValue(node.outcome(of: hot)))
             node.run(.disk)
-            #expect(tokens.prefix(2).allSatisfy { hasValue(node.outcome(of: $0)) })
+            #expect(requestIDs.prefix(2).allSatisfy { hasValue(node.outcome(of: $0)) })
             // A new table, which is not open either.
             for number in 1...3 { _ = node.put(Self.value, key: "cold\(number)") }
             node.run(.log, .apply)

@@ -61,7 +61,8 @@ import VikWire
     /// premature end.
     @Test func duplicateEarlyAndForeignChunksAreDropped() throws {
         let node = try Self.follower()
-        let (sent, other) = (Self.snapshot(7, for: node), Self.snapshot(8, value: [2], for: node))
+        let sent = Self.snapshot(7, for: node)
+        let other = Self.snapshot(8, value: [2], for: node)
         #expect(node.answers(to: .snapshotChunk(sent.chunks[0])) == [])
         #expect(node.answers(to: .snapshotOffer(sent.offer)) == [.wants(sequence: 1)])
         for dropped: Message in [
@@ -100,16 +101,16 @@ import VikWire
         }
         var chunk = begin(1).chunks[0]
         chunk.rawChecksum ^= 1
-        #expect(node.answers(to: .snapshotChunk(chunk)) == [.refused])
+        #expect(node.answers(to: .snapshotChunk(chunk)) == [.rejected])
         chunk = begin(2).chunks[0]
         chunk.encoding = .zlib
-        #expect(node.answers(to: .snapshotChunk(chunk)) == [.refused])
+        #expect(node.answers(to: .snapshotChunk(chunk)) == [.rejected])
         // Intact, but not valid records.
         chunk = begin(3).chunks[0]
         chunk.bytes = ByteBuffer(string: "no record")
         chunk.rawBytes = UInt32(chunk.bytes.readableBytes)
         chunk.rawChecksum = Checksum.crc32(chunk.bytes)
-        #expect(node.answers(to: .snapshotChunk(chunk)) == [.refused])
+        #expect(node.answers(to: .snapshotChunk(chunk)) == [.rejected])
         for (offset, spoil) in [
             { $0.checksum ^= 1 }, { $0.records += 1 }, { $0.rawBytes -= 1 },
         ].enumerated() as EnumeratedSequence<[(inout SnapshotEnd) -> Void]> {
@@ -117,7 +118,7 @@ import VikWire
             for chunk in sent.chunks { #expect(node.answers(to: .snapshotChunk(chunk)).count == 1) }
             var end = sent.end
             spoil(&end)
-            #expect(node.answers(to: .snapshotEnd(end)) == [.refused])
+            #expect(node.answers(to: .snapshotEnd(end)) == [.rejected])
         }
         #expect(node.core.lastIndex == 1 && node.core.mayServeReads && node.failure == nil)
         #expect(try fileSystem.list("/tables") == files, "nothing is left behind")
@@ -133,7 +134,8 @@ import VikWire
     /// The next leader sends its own snapshot; the previous leader's chunks are not reused.
     @Test func newLeadersSnapshotReplacesTheTransferInProgress() throws {
         let node = try Self.follower()
-        let (old, new) = (Self.snapshot(7, for: node), Self.snapshot(8, term: 2, index: 60, value: [2], for: node))
+        let old = Self.snapshot(7, for: node)
+        let new = Self.snapshot(8, term: 2, index: 60, value: [2], for: node)
         _ = node.answers(to: .snapshotOffer(old.offer))
         _ = node.answers(to: .snapshotChunk(old.chunks[0]))
         #expect(node.answers(to: .snapshotOffer(new.offer), from: 3) == [.wants(sequence: 1)])
@@ -200,7 +202,7 @@ import VikWire
         let sent = Self.snapshot(7, for: node)
         let needed = ShellHarness.impatient.minFreeBytes + sent.offer.estimatedBytes
         node.handle(.freeSpace(bytes: needed - 1))
-        #expect(node.answers(to: .snapshotOffer(sent.offer)) == [.refused])
+        #expect(node.answers(to: .snapshotOffer(sent.offer)) == [.rejected])
         node.handle(.freeSpace(bytes: needed))
         #expect(node.answers(to: .snapshotOffer(sent.offer)) == [.wants(sequence: 1)])
     }
@@ -218,13 +220,13 @@ import VikWire
         }
         let window = WireLimits.maxSnapshotWindow
         for dropped in [2, window] { #expect(node.answers(to: chunk(dropped)) == []) }
-        #expect(node.peers.refused.isEmpty)
-        for refused in [window + 1, window + 2, 1 << 48] { #expect(node.answers(to: chunk(refused)) == []) }
-        #expect(node.peers.refused.count == 3 && node.failure == nil)
+        #expect(node.peers.rejected.isEmpty)
+        for rejected in [window + 1, window + 2, 1 << 48] { #expect(node.answers(to: chunk(rejected)) == []) }
+        #expect(node.peers.rejected.count == 3 && node.failure == nil)
         // The window advances as chunks are consumed.
         _ = node.answers(to: .snapshotChunk(sent.chunks[0]))
-        #expect(node.answers(to: chunk(window + 1)) == [] && node.peers.refused.count == 3)
-        #expect(node.answers(to: chunk(window + 2)) == [] && node.peers.refused.count == 4)
+        #expect(node.answers(to: chunk(window + 1)) == [] && node.peers.rejected.count == 3)
+        #expect(node.answers(to: chunk(window + 2)) == [] && node.peers.rejected.count == 4)
         _ = node.answers(to: .snapshotChunk(sent.chunks[1]))
         #expect(node.answers(to: .snapshotEnd(sent.end)) == [.installed(50)])
     }
@@ -250,7 +252,7 @@ import VikWire
         let node = try Self.follower(on: fileSystem)
         let files = try fileSystem.list("/tables")
         let value = TestRecord(key: Array("key".utf8), index: 50, value: [1])
-        try expectRefused(SentSnapshot(1, index: 50, [value]), node)
+        try expectRejected(SentSnapshot(1, index: 50, [value]), node)
         func stored(_ value: [UInt8], key: String = "configuration", index: LogIndex = 1) -> TestRecord {
             TestRecord(space: 0, key: Array(key.utf8), index: index, value: value)
         }
@@ -263,7 +265,7 @@ import VikWire
             stored(configuration, index: 51), stored(configuration, index: 0),
             stored(Array(stranger.encoded().readableBytesView)),
         ].enumerated() {
-            try expectRefused(SentSnapshot(UInt64(2 + transfer), index: 50, [record, value]), node)
+            try expectRejected(SentSnapshot(UInt64(2 + transfer), index: 50, [record, value]), node)
         }
         #expect(try fileSystem.list("/tables") == files, "nothing is left behind")
         let good = Self.snapshot(20, for: node)
@@ -273,12 +275,12 @@ import VikWire
     }
 
     /// Rejected at its first invalid part, or at its end.
-    private func expectRefused(_ sent: SentSnapshot, _ node: ShellHarness) throws {
+    private func expectRejected(_ sent: SentSnapshot, _ node: ShellHarness) throws {
         #expect(node.answers(to: .snapshotOffer(sent.offer)) == [.wants(sequence: 1)])
         var answers: [SnapshotReply.Outcome] = []
-        for chunk in sent.chunks where answers.last != .refused { answers += node.answers(to: .snapshotChunk(chunk)) }
-        if answers.last != .refused { answers += node.answers(to: .snapshotEnd(sent.end)) }
-        #expect(answers.last == .refused, "transfer \(sent.offer.transfer)")
+        for chunk in sent.chunks where answers.last != .rejected { answers += node.answers(to: .snapshotChunk(chunk)) }
+        if answers.last != .rejected { answers += node.answers(to: .snapshotEnd(sent.end)) }
+        #expect(answers.last == .rejected, "transfer \(sent.offer.transfer)")
         #expect(node.failure == nil && node.core.lastIndex == 1 && node.core.mayServeReads)
     }
 
@@ -286,7 +288,8 @@ import VikWire
     @Test func transferIsAbandonedWhenSpaceRunsOut() throws {
         let node = try Self.follower()
         let sent = Self.snapshot(7, for: node)
-        let (first, second) = (UInt64(sent.chunks[0].rawBytes), UInt64(sent.chunks[1].rawBytes))
+        let first = UInt64(sent.chunks[0].rawBytes)
+        let second = UInt64(sent.chunks[1].rawBytes)
         let least = ShellHarness.impatient.minFreeBytes
         let estimate = sent.offer.estimatedBytes
         #expect(estimate < first + second)
@@ -294,7 +297,7 @@ import VikWire
         node.handle(.freeSpace(bytes: least + first + second - 1))
         _ = node.answers(to: .snapshotOffer(sent.offer))
         #expect(node.answers(to: .snapshotChunk(sent.chunks[0])) == [.wants(sequence: 2)])
-        #expect(node.answers(to: .snapshotChunk(sent.chunks[1])) == [.refused])
+        #expect(node.answers(to: .snapshotChunk(sent.chunks[1])) == [.rejected])
         // Something else uses up the space in the meantime.
         node.handle(.freeSpace(bytes: least + first + second))
         _ = node.answers(to: .snapshotOffer(Self.snapshot(8, for: node).offer))
@@ -302,7 +305,7 @@ import VikWire
         node.run(.snapshot, .log)
         #expect(
             node.peers.take(to: 2).contains(
-                .snapshotReply(SnapshotReply(term: 1, transfer: 8, outcome: .refused))))
+                .snapshotReply(SnapshotReply(term: 1, transfer: 8, outcome: .rejected))))
         // Written bytes show in the next measurement, and are not counted twice.
         node.handle(.freeSpace(bytes: least + first))
         let last = Self.snapshot(9, for: node)

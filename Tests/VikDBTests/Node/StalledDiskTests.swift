@@ -16,7 +16,7 @@ import VikWire
         node.run(.apply)
         node.tick(Self.stall - 1, running: [.apply, .read])
         #expect(node.status.diskStall == nil && Self.warnings(node).isEmpty)
-        #expect(node.metrics.logWriteOutMilliseconds == UInt64(Self.stall - 1) * 10)
+        #expect(node.metrics.logWriteDelay == .ticks(Self.stall - 1))
         guard case .unknown(.timedOut)? = node.outcome(of: write) else {
             Issue.record("the write ended as \(String(describing: node.outcome(of: write)))")
             return
@@ -33,7 +33,7 @@ import VikWire
 
         node.run(.log, .apply)
         node.tick()
-        #expect(node.status.diskStall == nil && node.metrics.logWriteOutMilliseconds == 0)
+        #expect(node.status.diskStall == nil && node.metrics.logWriteDelay == .zero)
         #expect(Self.warnings(node).count == 1)
         node.tick(1_000)
         #expect(Self.warnings(node).count == 2 && Self.warnings(node)[1].contains("has recovered"))
@@ -79,7 +79,7 @@ import VikWire
         #expect(node.status.diskStall != nil)
         #expect(node.status.commitIndex == 2 && node.status.appliedIndex == 1)
         #expect(node.status.applyStall == "entries committed 2 s ago are not applied yet")
-        #expect(node.metrics.applyBehindMilliseconds == UInt64(Self.stall) * 10)
+        #expect(node.metrics.applyDelay == .ticks(Self.stall))
         node.run(.log, .apply)
         node.tick()
         #expect(node.status.diskStall == nil && node.status.applyStall == nil && node.status.appliedIndex == 2)
@@ -147,11 +147,11 @@ import VikWire
         #expect(node.status.applyStall == nil && Self.warnings(node).isEmpty)
         node.tick(1, running: [.log, .read])
         #expect(node.status.applyStall != nil && node.status.diskStall == nil)
-        #expect(node.metrics.applyBehindMilliseconds >= UInt64(Self.stall) * 10)
+        #expect(node.metrics.applyDelay >= .ticks(Self.stall))
         #expect(Self.warnings(node).count == 1)
         node.run(.apply)
         node.tick()
-        #expect(node.status.applyStall == nil && node.metrics.applyBehindMilliseconds == 0)
+        #expect(node.status.applyStall == nil && node.metrics.applyDelay == .zero)
         node.tick(1_000)
         #expect(Self.warnings(node).count == 2 && Self.warnings(node)[1].contains("caught up"))
     }

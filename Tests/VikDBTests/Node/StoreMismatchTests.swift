@@ -32,7 +32,7 @@ import VikWire
         node.run(.log, .apply)
         // It loses its leader, and is then told.
         node.tick(61)
-        node.handle(.storeRefused(Self.hello(3)))
+        node.handle(.storeRejected(Self.hello(3)))
         node.tick(1)
         let trouble = try #require(node.status.trouble)
         #expect(trouble.contains("node3 refuses this node: other directories are on record"), "\(trouble)")
@@ -46,13 +46,13 @@ import VikWire
     @Test func leaderRejectsAnotherStoreWhileTheRecordedOneIsActive() throws {
         let node = try Self.leader()
         let zombie = Self.hello(2, store: StoreID(high: 2, low: 9))
-        #expect(node.storeRefusal(of: zombie)?.contains("which are in use: it was replaced") == true)
-        #expect(node.storeRefusal(of: Self.hello(2)) == nil)
+        #expect(node.storeRejection(of: zombie)?.contains("which are in use: it was replaced") == true)
+        #expect(node.storeRejection(of: Self.hello(2)) == nil)
         node.tick(60, answeredBy: [3])
-        #expect(node.storeRefusal(of: zombie)?.contains("have been silent for 60 s") == true)
+        #expect(node.storeRejection(of: zombie)?.contains("have been silent for 60 s") == true)
         // An inbound connection from the recorded store also counts as contact.
         node.handle(.peerAccepted(Self.hello(2)))
-        #expect(node.storeRefusal(of: zombie)?.contains("which are in use") == true)
+        #expect(node.storeRejection(of: zombie)?.contains("which are in use") == true)
     }
 
     @Test func leaderNotifiesAMemberThatHasLostAcknowledgedEntries() throws {

@@ -1,3 +1,4 @@
+import NIOCore
 import Testing
 import VikDB
 import VikTestSupport
@@ -103,7 +104,8 @@ import VikWire
             proposal.stamp.token = token
             return node.propose(proposal)
         }
-        let (flood, single) = ((0..<50).map { _ in renew(as: 1) }, renew(as: 2))
+        let flood = (0..<50).map { _ in renew(as: 1) }
+        let single = renew(as: 2)
         #expect(try Self.logOrder(flood + [single], node).prefix(4).contains(single))
     }
 
@@ -116,7 +118,8 @@ import VikWire
     func writeNeverOvertakesAnEarlierOneToTheSameKey(later: Proposal) throws {
         let node = try Self.busyNode()
         let earlier = ["a", "b", "c", "key"].map { node.put($0, bytes: Self.bulk, token: 1) }
-        let (same, other) = (node.propose(later), node.put("other", bytes: 1))
+        let same = node.propose(later)
+        let other = node.put("other", bytes: 1)
         #expect(try Self.logOrder(earlier + [same, other], node) == [other] + earlier + [same])
     }
 
@@ -134,7 +137,8 @@ import VikWire
     @Test func writeNeverOvertakesAnEarlierRangeDeleteThatIncludesItsKey() throws {
         let node = try Self.busyNode()
         let range = node.propose(Proposal(Transaction(then: [.deleteRange(start: [0x6B], end: [], limit: nil)])))
-        let (inside, outside) = (node.put("key", bytes: 1), node.put("a", bytes: 1))
+        let inside = node.put("key", bytes: 1)
+        let outside = node.put("a", bytes: 1)
         #expect(try Self.logOrder([range, inside, outside], node) == [outside, range, inside])
     }
 
@@ -146,11 +150,12 @@ import VikWire
 
     @Test func writeThatWaitsTooLongIsRejectedAndNeverApplied() throws {
         let node = try Self.busyNode()
-        let (last, write) = (node.core.lastIndex, node.put("key", bytes: Self.bulk))
+        let last = node.core.lastIndex
+        let write = node.put("key", bytes: Self.bulk)
         node.tick(ShellHarness.impatient.maxQueueTime.ticks - 1, running: [.log])
         #expect(node.outcome(of: write) == nil && node.metrics.queuedWrites == 1)
         node.tick(1, running: [.log])
-        #expect(node.refusal(of: write) == .overloaded)
+        #expect(node.rejection(of: write) == .overloaded)
         node.tick(5)
         #expect(node.core.lastIndex == last && node.metrics.queuedWrites == 0)
     }
@@ -159,9 +164,10 @@ import VikWire
         let node = try Self.busyNode()
         _ = node.put("a", bytes: Self.bulk)
         node.tick(ShellHarness.impatient.maxQueueTime.ticks - 3, running: [.log])
-        let (bulk, small) = (node.put("b", bytes: Self.bulk), node.put("c", bytes: 1))
+        let bulk = node.put("b", bytes: Self.bulk)
+        let small = node.put("c", bytes: 1)
         node.run()
-        #expect(node.refusal(of: bulk) == .overloaded && node.outcome(of: small) == nil)
+        #expect(node.rejection(of: bulk) == .overloaded && node.outcome(of: small) == nil)
     }
 
     @Test func writeIsNotRejectedBecauseAnUnrelatedOneHasWaitedForItsKey() throws {
@@ -177,10 +183,11 @@ import VikWire
 
     @Test func waitingWriteIsDroppedOnceItsClientHasLeft() throws {
         let node = try Self.busyNode()
-        let (left, stays) = (node.put("a", bytes: Self.bulk), node.put("b", bytes: Self.bulk))
+        let left = node.put("a", bytes: Self.bulk)
+        let stays = node.put("b", bytes: Self.bulk)
         node.abandon(left)
         node.tick(2)
-        #expect(node.refusal(of: left) == .overloaded && node.isWritten(stays))
+        #expect(node.rejection(of: left) == .overloaded && node.isWritten(stays))
         #expect(try node.engine.view().execute(.get(key: [0x61])) == .value(nil))
     }
 
@@ -188,10 +195,10 @@ import VikWire
         var options = NodeOptions()
         options.windowBytes = 1...1
         let node = try ShellHarness(options: options)
-        _ = node.propose(Proposal(Transaction(then: [.put(key: [1], value: [], .limited(1_000))])))
+        _ = node.propose(Proposal(Transaction(then: [.put(key: [1], value: [], .limited(.seconds(1)))])))
         node.tick(90)
         _ = node.put("bulk", bytes: Self.bulk)
-        _ = node.propose(Proposal(Transaction(then: [.touch(key: [1], milliseconds: 60_000, version: nil)])))
+        _ = node.propose(Proposal(Transaction(then: [.touch(key: [1], ttl: .seconds(60), version: nil)])))
         node.tick(60, running: [.log, .fetch])
         node.tick(60)
         #expect(try node.engine.view().execute(.get(key: [1])) != .value(nil))
@@ -202,7 +209,9 @@ import VikWire
         options.maxRecordsPerEntry = 4
         let node = try ShellHarness(options: options)
         func put(_ keys: Range<Int>) -> UInt64 {
-            let puts = keys.map { Transaction.Operation.put(key: Array("\($0)".utf8), value: [], .limited(1_000)) }
+            let puts = keys.map {
+                Transaction.Operation.put(key: Array("\($0)".utf8), value: [], .limited(.seconds(1)))
+            }
             return node.propose(Proposal(Transaction(then: puts)))
         }
         _ = put(0..<1_000)
@@ -213,7 +222,8 @@ import VikWire
             node.runOnce(.apply)
         }
         for _ in 0..<80 { step() }
-        let (limited, plain) = ((0..<2).map { put(1_000 + 50 * $0..<1_050 + 50 * $0) }, node.put("plain", bytes: 1))
+        let limited = (0..<2).map { put(1_000 + 50 * $0..<1_050 + 50 * $0) }
+        let plain = node.put("plain", bytes: 1)
         for _ in 0..<10 { step() }
         #expect(node.isWritten(plain) && node.outcome(of: limited[1]) == nil && node.metrics.throttledWrites > 0)
         for _ in 0..<100 { step() }
@@ -222,28 +232,30 @@ import VikWire
 
     @Test func timeDoesNotCountWhileRenewalsAreRejected() throws {
         let node = try Self.busyNode { $0.maxWaitingWrites = 2 }
-        let before = node.metrics.clockStandstillNanoseconds
+        let before = node.metrics.clockStandstill
         for _ in 0..<10 {
             for _ in 0..<5 { _ = node.propose(Proposal(LeaseCommand.renew([1]))) }
             node.tick(running: [.log])
         }
-        #expect(node.metrics.clockStandstillNanoseconds >= before + 70_000_000)
+        #expect(node.metrics.clockStandstill >= before + .milliseconds(70))
     }
 
     @Test func fullQueueRejectsWritesOfTheLargestShare() throws {
         let node = try Self.busyNode { $0.maxWaitingWrites = 11 }
         let flood = (0..<12).map { node.put("a\($0)", bytes: 1, token: 1) }
-        let (other, renewal) = (node.put("b", bytes: 1, token: 2), node.propose(Proposal(LeaseCommand.renew([1]))))
+        let other = node.put("b", bytes: 1, token: 2)
+        let renewal = node.propose(Proposal(LeaseCommand.renew([1])))
         node.run(.log, .apply)
         #expect(node.isWritten(other) && node.isWritten(renewal))
-        #expect(flood.filter { node.refusal(of: $0) == .overloaded } == Array(flood[9...]))
+        #expect(flood.filter { node.rejection(of: $0) == .overloaded } == Array(flood[9...]))
     }
 }
 
 extension ShellHarness {
     func put(_ key: String, bytes: Int, token: TokenID = 0, forwards: Bool = false) -> UInt64 {
         var proposal = Proposal(.command, Command.put(key: Array(key.utf8), value: Array(repeating: 7, count: bytes)))
-        (proposal.stamp.token, proposal.mayBeForwarded) = (token, forwards)
+        proposal.stamp.token = token
+        proposal.mayBeForwarded = forwards
         return propose(proposal)
     }
 }

@@ -23,7 +23,8 @@ import VikWire
 
     private static func node() throws -> ShellHarness {
         var engineOptions = EngineOptions()
-        (engineOptions.memtableMaxBytes, engineOptions.mergeSliceBytes) = (1 << 20, 256 << 10)
+        engineOptions.memtableMaxBytes = 1 << 20
+        engineOptions.mergeSliceBytes = 256 << 10
         return try ShellHarness(options: NodeOptions(), engineOptions: engineOptions)
     }
 
@@ -38,7 +39,7 @@ import VikWire
             #expect(node.isWritten(small) && !node.engine.isStalled, "at \(now)")
         }
         #expect(written > 2_000 / ticksPerJob && written < 5_000)
-        #expect(node.metrics.pressure.slowdowns.milliseconds > 0 && node.metrics.pressure.stalls.count == 0)
+        #expect(node.metrics.pressure.slowdowns.duration > .zero && node.metrics.pressure.stalls.count == 0)
         #expect(node.status.applyStall == nil && node.status.diskStall == nil)
     }
 
@@ -72,7 +73,8 @@ import VikWire
         let node = try ShellHarness(members: 3, options: NodeOptions())
         node.elect()
         node.tick(3_000, answeredBy: [2, 3])
-        var (writes, sent): ([UInt64], [LogIndex]) = ([], Array(repeating: node.core.lastIndex, count: 10))
+        var writes: [UInt64] = []
+        var sent: [LogIndex] = Array(repeating: node.core.lastIndex, count: 10)
         for _ in 0..<400 {
             for _ in writes.count(where: { node.outcome(of: $0) == nil })..<100 {
                 writes.append(node.put("bulk\(writes.count % 200)", bytes: 100_000))

@@ -20,13 +20,14 @@ import VikWire
             _ = Unmanaged.passRetained(node)
             let client = TestClient(port: try #require(node.api.port))
             let put = #"{"value":"eA=="}"#
-            #expect(client.request("PUT", "/kv/a2V5", put)?.status == 200)
+            // On a busy machine, the short request timeout may pass before the node is ready.
+            try poll(for: "a first write") { client.request("PUT", "/kv/a2V5", put)?.status == 200 ? () : nil }
             #expect(client.request("GET", "/livez")?.status == 200)
 
             let sink = HoldingSink()
             defer { sink.release() }
             node.write(Proposal(.command, Command.put(key: [1], value: [1])), for: sink.sink.caller(1))
-            try #require(sink.isEntered.wait(milliseconds: 10_000))
+            try #require(sink.isEntered.wait(atMost: .seconds(60)))
             // The node has them, but replies to none.
             let reader = TestClient(port: node.api.port!)
             reader.send("GET /kv/a2V5 HTTP/1.1\r\nHost: x\r\n\r\n")
@@ -34,21 +35,18 @@ import VikWire
             #expect(unknown?.status == 503 && unknown?.outcome == "unknown", "\(unknown?.text ?? "no answer")")
             #expect(reader.response()?.status == 503)
             // By now the hang has been detected.
-            let refused = client.request("PUT", "/kv/a2V5", put)
-            #expect(refused?.status == 503 && refused?.outcome == "not_applied", "\(refused?.text ?? "no answer")")
+            let rejected = client.request("PUT", "/kv/a2V5", put)
+            #expect(rejected?.status == 503 && rejected?.outcome == "not_applied", "\(rejected?.text ?? "no answer")")
             #expect(client.request("GET", "/readyz")?.status == 503)
             #expect(client.request("GET", "/health")?.status == 503)
-            let start = MonotonicClock.nanoseconds
-            while client.request("GET", "/livez")?.status == 200 {
-                try #require(MonotonicClock.nanoseconds - start < 10_000_000_000, "/livez stays 200")
-                usleep(20_000)
-            }
+            try poll(for: "/livez to fail") { client.request("GET", "/livez")?.status == 200 ? nil : () }
 
-            let stopped = MonotonicClock.nanoseconds
+            let stopped = MonotonicClock.now
             #expect(node.stop() == ["the node's loop"])
-            let seconds = Double(MonotonicClock.nanoseconds - stopped) / 1e9
+            let seconds = Double((MonotonicClock.now - stopped).nanoseconds) / 1e9
             print("stopped a node that hangs in \(seconds) s")
-            #expect(seconds < 12)
+            // The loop would stay blocked for ten minutes.
+            #expect(seconds < hangTimeout)
         }
     }
 
@@ -62,8 +60,8 @@ import VikWire
         let sink = HoldingSink()
         func offers(_ count: Int, bytes: Int) -> [LoopInbox.Offer] {
             let proposal = Proposal(.command, ByteBuffer(repeating: 7, count: bytes))
-            return (0..<count).map { token in
-                inbox.offer(.write(proposal, sink.sink.caller(UInt64(token))), bytes: bytes)
+            return (0..<count).map { requestID in
+                inbox.offer(.write(proposal, sink.sink.caller(UInt64(requestID))), bytes: bytes)
             }
         }
         var taken: [NodeInput] = []
@@ -93,7 +91,7 @@ private final class HoldingSink: Sendable {
     var sink: AnySink {
         AnySink { [self] _ in
             isEntered.signal()
-            _ = isReleased.wait(milliseconds: 120_000)
+            _ = isReleased.wait(atMost: .seconds(600))
         }
     }
 

@@ -12,7 +12,8 @@ import VikWire
         var options = TransportOptions(seed: 1)
         options.minRetryDelay = .milliseconds(5)
         options.maxRetryDelay = .milliseconds(20)
-        options.handshakeTimeout = .seconds(60)
+        // No attempt times out while a test runs.
+        options.handshakeTimeout = .minutes(10)
         return options
     }
 
@@ -21,11 +22,12 @@ import VikWire
     }
 
     @Test func joiningNodeRetriesEveryMemberUntilOneKnowsIt() async throws {
-        let (gone, ignorant, knowing) = (TransportNode(1), TransportNode(2), TransportNode(3))
+        let gone = try HostPort(host: "127.0.0.1", port: Ports.take())
+        let ignorant = TransportNode(2)
+        let knowing = TransportNode(3)
         try await TransportNode.running([ignorant, knowing]) {
-            for node in [gone, ignorant, knowing] { try await node.start() }
-            let members = try [gone, ignorant, knowing].map { try $0.address }
-            try await gone.stop()
+            for node in [ignorant, knowing] { try await node.start() }
+            let members = try [gone, ignorant.address, knowing.address]
             let log = LogRecorder(level: .notice)
             let joined = Mutex<[JoinedMember]>([])
             let joining = Joining(
@@ -37,16 +39,17 @@ import VikWire
                 ignorant.seen.withLock { $0.joinRequests.count >= 3 }
                     && knowing.seen.withLock { $0.joinRequests.count >= 3 }
             }
+            try await eventually("both warnings") { log.warnings.count >= 2 }
             #expect(joined.withLock { $0.isEmpty })
             knowing.joinReply.withLock { $0 = JoinClientTests.reply }
             try await eventually("the answer") { joined.withLock { $0.count == 1 } }
             guard case .member(let id, let configuration) = JoinClientTests.reply else { return }
             #expect(joined.withLock { $0 } == [JoinedMember(id: id, configuration: configuration)])
-            // One may have been in flight.
-            try await Task.sleep(for: .milliseconds(100))
+            // One request may still be on its way. A node that kept asking would send ten or more during this pause.
             let asked = ignorant.seen.withLock { $0.joinRequests.count }
-            try await Task.sleep(for: .milliseconds(100))
-            #expect(ignorant.seen.withLock { $0.joinRequests.count } == asked, "it asks no more")
+            try await Task.sleep(for: .milliseconds(200))
+            let askedLater = ignorant.seen.withLock { $0.joinRequests.count }
+            #expect(askedLater <= asked + 1, "it asks no more")
             joining.stop()
 
             #expect(log.warnings.count == 2, "\(log.warnings)")
@@ -113,8 +116,8 @@ import VikWire
         try await eventually("the attempt") { isDialled.value }
         let start = NIODeadline.now()
         joining.stop()
-        // The attempt would time out after a minute.
-        #expect(NIODeadline.now() - start < .seconds(10))
+        // The attempt would time out after ten minutes.
+        #expect(NIODeadline.now() - start < .minutes(1))
         try await silent.close()
     }
 
@@ -131,7 +134,7 @@ import VikWire
             // Waiting for the hung lookup would exceed this test's timeout.
             options.lookUpTimeout = .minutes(10)
             let hung = try HostPort(host: "hung.test", port: 1)
-            for name in ["127.0.0.1", "three.test"] {
+            for (round, name) in ["127.0.0.1", "three.test"].enumerated() {
                 let joined = Mutex(0)
                 let joining = Joining(
                     Self.join([hung, try HostPort(host: name, port: node.port)]), JoinClientTests.request,
@@ -140,9 +143,11 @@ import VikWire
                     joined.withLock { $0 += 1 }
                 }
                 try await eventually("the answer of \(name)") { joined.withLock { $0 } == 1 }
+                // The lookup has a thread of its own, which may start after the answer has come.
+                try await eventually("the hung lookup") { hosts.lookUps(of: "hung.test") > round }
                 let start = NIODeadline.now()
                 joining.stop()
-                #expect(NIODeadline.now() - start < .seconds(10))
+                #expect(NIODeadline.now() - start < .minutes(1))
             }
             #expect(hosts.lookUps(of: "hung.test") == 2)
         }

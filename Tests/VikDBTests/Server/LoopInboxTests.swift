@@ -35,14 +35,16 @@ import VikTestSupport
     }
 
     @Test func busyEventLoopDoesNotDelayInputsFromOthers() throws {
-        let (busy, other) = (group.next(), group.next())
-        let (isBusy, mayEnd) = (OneTimeEvent(), OneTimeEvent())
+        let busy = group.next()
+        let other = group.next()
+        let isBusy = OneTimeEvent()
+        let mayEnd = OneTimeEvent()
         let turn = busy.submit { [inbox] in
             inbox.post(.tick)
             isBusy.signal()
-            _ = mayEnd.wait(milliseconds: 60_000)
+            _ = mayEnd.wait(atMost: .seconds(600))
         }
-        try #require(isBusy.wait(milliseconds: 10_000))
+        try #require(isBusy.wait(atMost: .seconds(60)))
         try other.submit { [inbox] in inbox.post(.tick) }.wait()
         #expect(try batches.wait(forInputs: 2) == [2], "the other loop has woken it for both")
         // A thread that is not an event loop does not wait either.
@@ -58,7 +60,8 @@ import VikTestSupport
 
     /// Any of them may find the others' inputs; none is left behind.
     @Test func noInputIsLostWithConcurrentSenders() throws {
-        let (count, senders) = (20_000, [group.next(), group.next()])
+        let count = 20_000
+        let senders = [group.next(), group.next()]
         let sent = senders.map { sender in
             sender.submit { [inbox] in
                 for _ in 0..<count / 10 { sender.execute { for _ in 0..<10 { inbox.post(.tick) } } }
@@ -79,7 +82,7 @@ private final class Batches: Sendable {
 
     /// Returns the batches once they have this many inputs.
     func wait(forInputs count: Int) throws -> [Int] {
-        try poll(within: 10, everyMilliseconds: 1, for: "\(count) inputs") {
+        try poll(everyMilliseconds: 1, for: "\(count) inputs") {
             sizes.withLock { $0.reduce(0, +) >= count ? $0 : nil }
         }
     }

@@ -44,7 +44,7 @@ import VikWire
             settings, store: store, stored: stored, joined: joined, logger: log.logger, isLocal: { $0 == local })
     }
 
-    private static func refusal(
+    private static func rejection(
         _ replication: NodeSettings.Replication?, store: StoreID, stored: Configuration?, joined: JoinedMember? = nil,
         local: String = "none"
     ) -> String {
@@ -156,16 +156,16 @@ import VikWire
         let first = Self.bootstrap("node0", [Self.cluster[1]])
         let own = try Self.find(first, store: Self.store(0), stored: stored, local: "10.0.0.2")
         #expect(own.id == alone.id && own.address == Self.cluster[1] && own.peers.isEmpty && own.founders.isEmpty)
-        let refusal = Self.refusal(Self.joining("node0"), store: Self.store(0), stored: stored)
-        #expect(refusal.contains("standalone node's data, so it cannot join a cluster"), "\(refusal)")
+        let rejection = Self.rejection(Self.joining("node0"), store: Self.store(0), stored: stored)
+        #expect(rejection.contains("standalone node's data, so it cannot join a cluster"), "\(rejection)")
         // The others would be empty, and would never hear of its data.
-        let several = Self.refusal(Self.bootstrap("node0"), store: Self.store(0), stored: stored)
+        let several = Self.rejection(Self.bootstrap("node0"), store: Self.store(0), stored: stored)
         #expect(several.contains("start it with only its own address, then add"), "\(several)")
 
         let last = Configuration(clusterID: Self.clusterID, members: [Self.founder(0)])
         let again = try Self.find(nil, store: Self.founder(0).store, stored: last)
         #expect(again.id == Self.founder(0).id && again.address == nil && again.founders.isEmpty)
-        let member = Self.refusal(nil, store: Self.founder(0).store, stored: Self.stored)
+        let member = Self.rejection(nil, store: Self.founder(0).store, stored: Self.stored)
         #expect(member.contains("not a standalone node"), "\(member)")
     }
 
@@ -179,28 +179,29 @@ import VikWire
         #expect(own.address == moves[0].new && Set(own.peers.map(\.address)) == [moves[1].new, moves[2].new])
     }
 
-    // MARK: Refused
+    // MARK: Rejected
 
     @Test func nameThatDiffersFromTheStoredOneIsRejected() {
         for replication in [Self.bootstrap("other"), Self.joining("other"), Self.bootstrap("node2")] {
-            let refusal = Self.refusal(replication, store: Self.store(1), stored: Self.stored)
-            #expect(refusal.contains("node1") && refusal.contains("-node-id \(replication.nodeName)"), "\(refusal)")
+            let rejection = Self.rejection(replication, store: Self.store(1), stored: Self.stored)
+            #expect(
+                rejection.contains("node1") && rejection.contains("-node-id \(replication.nodeName)"), "\(rejection)")
         }
     }
 
     @Test func nameOfAnotherMemberIsRejected() {
         let stored = Configuration(
             clusterID: Self.clusterID, members: [Self.founder(0), Self.founder(1, nodeName: "")])
-        let refusal = Self.refusal(Self.bootstrap("node0"), store: Self.store(1), stored: stored)
-        #expect(refusal == "-node-id node0 is taken by the member at \(Self.addresses[0])")
+        let rejection = Self.rejection(Self.bootstrap("node0"), store: Self.store(1), stored: stored)
+        #expect(rejection == "-node-id node0 is taken by the member at \(Self.addresses[0])")
     }
 
     @Test func nodeThatMatchesNoStoredMemberIsRejected() throws {
         // As after its removal.
-        let refusal = Self.refusal(
+        let rejection = Self.rejection(
             Self.bootstrap("node9", [try HostPort.parse("10.0.0.9:8081")]), store: Self.store(9), stored: Self.stored,
             local: "10.0.0.9")
-        #expect(refusal.contains("it was removed") && refusal.contains("start it with -join"), "\(refusal)")
+        #expect(rejection.contains("it was removed") && rejection.contains("start it with -join"), "\(rejection)")
         // The address of a member with a different name.
         #expect(throws: StartError.self) {
             try Self.find(Self.bootstrap("node9"), store: Self.store(9), stored: Self.stored, local: "10.0.0.2")
@@ -209,17 +210,17 @@ import VikWire
 
     @Test func clusterMemberCannotStartStandalone() {
         for store in [Self.store(1), Self.store(8)] {
-            let refusal = Self.refusal(nil, store: store, stored: Self.stored)
-            #expect(refusal.hasPrefix("these directories belong to"), "\(refusal)")
+            let rejection = Self.rejection(nil, store: store, stored: Self.stored)
+            #expect(rejection.hasPrefix("these directories belong to"), "\(rejection)")
         }
     }
 
     @Test func joinReplyFromAnotherClusterIsRejected() {
         let other = Configuration(clusterID: ClusterID(high: 1, low: 1), members: [Self.founder(0), Self.joiner])
-        let refusal = Self.refusal(
+        let rejection = Self.rejection(
             Self.joining("node9"), store: Self.store(9), stored: Self.stored,
             joined: JoinedMember(id: Self.joiner.id, configuration: other))
-        #expect(refusal.contains("a different cluster"), "\(refusal)")
+        #expect(rejection.contains("a different cluster"), "\(rejection)")
     }
 
     // MARK: Finding this node's address in -cluster (invariant 12)

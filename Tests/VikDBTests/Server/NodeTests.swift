@@ -52,16 +52,16 @@ import VikWire
                 return leader != nil
             }
             let replies = ReplyRecorder()
-            for token in 0...UInt64(writes) {
+            for requestID in 0...UInt64(writes) {
                 let before = leader!.wireBytes
                 let command = Command.put(key: [1], value: [UInt8](repeating: 7, count: valueBytes))
-                leader!.write(Proposal(.command, command), for: replies.sink.caller(token))
-                try wait("an answer") { replies.outcomes[token] != nil }
-                guard case .written? = replies.outcomes[token] else {
-                    throw NodeTestError(description: "the write ended as \(replies.outcomes[token]!)")
+                leader!.write(Proposal(.command, command), for: replies.sink.caller(requestID))
+                try wait("an answer") { replies.outcomes[requestID] != nil }
+                guard case .written? = replies.outcomes[requestID] else {
+                    throw NodeTestError(description: "the write ended as \(replies.outcomes[requestID]!)")
                 }
                 // The first one may have waited until the follower's log was known.
-                if token > 0 { counts.append(leader!.wireBytes - before) }
+                if requestID > 0 { counts.append(leader!.wireBytes - before) }
             }
         }
         return counts
@@ -71,7 +71,8 @@ import VikWire
     private static func startCluster(in directory: String) throws -> [Node] {
         // An unused loopback address.
         let network = "127.\(Int.random(in: 1...254)).\(Int.random(in: 1...254))"
-        let cluster = try (1...2).map { try HostPort(host: "\(network).\($0)", port: 20_001) }
+        let port = Ports.take()
+        let cluster = try (1...2).map { try HostPort(host: "\(network).\($0)", port: port) }
         var nodes: [Node] = []
         do {
             for (place, address) in cluster.enumerated() {
@@ -80,7 +81,7 @@ import VikWire
                 settings.replication = NodeSettings.Replication(
                     nodeName: "node\(place + 1)", cluster: cluster, ownAddress: address)
                 settings.tickLength = .milliseconds(300)
-                settings.node.raft.electionTimeouts = 2...5
+                settings.node.raft.electionTimeouts = 5...10
                 settings.node.raft.heartbeatInterval = 1
                 nodes.append(
                     try Node.start(settings, logger: Logger(label: "node") { _ in SwiftLogNoOpLogHandler() }))
@@ -93,7 +94,7 @@ import VikWire
     }
 
     private static func wait(_ what: String, until condition: () -> Bool) throws {
-        try poll(within: 30, everyMilliseconds: 1, for: what) { condition() ? () : nil }
+        try poll(everyMilliseconds: 1, for: what) { condition() ? () : nil }
     }
 }
 

@@ -2,8 +2,9 @@ import Testing
 import VikDB
 
 @Suite struct StartupReadinessTests {
-    /// Converts seconds to clock units.
-    private static func time(_ seconds: UInt64) -> UInt64 { seconds * 1_000_000_000 }
+    private static func time(_ seconds: UInt64) -> MonotonicInstant {
+        MonotonicInstant(nanoseconds: seconds * 1_000_000_000)
+    }
 
     /// The wait for the node to start is bounded without a majority, and short with one.
     @Test func liveNodeCountsAsStartedWhenReadyOrAfterAMinute() {

@@ -9,22 +9,33 @@ import VikWire
 /// a *flow*, which is served in order of arrival, and whose weight is its part of the token's writes. The next write is
 /// the one that would finish first if all flows were served at once, so a small one overtakes large ones unless
 /// ``KeyOrder`` blocks it. A share may be too small for one large write, so a flow that is starved goes first.
+///
+/// Each write gets an ascending number. After ``takeTurn(among:at:)`` has returned one, the caller must remove or
+/// requeue that write. Until then it blocks later writes to its keys.
 struct FairQueue {
     /// Flows that the caller can hold back together.
     struct Group: Hashable {
         fileprivate static let count: Int = 8
 
-        /// One bit for each of the properties below.
+        private static let addsDeadlinesBit: Int = 1
+        private static let isBulkBit: Int = 2
+        private static let needsPrefetchBit: Int = 4
+
+        /// The sum of the bits above that apply, which is less than ``count``.
         fileprivate let position: Int
 
-        var addsDeadlines: Bool { position & 1 != 0 }
-        var isBulk: Bool { position & 2 != 0 }
-        var needsPrefetch: Bool { position & 4 != 0 }
+        var addsDeadlines: Bool { position & Self.addsDeadlinesBit != 0 }
+        var isBulk: Bool { position & Self.isBulkBit != 0 }
+        var needsPrefetch: Bool { position & Self.needsPrefetchBit != 0 }
 
         fileprivate init(position: Int) { self.position = position }
 
         init(_ cost: WriteCost) {
-            position = (cost.deadlines > 0 ? 1 : 0) | (cost.class == .bulk ? 2 : 0) | (cost.needsPrefetch ? 4 : 0)
+            var bits = 0
+            if cost.deadlines > 0 { bits |= Self.addsDeadlinesBit }
+            if cost.class == .bulk { bits |= Self.isBulkBit }
+            if cost.needsPrefetch { bits |= Self.needsPrefetchBit }
+            position = bits
         }
     }
 
@@ -36,7 +47,7 @@ struct FairQueue {
             for position in 0..<Group.count where isIncluded(Group(position: position)) { bits |= 1 << position }
         }
 
-        func contains(_ group: Group) -> Bool { bits & 1 << group.position != 0 }
+        func contains(_ group: Group) -> Bool { bits & (1 << group.position) != 0 }
     }
 
     private struct FlowKey: Hashable {
@@ -46,7 +57,8 @@ struct FairQueue {
         let group: Group
 
         init(_ write: ClientWrite) {
-            (token, group) = (write.proposal.stamp.token, Group(write.cost))
+            token = write.proposal.stamp.token
+            group = Group(write.cost)
             magnitude = write.cost.amount.leadingZeroBitCount
         }
     }
@@ -72,6 +84,7 @@ struct FairQueue {
         }
     }
 
+    /// A flow's claim to be served. The turn with the earliest virtual time of `finish` goes first.
     private struct Turn: Comparable {
         let finish: Double
         let flow: Flow
@@ -83,44 +96,58 @@ struct FairQueue {
         static func == (left: Turn, right: Turn) -> Bool { left.flow === right.flow }
     }
 
+    /// The number and the total cost of the waiting writes of one flow, or of one token.
     private struct Share {
         var count = 0
         var cost = 0
 
         mutating func change(by sign: Int, _ write: ClientWrite) {
-            (count, cost) = (count + sign, cost + sign * write.cost.amount)
+            count += sign
+            cost += sign * write.cost.amount
         }
     }
 
+    /// Idle flows are dropped once there are this many more flows than twice the number of writes. That spreads the
+    /// cost of the scan over many arrivals.
+    private static let spareFlows: Int = 64
+
+    /// The waiting writes by their numbers. `wasBlocked` says that a write has waited for another, or for a prefetch.
     private var writes: [UInt64: (write: ClientWrite, flow: Flow, wasBlocked: Bool)] = [:]
     /// The numbers of the oldest write, and of the next one to arrive.
-    private var (oldestNumber, nextNumber): (UInt64, UInt64) = (0, 0)
+    private var oldestNumber: UInt64 = 0
+    private var nextNumber: UInt64 = 0
     /// The numbers of the renewals, in the manner of ``Flow/members``.
     private var renewals = Deque<UInt64>()
     private var touches = QueuedTouches()
     private var flows: [FlowKey: Flow] = [:]
     private var lastSerial: UInt64 = 0
     private var tokens: [TokenID: Share] = [:]
-    /// By the position of the group.
+    /// The turns of the scheduled flows, indexed by the position of their group.
     private var turns = [Heap<Turn>](repeating: Heap(), count: Group.count)
     /// The flows that go first, at most one of each group, beginning with the one that has waited longest.
     private var starved: [Flow] = []
     private var order = KeyOrder()
+    /// The latest start of any turn taken. A flow that was idle starts here, so it gains nothing from its pause.
     private var virtualTime = 0.0
     private(set) var count = 0
     private(set) var cost = 0
 
     var isEmpty: Bool { count == 0 }
     var oldest: ClientWrite? { isEmpty ? nil : writes[oldestNumber]?.write }
-    var oldestRenewalArrival: NodeInstant? { renewals.first.flatMap { writes[$0]?.write.tick } }
+    var oldestRenewalArrival: NodeInstant? {
+        guard let number = renewals.first else { return nil }
+        return writes[number]?.write.tick
+    }
 
     /// The arrival tick of the oldest write that `write` would queue behind in its flow, if there is one. A write
     /// that was blocked does not count, because its age says nothing about the speed of the flow.
     func oldestArrival(aheadOf write: ClientWrite) -> NodeInstant? {
-        guard !isEmpty, let first = flows[FlowKey(write)]?.ready.first.flatMap({ writes[$0] }) else { return nil }
-        return first.wasBlocked ? nil : first.write.tick
+        guard !isEmpty, let flow = flows[FlowKey(write)], let number = flow.ready.first else { return nil }
+        guard let first = writes[number], !first.wasBlocked else { return nil }
+        return first.write.tick
     }
 
+    /// Whether a write that arrived at `tick` or earlier touches a key with one of these deadlines.
     func hasTouch(of deadlines: [Deadline], arrivedBy tick: NodeInstant) -> Bool {
         !touches.last(for: deadlines, arrivedBy: tick).isEmpty
     }
@@ -150,14 +177,19 @@ struct FairQueue {
     }
 
     private mutating func takeStarvedFlow(among open: Groups) -> Flow? {
-        starved.firstIndex { !$0.ready.isEmpty && open.contains($0.key.group) }.map { starved.remove(at: $0) }
+        let position = starved.firstIndex { flow in !flow.ready.isEmpty && open.contains(flow.key.group) }
+        guard let position else { return nil }
+        return starved.remove(at: position)
     }
 
+    /// Takes the turn that finishes first among the `open` groups, and advances the virtual time to its start.
     private mutating func takeFairTurn(among open: Groups) -> Flow? {
         var first: Turn?
         for position in turns.indices {
+            // A flow keeps its turn when its last ready write leaves by another way. Such turns are dropped here.
             while let turn = turns[position].min, turn.flow.ready.isEmpty {
-                turns[position].removeMin().flow.isScheduled = false
+                let dropped = turns[position].removeMin()
+                dropped.flow.isScheduled = false
             }
             guard let turn = turns[position].min, open.contains(turn.flow.key.group) else { continue }
             first = min(first ?? turn, turn)
@@ -181,8 +213,9 @@ struct FairQueue {
             if since <= tick { waiting.append((since, flow)) }
         }
         waiting.sort { ($0.since, $0.flow.serial) < ($1.since, $1.flow.serial) }
-        for (_, flow) in waiting where !starved.contains(where: { $0.key.group == flow.key.group }) {
-            starved.append(flow)
+        for (_, flow) in waiting {
+            let isGroupTaken = starved.contains { $0.key.group == flow.key.group }
+            if !isGroupTaken { starved.append(flow) }
         }
     }
 
@@ -192,7 +225,8 @@ struct FairQueue {
         writes[number] = nil
         var write = estimated
         account(write, in: flow, sign: -1)
-        flow.members.remove(at: flow.members.partitioningIndex { $0 >= number })
+        let position = flow.members.partitioningIndex { $0 >= number }
+        flow.members.remove(at: position)
         trim(flow)
         write.cost = write.cost.corrected(by: work)
         join(number, write, wasBlocked: true)
@@ -205,25 +239,44 @@ struct FairQueue {
     mutating func removeTTLWrites(delayingTouchesOf deadlines: [Deadline], arrivedBy tick: NodeInstant) -> [ClientWrite]
     {
         let numbers = order.includingBlockers(touches.last(for: deadlines, arrivedBy: tick))
-        return numbers.filter { (writes[$0]?.write.cost.deadlines ?? 0) > 0 }.map { remove($0) }
+        var removed: [ClientWrite] = []
+        for number in numbers {
+            // A blocker may have been rejected already.
+            guard let waiting = writes[number], waiting.write.cost.deadlines > 0 else { continue }
+            removed.append(remove(number))
+        }
+        return removed
     }
 
     /// Removes the newest write of the largest share, unless that of `write` would then be larger. Scans all flows, but
     /// is called only when the queue is full.
     mutating func evict(for write: ClientWrite) -> ClientWrite? {
-        func rank(_ flow: Flow) -> (Int, Int, UInt64) { (tokens[flow.key.token]!.cost, flow.share.cost, flow.serial) }
-        guard let largest = flows.values.filter({ $0.share.count > 0 }).max(by: { rank($0) < rank($1) }) else {
-            return nil
-        }
+        guard let largest = largestFlow else { return nil }
         let key = FlowKey(write)
-        let (own, other) =
-            key.token == largest.key.token
-            ? (flows[key]?.share, largest.share) : (tokens[key.token], tokens[largest.key.token]!)
-        guard (own?.cost ?? 0) + write.cost.amount < other.cost else { return nil }
+        // Within one token the flows are compared, and otherwise the tokens.
+        let ownCost: Int
+        let largestCost: Int
+        if key.token == largest.key.token {
+            ownCost = flows[key]?.share.cost ?? 0
+            largestCost = largest.share.cost
+        } else {
+            ownCost = tokens[key.token]?.cost ?? 0
+            largestCost = tokens[largest.key.token]!.cost
+        }
+        guard ownCost + write.cost.amount < largestCost else { return nil }
+        // The list of members may end with writes that have left.
         while writes[largest.members.last!] == nil { largest.members.removeLast() }
         return remove(largest.members.last!)
     }
 
+    /// The most expensive flow of the most expensive token; nil if no write is waiting.
+    private var largestFlow: Flow? {
+        func rank(_ flow: Flow) -> (Int, Int, UInt64) { (tokens[flow.key.token]!.cost, flow.share.cost, flow.serial) }
+        let active = flows.values.filter { $0.share.count > 0 }
+        return active.max { rank($0) < rank($1) }
+    }
+
+    /// Removes a write, which must still be in the queue, and gives a turn to those that only it has blocked.
     mutating func remove(_ number: UInt64) -> ClientWrite {
         let (write, flow, _) = writes.removeValue(forKey: number)!
         account(write, in: flow, sign: -1)
@@ -236,7 +289,7 @@ struct FairQueue {
         return write
     }
 
-    /// Numbers are not reused, because a prefetch may outlast its write.
+    /// Forgets all flows and the virtual time. Numbers are not reused, because a prefetch may outlast its write.
     private mutating func startAfresh() {
         let number = nextNumber
         self = FairQueue()
@@ -244,25 +297,32 @@ struct FairQueue {
         nextNumber = number
     }
 
+    /// Adds a write to its flow, without giving it a turn yet.
     private mutating func join(_ number: UInt64, _ write: ClientWrite, wasBlocked: Bool) {
         // Idle flows are kept for their virtual time, but not without limit.
-        if flows.count > 2 * count + 64 { flows = flows.filter { $0.value.share.count > 0 } }
+        if flows.count > 2 * count + Self.spareFlows { flows = flows.filter { $0.value.share.count > 0 } }
         let key = FlowKey(write)
         lastSerial += 1
         let flow = flows[key] ?? Flow(key: key, serial: lastSerial)
         flows[key] = flow
         writes[number] = (write, flow, wasBlocked)
-        flow.members.insert(number, at: flow.members.partitioningIndex { $0 >= number })
+        let position = flow.members.partitioningIndex { $0 >= number }
+        flow.members.insert(number, at: position)
         account(write, in: flow, sign: 1)
     }
 
+    /// Drops the numbers of writes that have left from the front of the flow's lists.
     private func trim(_ flow: Flow) {
         while let first = flow.members.first, writes[first] == nil { flow.members.removeFirst() }
         while let first = flow.ready.first, writes[first] == nil { flow.ready.removeFirst() }
     }
 
+    /// Updates the totals of the queue, the flow and the token.
+    ///
+    /// - Parameter sign: 1 for a write that arrives, and -1 for one that leaves.
     private mutating func account(_ write: ClientWrite, in flow: Flow, sign: Int) {
-        (count, cost) = (count + sign, cost + sign * write.cost.amount)
+        count += sign
+        cost += sign * write.cost.amount
         flow.share.change(by: sign, write)
         tokens[flow.key.token, default: Share()].change(by: sign, write)
         if tokens[flow.key.token]?.count == 0 { tokens[flow.key.token] = nil }
@@ -271,14 +331,18 @@ struct FairQueue {
     /// A write that was blocked regains its position, or each write to a popular key would wait for the whole flow.
     private mutating func makeReady(_ number: UInt64) {
         let flow = writes[number]!.flow
-        flow.ready.insert(number, at: flow.ready.partitioningIndex { $0 >= number })
+        let position = flow.ready.partitioningIndex { $0 >= number }
+        flow.ready.insert(number, at: position)
         schedule(flow)
     }
 
+    /// Gives a flow with a ready write a turn, unless it has one. The turn lasts for the cost of that write divided by
+    /// the flow's weight. The weights of a token's flows add up to 1, so all tokens get the same share.
     private mutating func schedule(_ flow: Flow) {
         guard !flow.isScheduled, let first = flow.ready.first else { return }
         let weight = Double(flow.share.count) / Double(tokens[flow.key.token]!.count)
-        (flow.start, flow.isScheduled) = (max(flow.start, virtualTime), true)
+        flow.start = max(flow.start, virtualTime)
+        flow.isScheduled = true
         let finish = flow.start + Double(writes[first]!.write.cost.amount) / weight
         turns[flow.key.group.position].insert(Turn(finish: finish, flow: flow))
     }
@@ -286,17 +350,21 @@ struct FairQueue {
     /// The first invariant that does not hold, as a formula; nil if all do.
     func violatedInvariant() -> String? {
         guard !isEmpty || !writes.isEmpty else { return nil }
-        let shares = [flows.values.map(\.share), Array(tokens.values)]
+        let costOfWrites = writes.values.reduce(0) { $0 + $1.write.cost.amount }
+        let costOfFlows = flows.values.reduce(0) { $0 + $1.share.cost }
+        let costOfTokens = tokens.values.reduce(0) { $0 + $1.cost }
+        let readyFlowsHaveTurns = flows.values.allSatisfy { $0.ready.isEmpty || $0.isScheduled }
+        let flowsOwnTheirFirstWrites = flows.values.allSatisfy { flow in
+            guard let first = flow.ready.first else { return true }
+            return writes[first]?.flow === flow
+        }
         return firstViolated([
             ("count is the number of writes", count == writes.count),
-            ("cost is that of the writes", cost == writes.values.reduce(0) { $0 + $1.write.cost.amount }),
-            ("the shares of flows, and of tokens, add up", shares.allSatisfy { $0.reduce(0) { $0 + $1.cost } == cost }),
+            ("cost is that of the writes", cost == costOfWrites),
+            ("the shares of flows, and of tokens, add up", costOfFlows == cost && costOfTokens == cost),
             ("the oldest write is in the queue", writes[oldestNumber] != nil),
-            ("a flow with a ready write has a turn", flows.values.allSatisfy { $0.ready.isEmpty || $0.isScheduled }),
-            (
-                "a flow's first ready write is its own",
-                flows.values.allSatisfy { flow in flow.ready.first.map { writes[$0]?.flow === flow } ?? true }
-            ),
+            ("a flow with a ready write has a turn", readyFlowsHaveTurns),
+            ("a flow's first ready write is its own", flowsOwnTheirFirstWrites),
         ])
     }
 }

@@ -7,7 +7,7 @@ struct KeyOrder {
     /// What a write may change. It may overstate that, which only delays the write.
     private struct Footprint {
         var hashes: [UInt64] = []
-        /// The first and the last of the keys behind `hashes`.
+        /// The lowest and the highest of the keys behind `hashes`, for comparisons with ranges.
         var first: [UInt8] = []
         var last: [UInt8] = []
         var ranges: [KeyRange] = []
@@ -39,17 +39,24 @@ struct KeyOrder {
 
         /// Whether one of its ranges may include a key of `other`.
         func hasRange(meeting other: Footprint) -> Bool {
-            ranges.contains { range in
-                func reaches(_ key: [UInt8]) -> Bool { range.end.isEmpty || key.precedes(range.end) }
-                return !other.hashes.isEmpty && reaches(other.first) && !other.last.precedes(range.start)
-                    || other.ranges.contains { reaches($0.start) && ($0.end.isEmpty || range.start.precedes($0.end)) }
+            ranges.contains { other.mayChangeKey(in: $0) }
+        }
+
+        private func mayChangeKey(in range: KeyRange) -> Bool {
+            // An empty end means that the range has no upper bound.
+            func isBeforeEnd(_ key: [UInt8], of range: KeyRange) -> Bool {
+                range.end.isEmpty || key.precedes(range.end)
             }
+            // Single keys count as everything from the lowest to the highest of them.
+            if !hashes.isEmpty, isBeforeEnd(first, of: range), !last.precedes(range.start) { return true }
+            return ranges.contains { own in isBeforeEnd(own.start, of: range) && isBeforeEnd(range.start, of: own) }
         }
     }
 
     private final class Write {
         let number: UInt64
         let footprint: Footprint
+        /// The number of earlier writes that this one waits for directly.
         var blockers = 0
         /// The later writes that this one blocks, in ascending order.
         var blocked: [UInt64] = []
@@ -64,6 +71,7 @@ struct KeyOrder {
     }
 
     private var writes: [UInt64: Write] = [:]
+    /// The writes that delete ranges, with each of which a new write is compared.
     private var withRanges: [Write] = []
     /// The last write of each key, by the key's hash.
     private var lastWriters: [UInt64: Write] = [:]
@@ -72,18 +80,24 @@ struct KeyOrder {
     /// write, since writes do not list their blockers.
     func includingBlockers(_ numbers: [UInt64]) -> [UInt64] {
         var found = Set(numbers)
-        if numbers.contains(where: { writes[$0]!.blockers > 0 }) {
-            for number in writes.keys.sorted(by: >) where !found.isDisjoint(with: writes[number]!.blocked) {
-                found.insert(number)
+        let isAnyBlocked = numbers.contains { writes[$0]!.blockers > 0 }
+        if isAnyBlocked {
+            // A write blocks only later ones, so one pass from the newest to the oldest finds indirect blockers too.
+            for number in writes.keys.sorted(by: >) {
+                let blocksFoundWrite = !found.isDisjoint(with: writes[number]!.blocked)
+                if blocksFoundWrite { found.insert(number) }
             }
         }
         return found.sorted()
     }
 
+    /// Adds a write, whose number must be higher than all earlier ones.
+    ///
     /// - Returns: whether the write is blocked.
     mutating func add(_ number: UInt64, _ proposal: Proposal) -> Bool {
         let write = Write(number: number, footprint: Footprint(proposal))
         func wait(for earlier: Write) {
+            // A write may name one key twice, or share several keys with the same earlier write.
             guard earlier !== write, earlier.blocked.last != number else { return }
             earlier.blocked.append(number)
             write.blockers += 1
@@ -108,12 +122,15 @@ struct KeyOrder {
     mutating func remove(_ number: UInt64) -> [UInt64] {
         guard let removed = writes[number] else { return [] }
         removed.isRemoved = true
-        var (gone, unblocked) = (removed.blockers == 0 ? [removed] : [], [UInt64]())
+        // Removed writes that nothing blocks any more. Dropping one may free others that were removed while blocked.
+        var gone = removed.blockers == 0 ? [removed] : []
+        var unblocked = [UInt64]()
         while let write = gone.popLast() {
             writes[write.number] = nil
             for hash in write.footprint.hashes where lastWriters[hash] === write { lastWriters[hash] = nil }
             if !write.footprint.ranges.isEmpty { withRanges.removeAll { $0 === write } }
-            for case let later? in write.blocked.map({ writes[$0] }) {
+            for blocked in write.blocked {
+                guard let later = writes[blocked] else { continue }
                 later.blockers -= 1
                 guard later.blockers == 0 else { continue }
                 if later.isRemoved { gone.append(later) } else { unblocked.append(later.number) }

@@ -2,7 +2,7 @@ import DequeModule
 import VikWire
 
 /// The waiting writes that touch each key, so that expiry does not overtake them (invariant 42). Writes are identified
-/// by ascending numbers.
+/// by ascending numbers. The caller must add them in that order, and remove each exactly once.
 struct QueuedTouches {
     private var touches: [[UInt8]: Deque<(number: UInt64, tick: NodeInstant)>] = [:]
 
@@ -23,7 +23,8 @@ struct QueuedTouches {
         guard !touches.isEmpty else { return [] }
         return deadlines.compactMap { deadline in
             guard case .key(let key) = deadline.subject, let queued = touches[key] else { return nil }
-            return queued[..<queued.partitioningIndex { $0.tick > tick }].last?.number
+            let firstLate = queued.partitioningIndex { $0.tick > tick }
+            return queued[..<firstLate].last?.number
         }
     }
 

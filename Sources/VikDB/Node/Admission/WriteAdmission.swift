@@ -5,25 +5,21 @@ import VikWire
 /// The log is applied in order, so this is the only place where one write can overtake another. A write waits in a
 /// ``FairQueue`` until the limits allow it: the ``WriteWindow`` and, unless it is reserved, the ``WritePace``. Then it
 /// is *released*, or first prefetched and measured.
+///
+/// Admission knows expiry only as an ``ExpiryStatus``, and access tokens only as the id in each write. It never replies
+/// to a write that it returns: the caller must propose, forward or reject that write.
 struct WriteAdmission {
     enum Turn {
         case release(ClientWrite)
         case prefetch(Proposal, PrefetchTicket)
     }
 
-    /// An idle queue saves up the credit of this much time.
-    private static let burstTicks = 10
-
     private var reserved = FairQueue()
     private var ordinary = FairQueue()
     var window: WriteWindow
-    /// What the pace allows; nil for no limit. A write may take more than is left, and later ones wait for the debt.
-    private var credit: Int?
-    /// A quarter of the pace, with which small writes continue during that debt.
-    private var smallCredit: Int = 0
-    /// How many keys may be given a TTL now; nil unless expiry is overdue. They are limited to half as many as expire,
-    /// so the backlog shrinks however fast clients write. Below 0 after a large write.
-    private var deadlineCredit: Int?
+    private(set) var pace: WritePace = WritePace()
+    private var paceCredit: PaceCredit = PaceCredit()
+    private var deadlineCredit: DeadlineCredit = DeadlineCredit()
     private var prefetches: ActivePrefetches
     /// The last arrival tick that was checked for deadlocks. Once is enough, because later writes block no earlier one.
     private var checkedThrough: NodeInstant?
@@ -34,14 +30,16 @@ struct WriteAdmission {
     init(_ options: NodeOptions) {
         self.options = options
         prefetches = ActivePrefetches(maxCost: options.windowBytes.lowerBound)
+        // The window stays well below the amount at which the core rejects proposals.
         let largest = min(options.windowBytes.upperBound, options.raft.maxUncommittedBytes / 2)
-        window = WriteWindow(bounds: min(options.windowBytes.lowerBound, largest)...largest)
+        let smallest = min(options.windowBytes.lowerBound, largest)
+        window = WriteWindow(bounds: smallest...largest)
     }
 
     var count: Int { reserved.count + ordinary.count }
     var isEmpty: Bool { reserved.isEmpty && ordinary.isEmpty }
     /// Whether writes are waiting for flushes and merges, rather than for each other.
-    var isPaced: Bool { !hasCredit && !ordinary.isEmpty }
+    var isPaced: Bool { paceCredit.isExhausted && !ordinary.isEmpty }
 
     /// The first invariant that does not hold, as a formula; nil if all do.
     func violatedInvariant() -> String? {
@@ -52,57 +50,74 @@ struct WriteAdmission {
 
     // MARK: Limits
 
-    private var hasCredit: Bool { credit ?? 1 > 0 }
-    private var acceptsDeadlines: Bool { deadlineCredit ?? 1 > 0 }
-
     /// Whether the limits allow one more write of this class and group.
     private func allows(_ class: WriteCost.Class, _ group: FairQueue.Group, inFlight: WriteLoad) -> Bool {
         guard window.admits(`class`, inFlight: inFlight) else { return false }
         if group.needsPrefetch, !prefetches.hasRoom(for: `class`) { return false }
-        if group.addsDeadlines, !acceptsDeadlines { return false }
-        return switch `class` {
-        case .reserved: true
-        case .small: hasCredit || smallCredit > 0
-        case .bulk: hasCredit
-        }
+        if group.addsDeadlines, deadlineCredit.isExhausted { return false }
+        return paceCredit.allows(`class`)
     }
 
     /// Call once per tick.
-    mutating func tick(pace: Int?, now: NodeInstant) {
+    ///
+    /// - Parameter paceLimit: the cost that may be released per tick; nil for no limit.
+    mutating func tick(paceLimit: Int?, now: NodeInstant) {
         window.tick()
-        credit = pace.map { min((credit ?? Self.burstTicks * $0) + $0, Self.burstTicks * $0) }
-        smallCredit = pace.map { min(smallCredit + $0 / 4, Self.burstTicks * $0) } ?? 0
-        // Otherwise a write whose keys take longer to read than it may wait would never be served.
-        for ticket in prefetches.tickets where now - ticket.since == 2 * options.starvationTime {
-            requeue(ticket, MeasuredWork(bytes: options.windowBytes.lowerBound))
-        }
+        paceCredit.refill(pace: paceLimit)
+        requeueSlowPrefetches(at: now)
         guard now >= .start + options.starvationTime else { return }
         reserved.promoteFlows(waitingSince: now - options.starvationTime)
         ordinary.promoteFlows(waitingSince: now - options.starvationTime)
     }
 
-    /// The backlog has been worked off since the last tick.
-    mutating func removePace() { credit = nil }
-
-    mutating func setExpiry(isOverdue: Bool) { deadlineCredit = isOverdue ? deadlineCredit ?? 0 : nil }
-
-    /// Records that a clock entry expires this many deadlines.
-    mutating func noteExpiry(of deadlines: Int) {
-        deadlineCredit = deadlineCredit.map { min($0 + deadlines / 2, deadlines) }
+    /// Stops waiting for the measurement of a write, and assumes that it fills the smallest window. Otherwise a write
+    /// whose keys take longer to read than it may wait would never be served.
+    private mutating func requeueSlowPrefetches(at now: NodeInstant) {
+        let timeout = 2 * options.starvationTime
+        for ticket in prefetches.tickets where now - ticket.since == timeout {
+            requeue(ticket, MeasuredWork(bytes: options.windowBytes.lowerBound))
+        }
     }
 
-    /// Whether a lease renewal, or a touch of a key in `due`, has been waiting since `tick` or earlier.
-    func mayHoldRenewal(of due: [Deadline], arrivedBy tick: NodeInstant) -> Bool {
-        (reserved.oldestRenewalArrival ?? .never) <= tick || ordinary.hasTouch(of: due, arrivedBy: tick)
+    /// - Parameter space: for a full disk, what may be written before a sweep must have reclaimed space.
+    mutating func updatePace(_ backlog: EngineBacklog, space: Headroom?, now: NodeInstant) {
+        pace.update(backlog, space: space, now: now)
+    }
+
+    /// Lets writes go before the next tick, because the backlog has been worked off since the last one.
+    mutating func removePaceLimit() { paceCredit.removeLimit() }
+
+    // MARK: Expiry
+
+    /// Limits new deadlines for as long as expiry is overdue.
+    mutating func follow(_ expiry: ExpiryStatus) { deadlineCredit.setExpiry(isOverdue: expiry.isOverdue) }
+
+    /// Records that a clock entry expires this many deadlines.
+    mutating func noteExpiry(of deadlines: Int) { deadlineCredit.earn(expired: deadlines) }
+
+    /// Whether a timely renewal of any lease, or a timely touch of a key that is due, is waiting here.
+    func holdsTimelyRenewal(for expiry: ExpiryStatus) -> Bool {
+        if let arrival = reserved.oldestRenewalArrival, arrival <= expiry.foundAt { return true }
+        return ordinary.hasTouch(of: expiry.dueDeadlines, arrivedBy: expiry.foundAt)
+    }
+
+    /// Removes and returns the writes that wait for expiry, while expiry waits for them because of a touch. Releasing
+    /// them instead would let any client bypass the limit on new deadlines.
+    ///
+    /// Call this only at the start of a tick, so that no more writes can arrive in the tick of the last scan.
+    mutating func removeDeadlocked(with expiry: ExpiryStatus) -> [ClientWrite] {
+        guard deadlineCredit.isExhausted, checkedThrough != expiry.foundAt else { return [] }
+        checkedThrough = expiry.foundAt
+        return ordinary.removeTTLWrites(delayingTouchesOf: expiry.dueDeadlines, arrivedBy: expiry.foundAt)
     }
 
     // MARK: Arrivals
 
     /// Releases a write without queueing it, if no other is waiting and the limits allow it.
     mutating func releaseAtOnce(_ cost: WriteCost, inFlight: WriteLoad) -> Bool {
-        guard cost.class == .reserved ? reserved.isEmpty : ordinary.isEmpty, !cost.needsPrefetch,
-            allows(cost.class, FairQueue.Group(cost), inFlight: inFlight)
-        else { return false }
+        let isQueueEmpty = cost.class == .reserved ? reserved.isEmpty : ordinary.isEmpty
+        guard isQueueEmpty, !cost.needsPrefetch else { return false }
+        guard allows(cost.class, FairQueue.Group(cost), inFlight: inFlight) else { return false }
         charge(cost)
         return true
     }
@@ -113,31 +128,36 @@ struct WriteAdmission {
     ///   that have not been proposed or forwarded.
     /// - Returns: the writes to reject.
     mutating func enqueue(_ write: ClientWrite, released: (count: Int, cost: Int)) -> [ClientWrite] {
-        let options = options
-        func enqueue(in queue: inout FairQueue, count: Int, cost: Int) -> [ClientWrite] {
-            // A write that has waited this long is about to be rejected, and this one is behind it.
-            if let tick = queue.oldestArrival(aheadOf: write), write.tick - tick >= 3 * options.maxQueueTime / 4 {
-                return [write]
-            }
-            var rejected: [ClientWrite] = []
-            while queue.count + count >= options.maxWaitingWrites
-                || queue.cost + cost >= options.raft.maxUncommittedBytes
-            {
-                guard let evicted = queue.evict(for: write) else { return rejected + [write] }
-                rejected.append(evicted)
-            }
-            queue.append(write)
-            return rejected
+        // Reserved writes have limits of their own, so that other writes cannot crowd them out.
+        if write.cost.class == .reserved {
+            return Self.enqueue(write, in: &reserved, released: (count: 0, cost: 0), options)
         }
-        return write.cost.class == .reserved
-            ? enqueue(in: &reserved, count: 0, cost: 0)
-            : enqueue(in: &ordinary, count: released.count, cost: released.cost)
+        return Self.enqueue(write, in: &ordinary, released: released, options)
     }
 
-    /// Why a write is rejected that would have to wait too long.
-    func overload(_ cost: WriteCost) -> Refusal {
-        if cost.deadlines > 0, !acceptsDeadlines { return .expiryBehind }
-        return !hasCredit && cost.class != .reserved ? .engineBehind : .overloaded
+    private static func enqueue(
+        _ write: ClientWrite, in queue: inout FairQueue, released: (count: Int, cost: Int), _ options: NodeOptions
+    ) -> [ClientWrite] {
+        // A write that has waited this long is about to be rejected, so one behind it has no chance.
+        let hopelessWait = 3 * options.maxQueueTime / 4
+        if let arrival = queue.oldestArrival(aheadOf: write), write.tick - arrival >= hopelessWait { return [write] }
+
+        let maxCount = options.maxWaitingWrites - released.count
+        let maxCost = options.raft.maxUncommittedBytes - released.cost
+        var rejected: [ClientWrite] = []
+        while queue.count >= maxCount || queue.cost >= maxCost {
+            guard let evicted = queue.evict(for: write) else { return rejected + [write] }
+            rejected.append(evicted)
+        }
+        queue.append(write)
+        return rejected
+    }
+
+    /// The reason to give for a write of this cost that would have to wait too long: the limit that holds it back.
+    func overload(_ cost: WriteCost) -> Rejection {
+        if cost.deadlines > 0, deadlineCredit.isExhausted { return .expiryBehind }
+        if cost.class != .reserved, paceCredit.isExhausted { return .engineBehind }
+        return .overloaded
     }
 
     // MARK: Departures
@@ -145,35 +165,49 @@ struct WriteAdmission {
     /// What to do with the next write that the limits allow. Those whose clients have left are rejected instead.
     mutating func takeTurn(inFlight: WriteLoad, now: NodeInstant, _ replies: inout ReplyBatch) -> Turn? {
         while let (number, write) = next(inFlight: inFlight, now: now) {
-            let hasLeft = write.tick < now && write.caller.hasLeft
-            if write.cost.needsPrefetch, !hasLeft {
-                return .prefetch(write.proposal, prefetches.begin(number, write.cost, at: now))
+            // Only a write that has waited since an earlier tick is checked for a client that has left.
+            if write.tick < now, write.caller.hasLeft {
+                remove(number, of: write.cost.class)
+                replies.append(.notApplied(.overloaded), to: write.caller)
+                continue
             }
-            _ = write.cost.class == .reserved ? reserved.remove(number) : ordinary.remove(number)
-            guard hasLeft else {
-                charge(write.cost)
-                return .release(write)
+            // The write stays in its queue during the prefetch, and gets another turn once it is measured.
+            if write.cost.needsPrefetch {
+                let ticket = prefetches.begin(number, write.cost, at: now)
+                return .prefetch(write.proposal, ticket)
             }
-            replies.append(.notApplied(.overloaded), to: write.caller)
+            remove(number, of: write.cost.class)
+            charge(write.cost)
+            return .release(write)
         }
         return nil
     }
 
+    private mutating func remove(_ number: UInt64, of class: WriteCost.Class) {
+        if `class` == .reserved {
+            _ = reserved.remove(number)
+        } else {
+            _ = ordinary.remove(number)
+        }
+    }
+
+    /// Takes the turn of the next write that the limits allow, reserved ones first. The write stays in its queue.
     private mutating func next(inFlight: WriteLoad, now: NodeInstant) -> (UInt64, ClientWrite)? {
         if !reserved.isEmpty {
             let open = FairQueue.Groups { allows(.reserved, $0, inFlight: inFlight) }
             if let number = reserved.takeTurn(among: open, at: now) { return (number, reserved[number]) }
         }
-        let open = FairQueue.Groups { allows($0.isBulk ? .bulk : .small, $0, inFlight: inFlight) }
-        return ordinary.takeTurn(among: open, at: now).map { ($0, ordinary[$0]) }
+        let open = FairQueue.Groups { group in allows(group.isBulk ? .bulk : .small, group, inFlight: inFlight) }
+        guard let number = ordinary.takeTurn(among: open, at: now) else { return nil }
+        return (number, ordinary[number])
     }
 
+    /// Counts a released write against the pace and the limit on new deadlines. Reserved writes are free.
     private mutating func charge(_ cost: WriteCost) {
         guard cost.class != .reserved else { return }
         releasedCost += UInt64(cost.amount)
-        if !hasCredit { smallCredit -= cost.amount }
-        credit? -= cost.amount
-        deadlineCredit? -= cost.deadlines
+        paceCredit.spend(cost.amount)
+        deadlineCredit.spend(cost.deadlines)
     }
 
     mutating func finishPrefetch(_ ticket: PrefetchTicket, _ work: MeasuredWork) {
@@ -187,16 +221,6 @@ struct WriteAdmission {
         } else {
             ordinary.requeue(ticket.number, measured: work)
         }
-    }
-
-    /// Removes and returns the writes that wait for expiry, while the expiry of `due` waits for them because of a
-    /// touch. Releasing them instead would let any client bypass the limit on new deadlines.
-    ///
-    /// - Parameter tick: when `due` was found; before the current tick.
-    mutating func removeDeadlocked(with due: [Deadline], arrivedBy tick: NodeInstant) -> [ClientWrite] {
-        guard !acceptsDeadlines, checkedThrough != tick else { return [] }
-        checkedThrough = tick
-        return ordinary.removeTTLWrites(delayingTouchesOf: due, arrivedBy: tick)
     }
 
     /// Removes and returns the oldest write, if it arrived at `tick` or earlier.

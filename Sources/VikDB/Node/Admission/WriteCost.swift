@@ -11,12 +11,14 @@ struct WriteCost {
         case bulk
     }
 
+    /// For a put or delete that reads nothing.
     private static let perOperation = 256
     /// For an operation or condition of a transaction, which reads its key.
     private static let perLookup = 1_024
     private static let perRevocation = 4 << 10
     /// Bounds the number of waiting range deletes, with each of which ``KeyOrder`` compares a new write.
     private static let perRangeDelete = 64 << 10
+    /// A write that costs more than this is a bulk write.
     private static let maxSmall = 32 << 10
     /// This many keys hold up other writes only briefly, even if none is in memory.
     private static let fewKeys: Int = 32
@@ -39,6 +41,7 @@ struct WriteCost {
         self.class = .small
         switch proposal.kind {
         case .command:
+            // The payload of a command begins with the number of its operations.
             let operations: UInt32 = proposal.payload.getInteger(at: proposal.payload.readerIndex) ?? 1
             amount += Int(operations) * Self.perOperation
         case .transaction:
@@ -70,13 +73,15 @@ struct WriteCost {
         for operation in branches.joined() {
             amount += operation.rangeOfManyKeys == nil ? Self.perLookup : Self.perRangeDelete
         }
-        deadlines = branches.reduce(0) { max($0, $1.count(where: \.mayAddDeadline)) }
+        // Only one of the branches runs.
+        for branch in branches { deadlines = max(deadlines, branch.count(where: \.mayAddDeadline)) }
         touchesKeys = branches.joined().contains(where: \.isTouch)
         needsPrefetch = touchesKeys || transaction.maxKeysRead(with: reads) > Self.fewKeys
     }
 
     private mutating func classify() {
-        if self.class != .reserved { self.class = amount <= Self.maxSmall ? .small : .bulk }
+        guard self.class != .reserved else { return }
+        self.class = amount <= Self.maxSmall ? .small : .bulk
     }
 
     /// This cost, raised to what a trial run of the write has measured.
@@ -87,55 +92,6 @@ struct WriteCost {
         cost.classify()
         return cost
     }
-}
-
-/// The total cost of some writes, by class.
-struct WriteLoad {
-    private(set) var reserved = 0
-    private(set) var small = 0
-    private(set) var bulk = 0
-
-    /// Everything that is not reserved.
-    var ordinary: Int { small + bulk }
-    var total: Int { reserved + ordinary }
-
-    mutating func add(_ cost: WriteCost) { self[cost.class] += cost.amount }
-    mutating func remove(_ cost: WriteCost) { self[cost.class] -= cost.amount }
-
-    subscript(class: WriteCost.Class) -> Int {
-        get {
-            switch `class` {
-            case .reserved: reserved
-            case .small: small
-            case .bulk: bulk
-            }
-        }
-        set {
-            switch `class` {
-            case .reserved: reserved = newValue
-            case .small: small = newValue
-            case .bulk: bulk = newValue
-            }
-        }
-    }
-
-    static func + (left: Self, right: Self) -> Self {
-        Self(reserved: left.reserved + right.reserved, small: left.small + right.small, bulk: left.bulk + right.bulk)
-    }
-
-    static func - (left: Self, right: Self) -> Self {
-        Self(reserved: left.reserved - right.reserved, small: left.small - right.small, bulk: left.bulk - right.bulk)
-    }
-}
-
-/// A client's write that has not been proposed or forwarded yet.
-struct ClientWrite {
-    var proposal: Proposal
-    let caller: Caller<WriteOutcome>
-    var cost: WriteCost
-    /// When it arrived: the tick and, for metrics, the time on ``MonotonicClock``.
-    let tick: NodeInstant
-    let since = MonotonicClock.nanoseconds
 }
 
 extension Transaction.Operation {

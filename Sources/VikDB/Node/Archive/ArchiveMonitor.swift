@@ -4,9 +4,11 @@ import VikWire
 package struct ArchiveScan: Sendable {
     private static let maxBytes: Int = 256 << 10
 
+    /// The last archived entry when the search began.
     fileprivate let archived: LogIndex
     /// The last entry that was searched.
     fileprivate let through: LogIndex
+    /// Whether the search found a write that needs a backup.
     fileprivate let hasWrite: Bool
     /// When that write was made.
     fileprivate let time: UnixTime?
@@ -16,13 +18,16 @@ package struct ArchiveScan: Sendable {
         let view = engine.view()
         var timeline = try HistoryTimeline(view)
         self.archived = archived
-        let entries =
-            searched < view.index
-            ? try log.read(from: searched + 1, through: view.index, maxBytes: Self.maxBytes) : []
+        var entries: [Entry] = []
+        if searched < view.index {
+            entries = try log.read(from: searched + 1, through: view.index, maxBytes: Self.maxBytes)
+        }
         let write = entries.first(where: \.needsBackup)
-        // A new leader's label may be much older than the first write after it, and configurations have no label.
+        // A new leader's label may be much older than the first write after it, and configurations have no label. In
+        // those cases the next label is the better estimate.
         var label = try write.flatMap { write throws(StorageError) in try timeline.label(of: write.index) }
-        if label?.index ?? 0 <= archived || write?.kind == .configuration {
+        let labelIndex: LogIndex = label?.index ?? 0
+        if labelIndex <= archived || write?.kind == .configuration {
             label = try timeline.firstLabel(after: write?.index ?? archived)
         }
         time = label?.time
@@ -36,19 +41,22 @@ package struct ArchiveScan: Sendable {
 struct ArchiveMonitor {
     /// An archiver counts as responsive for this long after a report or a request. It may be silent while it uploads
     /// one file.
-    private static let patience: NodeDuration = .minutes(2)
+    private static let silenceTimeout: NodeDuration = .minutes(2)
     /// The requests of this many rounds are remembered, so that a fast archiver does not hide a slow one.
     private static let maxRequests: Int = 10
 
     private var record: ArchiveRecord?
     /// No entry after the archived one, up to this one, needs a backup.
     private var searched: LogIndex = 0
-    /// When that write was found, and how old it was then.
-    private var oldestWrite: (foundAt: NodeInstant, seconds: UInt64)?
+    /// When the oldest write that is not archived was found, and how old it was then.
+    private var oldestWrite: (foundAt: NodeInstant, age: Duration)?
     private var isScanning: Bool = false
+    /// For each recent round, the lowest index after which an archiver has read the log here.
     private var requests: [(after: LogIndex, at: NodeInstant)] = []
 
-    /// - Returns: the arguments of the next ``ArchiveScan``, if one is due.
+    /// Follows the archivers' newest report.
+    ///
+    /// - Returns: the arguments of the next ``ArchiveScan``, if one is due. The caller must then run and finish it.
     mutating func update(_ record: ArchiveRecord?, applied: LogIndex) -> (archived: LogIndex, searched: LogIndex)? {
         if record?.index != self.record?.index {
             searched = record?.index ?? 0
@@ -62,27 +70,32 @@ struct ArchiveMonitor {
 
     mutating func finish(_ scan: ArchiveScan, now: NodeInstant, wallTime: UnixTime?) {
         isScanning = false
+        // A report that arrived during the scan makes its result obsolete.
         guard scan.archived == record?.index else { return }
         searched = scan.through
         guard scan.hasWrite else { return }
-        oldestWrite = (now, Self.seconds(from: scan.time, to: wallTime))
+        oldestWrite = (now, Self.duration(from: scan.time, to: wallTime))
     }
 
     func status(at now: NodeInstant, wallTime: UnixTime?) -> ArchiveStatus? {
         guard let record else { return nil }
-        let lag = oldestWrite.map { $0.seconds + UInt64((now - $0.foundAt).seconds) } ?? 0
-        let backup = record.backup.map {
-            ArchiveStatus.FullBackup(
-                ageSeconds: Self.seconds(from: $0.time, to: wallTime),
-                overdueSeconds: Self.seconds(from: $0.nextDue, to: wallTime))
+        var lag: Duration = .zero
+        if let oldestWrite {
+            let sinceFound = now - oldestWrite.foundAt
+            lag = oldestWrite.age + .seconds(sinceFound.seconds)
         }
-        return ArchiveStatus(index: record.index, lagSeconds: lag, fullBackup: backup)
+        let backup = record.backup.map { backup in
+            ArchiveStatus.FullBackup(
+                age: Self.duration(from: backup.time, to: wallTime),
+                overdue: Self.duration(from: backup.nextDue, to: wallTime))
+        }
+        return ArchiveStatus(index: record.index, lag: lag, fullBackup: backup)
     }
 
     /// Zero if either time is unknown, or `start` is the later one.
-    private static func seconds(from start: UnixTime?, to end: UnixTime?) -> UInt64 {
-        guard let start, let end, start < end else { return 0 }
-        return end.seconds - start.seconds
+    private static func duration(from start: UnixTime?, to end: UnixTime?) -> Duration {
+        guard let start, let end else { return .zero }
+        return end.duration(since: start)
     }
 
     // MARK: The log
@@ -99,8 +112,9 @@ struct ArchiveMonitor {
     ///
     /// - Parameter floor: the log cannot wait for an archiver that is behind this entry.
     func lastUnneeded(notBefore floor: LogIndex, at now: NodeInstant) -> LogIndex? {
-        var positions = requests.filter { now - $0.at < Self.patience }.map(\.after)
-        let hasStalled = oldestWrite.map { now - $0.foundAt >= Self.patience } ?? false
+        var positions = requests.filter { now - $0.at < Self.silenceTimeout }.map(\.after)
+        // An archiver that leaves a write unarchived for this long no longer counts as responsive.
+        let hasStalled = oldestWrite.map { now - $0.foundAt >= Self.silenceTimeout } ?? false
         if let record, !hasStalled { positions.append(record.index) }
         return positions.filter { $0 >= floor }.min()
     }

@@ -14,16 +14,18 @@ extension NodeLanes {
         guard let clusterID = try? Configuration(from: ByteBuffer(bytes: stored.bytes)).clusterID else {
             throw .damagedRecord("the configuration")
         }
+        // The page begins after this entry, whose term and checksum let the archiver check that it continues its log.
         let index = min(requested ?? .max, view.index)
-        let previous = index == 0 ? nil : try log.read(from: index, through: index, maxBytes: 0).first
-        let entries =
-            index == view.index ? [] : try log.read(from: index + 1, through: view.index, maxBytes: Self.pageBytes)
+        var previous: Entry?
+        if index > 0 { previous = try log.read(from: index, through: index, maxBytes: 0).first }
+        var entries: [Entry] = []
+        if index < view.index { entries = try log.read(from: index + 1, through: view.index, maxBytes: Self.pageBytes) }
         // Checked after reading. A snapshot replaces the tables before the log, whose tail was never committed.
         let base = log.base
         guard engine.installedIndex <= base.index else { return .notServed(.notReady("it is installing a snapshot")) }
-        guard base.index <= index, let term = base.index == index ? base.term : previous?.term else {
-            return .served(.log(nil), index: view.index)
-        }
+        // Of the entry at its base, the log knows only the term. Before the base it knows nothing.
+        let knownTerm: Term? = base.index == index ? base.term : previous?.term
+        guard base.index <= index, let term = knownTerm else { return .served(.log(nil), index: view.index) }
         var run = EntryRun(
             clusterID: clusterID, after: LogPlace(term: term, index: index),
             checksum: base.index < index ? previous?.checksum : nil)

@@ -8,7 +8,7 @@ struct BackgroundWork {
     /// The tick at which tombstones may again cause the early flush of a memtable.
     private var reclaimAt: NodeInstant = .start
 
-    /// - Parameter probesDisk: whether the disk has refused a table. That table may no longer be due, so if there is
+    /// - Parameter probesDisk: whether the disk has rejected a table. That table may no longer be due, so if there is
     ///   nothing else to do, the engine probes whether the disk accepts files again.
     mutating func startIfDue(on lanes: NodeLanes, probesDisk: Bool, options: NodeOptions, now: NodeInstant) {
         guard !isBusy else { return }
@@ -19,17 +19,19 @@ struct BackgroundWork {
                 return .backgroundDone(.removed)
             }
         }
-        guard now >= retryAt,
-            let job = lanes.engine.takeBackgroundJob(probesDisk: probesDisk, reclaims: now >= reclaimAt)
-        else { return }
+        guard now >= retryAt else { return }
+        guard let job = lanes.engine.takeBackgroundJob(probesDisk: probesDisk, reclaims: now >= reclaimAt) else {
+            return
+        }
         if job.reclaims { reclaimAt = now + options.reclaimInterval }
         isBusy = true
         lanes.run(.background) { () throws(StorageError) in
             do throws(StorageError) {
                 let isDone = try job.runIfThereIsRoom()
-                return .backgroundDone(isDone ? job.writesFiles ? .done : .removed : .postponed)
+                guard isDone else { return .backgroundDone(.postponed) }
+                return .backgroundDone(job.writesFiles ? .done : .removed)
             } catch .full(let path) {
-                return .backgroundDone(.refused(path: path))
+                return .backgroundDone(.rejected(path: path))
             }
         }
     }
@@ -38,7 +40,7 @@ struct BackgroundWork {
         isBusy = false
         switch outcome {
         case .done, .removed: break
-        case .postponed, .refused: retryAt = now + options.housekeepingInterval
+        case .postponed, .rejected: retryAt = now + options.housekeepingInterval
         }
     }
 }

@@ -3,16 +3,16 @@ import VikWire
 
 /// Free space on the disks of the log and the tables.
 ///
-/// A disk is full if it has run out of bytes, inodes or quota. The node then refuses writes, but still votes and
+/// A disk is full if it has run out of bytes, inodes or quota. The node then rejects writes, but still votes and
 /// answers reads, and it recovers without a restart.
 struct DiskSpace {
     /// As last measured, on whichever file system has less.
     private(set) var freeBytes = UInt64.max
     private(set) var freeFiles = UInt64.max
-    /// The log segment and the table that the disk refused, until a later attempt succeeds. The file system's own
+    /// The log segment and the table that the disk rejected, until a later attempt succeeds. The file system's own
     /// figures do not reveal every limit, such as a quota.
-    private(set) var refusedSegment: String?
-    private(set) var refusedTable: String?
+    private(set) var rejectedSegment: String?
+    private(set) var rejectedTable: String?
     /// The state reported to the other members. It is cleared only once free space is 25% above the minimum. Otherwise
     /// the node would attract leadership and immediately fill up again.
     private(set) var isReportedFull = false
@@ -36,15 +36,15 @@ struct DiskSpace {
         pause = options.sweepInterval
     }
 
-    var isFull: Bool { freeBytes < budget.reserve || freeFiles < minFreeFiles || refusedFile != nil }
+    var isFull: Bool { freeBytes < budget.reserve || freeFiles < minFreeFiles || rejectedFile != nil }
 
-    /// A file that the disk refused, if any.
-    var refusedFile: String? { refusedSegment ?? refusedTable }
+    /// A file that the disk rejected, if any.
+    var rejectedFile: String? { rejectedSegment ?? rejectedTable }
 
     /// As in ``/VikWire/HealthReport/reservePercent``.
     var reservePercent: UInt8? {
         guard isFull else { return nil }
-        guard refusedSegment == nil else { return 0 }
+        guard rejectedSegment == nil else { return 0 }
         let percent = 100 * Double(freeBytes) / Double(max(budget.reserve, 1))
         return UInt8(min(percent, Double(HealthReport.maxReservePercent)))
     }
@@ -52,12 +52,15 @@ struct DiskSpace {
     /// Every write needs room on this node and on a majority.
     var limitsWrites: Bool { isFull || followersReservePercent != nil }
 
-    /// Whether a write is accepted while ``limitsWrites`` holds. Reserved ones are, without which leases would expire
-    /// and tokens could not be revoked, and deletes, which eventually free space.
+    /// Whether a write is accepted while ``limitsWrites`` holds. Reserved writes are accepted, because otherwise leases
+    /// would expire and tokens could not be revoked. So are deletes, which eventually free space.
     func accepts(_ proposal: Proposal, isReserved: Bool, isEngineStalled: Bool) -> Bool {
-        guard refusedSegment == nil, refusedTable == nil || !isEngineStalled else { return false }
+        // Nothing is accepted that could not be logged, or not be applied.
+        if rejectedSegment != nil { return false }
+        if rejectedTable != nil, isEngineStalled { return false }
         if isReserved { return true }
-        let followersHaveRoom = followersReservePercent ?? .max >= SpaceBudget.deleteFloorPercent
+        let followersPercent = followersReservePercent ?? .max
+        let followersHaveRoom = followersPercent >= SpaceBudget.deleteFloorPercent
         return freeBytes >= budget.deleteFloor && followersHaveRoom && proposal.onlyDeletes
     }
 
@@ -66,11 +69,20 @@ struct DiskSpace {
 
     /// Whether `bytes` fit without touching the minimum that writes need.
     func hasRoom(for bytes: UInt64) -> Bool {
-        freeBytes >= budget.reserve + min(bytes, .max - budget.reserve)
+        // The sum is capped, so that it cannot overflow.
+        let needed = budget.reserve + min(bytes, .max - budget.reserve)
+        return freeBytes >= needed
     }
 
     /// Whether the free space is at least `times` the minimum that writes need.
     func hasPlenty(times: UInt64) -> Bool { freeBytes / times >= budget.reserve }
+
+    /// The free space beyond this many disk reserves; 0 if the disk is full.
+    func spareBytes(leavingReserves count: UInt64) -> UInt64 {
+        guard !isFull else { return 0 }
+        let leftFree = count * budget.reserve
+        return freeBytes > leftFree ? freeBytes - leftFree : 0
+    }
 
     mutating func measured(bytes: UInt64, files: UInt64) {
         freeBytes = bytes
@@ -78,15 +90,15 @@ struct DiskSpace {
         report()
     }
 
-    /// The disk refused the log segment at `path`; nil once it accepts segments again.
-    mutating func setRefusedSegment(_ path: String?) {
-        refusedSegment = path
+    /// The disk rejected the log segment at `path`; nil once it accepts segments again.
+    mutating func setRejectedSegment(_ path: String?) {
+        rejectedSegment = path
         report()
     }
 
-    /// The same for a table.
-    mutating func setRefusedTable(_ path: String?) {
-        refusedTable = path
+    /// The disk rejected the table at `path`; nil once it accepts tables again.
+    mutating func setRejectedTable(_ path: String?) {
+        rejectedTable = path
         report()
     }
 
@@ -100,6 +112,7 @@ struct DiskSpace {
 
     /// Follows the writes to a full disk, which take space until a sweep has covered them.
     ///
+    /// - Parameter cost: the total cost of clients' writes so far.
     /// - Returns: how much more may be written before one must have finished; nil unless the disk is full.
     mutating func follow(cost: UInt64, _ isSweeping: Bool) -> Headroom? {
         written.total = cost
@@ -107,15 +120,17 @@ struct DiskSpace {
         if !isFull || !isSweeping { written.swept = written.requested }
         guard isFull else { return nil }
         let capacity = budget.unsweptBytes(free: freeBytes)
-        return Headroom(
-            bytes: Int(capacity - min(capacity, unswept)), capacity: Int(capacity), generation: written.swept)
+        let remaining = capacity - min(capacity, unswept)
+        return Headroom(bytes: Int(remaining), capacity: Int(capacity), generation: written.swept)
     }
 
+    /// The cost of the writes that no finished sweep has covered.
     private var unswept: UInt64 { written.total - min(written.total, written.swept) }
 
     /// Whether to ask the engine to reclaim space now: periodically, and sooner if clients have written much.
     mutating func takeRequestForSpace(at now: NodeInstant) -> Bool {
-        guard now >= askForSpaceAt || unswept > budget.unsweptBytes(free: freeBytes) / 4 else { return false }
+        let hasWrittenMuch = unswept > budget.unsweptBytes(free: freeBytes) / 4
+        guard now >= askForSpaceAt || hasWrittenMuch else { return false }
         askForSpaceAt = now + pause
         return true
     }

@@ -25,22 +25,25 @@ struct HealthMonitor {
             limit: max(options.requestWait, options.writeStallTime), calm: options.stallCalmTime)
     }
 
-    var isStalled: Bool { log.isStalled || lanes.isStalled || apply.isStalled }
+    /// Whether a job of some lane hangs.
+    var isDiskStalled: Bool { log.isStalled || lanes.isStalled }
+    var isStalled: Bool { isDiskStalled || apply.isStalled }
 
     /// A disk that stalls again and again does not look healthy in between.
     var wasRecentlyStalled: Bool { log.isInEpisode || lanes.isInEpisode || apply.isInEpisode }
 
-    /// Call once per tick.
+    /// Measures how long entries have been pending without a commit. Call once per tick.
     mutating func observe(committed: LogIndex, hasPendingEntries: Bool, now: NodeInstant) {
         if committed > lastCommit.index || !hasPendingEntries { lastCommit = (committed, now) }
         _ = commit.observe(now - lastCommit.at, at: now)
     }
 
-    /// Call once per tick.
+    /// Measures the delays of the log, the other lanes and the engine. Call once per tick.
     ///
     /// - Parameters:
     ///   - groupAge: the age of the group that is being written to the log.
     ///   - isWriteStalled: whether the engine applies nothing until a flush or merge has finished.
+    /// - Returns: for each of the three, whether an episode of stalls has begun or ended.
     mutating func tick(
         _ monitor: LaneMonitor, groupAge: NodeDuration, isWriteStalled: Bool, committed: LogIndex, applied: LogIndex,
         now: NodeInstant
@@ -48,15 +51,17 @@ struct HealthMonitor {
         monitor.tick(updating: &idleTime)
         var longest: NodeDuration = .zero
         for lane in idleTime.indices where lane != Lane.log.rawValue && idleTime[lane] > longest {
-            (slowestLane, longest) = (Lane(rawValue: lane)!, idleTime[lane])
+            slowestLane = Lane(rawValue: lane)!
+            longest = idleTime[lane]
         }
         // During a write stall hardly anything is admitted, so there may be no lag to show it.
         writeStallTime = isWriteStalled ? writeStallTime + .tick : .zero
         let lag = max(applyLag.observe(committed: committed, applied: applied, at: now), writeStallTime)
-        return (
-            log.observe(max(groupAge, idleTime[Lane.log.rawValue]), at: now), lanes.observe(longest, at: now),
-            apply.observe(lag, at: now)
-        )
+        let logDelay = max(groupAge, idleTime[Lane.log.rawValue])
+        let logTurn = log.observe(logDelay, at: now)
+        let lanesTurn = lanes.observe(longest, at: now)
+        let applyTurn = apply.observe(lag, at: now)
+        return (logTurn, lanesTurn, applyTurn)
     }
 }
 

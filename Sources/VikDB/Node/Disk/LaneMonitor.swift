@@ -5,9 +5,15 @@ import Synchronization
 final class LaneMonitor: Sendable {
     private struct Running {
         let progress: JobProgress
-        /// As last sampled, and for how long they have not changed.
+        /// The job's count of steps at the last tick, and for how long it has not changed.
         var steps = 0
         var idleTime: NodeDuration = .zero
+
+        mutating func tick() {
+            let current = progress.steps
+            idleTime = current == steps ? idleTime + .tick : .zero
+            steps = current
+        }
     }
 
     private struct Jobs {
@@ -15,6 +21,17 @@ final class LaneMonitor: Sendable {
         /// How long jobs were queued and none has run.
         var idleTime: NodeDuration = .zero
         var running: [Running] = []
+
+        /// - Returns: the longest time for which any of these jobs has made no progress.
+        mutating func tick() -> NodeDuration {
+            if queued > 0, running.isEmpty { idleTime += .tick }
+            var longest = idleTime
+            for position in running.indices {
+                running[position].tick()
+                longest = max(longest, running[position].idleTime)
+            }
+            return longest
+        }
     }
 
     /// Indexed by the raw value of the lane.
@@ -32,7 +49,9 @@ final class LaneMonitor: Sendable {
             lanes[lane.rawValue].idleTime = .zero
             lanes[lane.rawValue].running.append(Running(progress: progress))
         }
-        defer { lanes.withLock { $0[lane.rawValue].running.removeAll { $0.progress === progress } } }
+        defer {
+            lanes.withLock { lanes in lanes[lane.rawValue].running.removeAll { $0.progress === progress } }
+        }
         return try progress.track(job)
     }
 
@@ -42,14 +61,8 @@ final class LaneMonitor: Sendable {
     func tick(updating idleTime: inout [NodeDuration]) {
         lanes.withLock { lanes in
             for lane in lanes.indices {
-                if lanes[lane].queued > 0, lanes[lane].running.isEmpty { lanes[lane].idleTime += .tick }
-                var longest = lanes[lane].idleTime
-                for job in lanes[lane].running.indices {
-                    let (steps, before) = (lanes[lane].running[job].progress.steps, lanes[lane].running[job])
-                    lanes[lane].running[job].steps = steps
-                    lanes[lane].running[job].idleTime = steps == before.steps ? before.idleTime + .tick : .zero
-                    longest = max(longest, lanes[lane].running[job].idleTime)
-                }
+                let longest = lanes[lane].tick()
+                // The array is shared with the published metrics, so a needless store would copy it.
                 if idleTime[lane] != longest { idleTime[lane] = longest }
             }
         }

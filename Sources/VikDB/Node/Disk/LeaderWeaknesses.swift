@@ -29,8 +29,9 @@ enum Weakness {
 
 /// Measures how long a leader has had each weakness short of a stall, so that a passing one moves nothing.
 struct LeaderWeaknesses {
-    private let fullDiskPatience: NodeDuration
-    private let slownessPatience: NodeDuration
+    /// How long a full disk, and a slow log or engine, must last to count as a weakness.
+    private let fullDiskTimeout: NodeDuration
+    private let slownessTimeout: NodeDuration
     /// How much longer a write to the log may take than twice the time that a majority needs to commit without it.
     private let logTolerance: NodeDuration
 
@@ -38,24 +39,25 @@ struct LeaderWeaknesses {
     /// These count down again rather than being reset, so that a short relief changes little.
     private var slowLogTime: NodeDuration = .zero
     private var slowEngineTime: NodeDuration = .zero
-    /// The entry whose commit is being timed, and how long the last one took.
+    /// The entry whose commit is being timed; its index is 0 if there is none.
     private var timed: (index: LogIndex, age: NodeDuration) = (0, .zero)
+    /// How long the last timed entry took to commit.
     private var commitTime: NodeDuration = .zero
     /// As of the last tick.
     private var durableIndex: LogIndex = 0
     private var isLogLate: Bool = false
 
     init(_ options: NodeOptions) {
-        fullDiskPatience = options.raft.electionTimeouts.upperBound
-        slownessPatience = 3 * options.writeStallTime / 2
+        fullDiskTimeout = options.raft.electionTimeouts.upperBound
+        slownessTimeout = 3 * options.writeStallTime / 2
         logTolerance = options.successorLag / 10
     }
 
     /// The worst weakness that has lasted long enough, if any.
     var lasting: Weakness? {
-        if fullDiskTime > fullDiskPatience { return .fullDisk }
-        if slowLogTime >= slownessPatience { return .slowLog }
-        return slowEngineTime >= slownessPatience ? .slowEngine : nil
+        if fullDiskTime > fullDiskTimeout { return .fullDisk }
+        if slowLogTime >= slownessTimeout { return .slowLog }
+        return slowEngineTime >= slownessTimeout ? .slowEngine : nil
     }
 
     /// Call once per tick.
@@ -69,22 +71,33 @@ struct LeaderWeaknesses {
         }
         fullDiskTime = isDiskFull ? fullDiskTime + .tick : .zero
         slowEngineTime = bounded(isEngineBottleneck ? slowEngineTime + .tick : slowEngineTime - .tick)
+        timeCommits(core)
         observeLog(core)
     }
 
-    /// An idle log says nothing about its disk, so only writes count: late ones add time, and prompt ones take it off.
-    private mutating func observeLog(_ core: borrowing RaftCore) {
+    /// Measures how long a majority takes to commit, by timing one entry after another.
+    private mutating func timeCommits(_ core: borrowing RaftCore) {
         timed.age += .tick
-        if core.commit >= timed.index {
-            if timed.index > 0 { commitTime = timed.age }
-            timed = (core.commit < core.lastIndex ? core.lastIndex : 0, .zero)
-            if timed.index == 0, core.durableIndex == core.lastIndex { commitTime = .zero }
-        }
-        if core.durableIndex > durableIndex, !isLogLate { slowLogTime = bounded(slowLogTime - 2 * logTolerance) }
+        guard core.commit >= timed.index else { return }
+        if timed.index > 0 { commitTime = timed.age }
+        let hasUncommitted = core.commit < core.lastIndex
+        timed.index = hasUncommitted ? core.lastIndex : 0
+        timed.age = .zero
+        let isIdle = !hasUncommitted && core.durableIndex == core.lastIndex
+        if isIdle { commitTime = .zero }
+    }
+
+    /// An idle log says nothing about its disk, so only writes count: late ones add time, and prompt ones take it off.
+    /// A write is late if a majority has committed its entries without it, and in far less time.
+    private mutating func observeLog(_ core: borrowing RaftCore) {
+        let hasFinishedPromptly = core.durableIndex > durableIndex && !isLogLate
+        if hasFinishedPromptly { slowLogTime = bounded(slowLogTime - 2 * logTolerance) }
         durableIndex = core.durableIndex
-        isLogLate = core.isPendingWriteCommitted && core.ageOfPendingWrite ?? .zero > 2 * commitTime + logTolerance
+        let writeAge: NodeDuration = core.ageOfPendingWrite ?? .zero
+        let allowedAge = 2 * commitTime + logTolerance
+        isLogLate = core.isPendingWriteCommitted && writeAge > allowedAge
         if isLogLate { slowLogTime = bounded(slowLogTime + .tick) }
     }
 
-    private func bounded(_ time: NodeDuration) -> NodeDuration { min(max(time, .zero), slownessPatience) }
+    private func bounded(_ time: NodeDuration) -> NodeDuration { min(max(time, .zero), slownessTimeout) }
 }

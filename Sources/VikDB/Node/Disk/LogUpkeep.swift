@@ -2,6 +2,10 @@ import VikWire
 
 /// Periodic log maintenance: compacts the log, saves the commit index and measures free space.
 struct LogUpkeep {
+    /// Two directories count as sharing a file system if their free space differs by less than this. They are measured
+    /// one after the other, so the figures need not be equal.
+    private static let sharedSpaceTolerance: UInt64 = 16 << 20
+
     private(set) var savedCommit: LogIndex
     /// The last entry that the log has been allowed to discard.
     private var discardable: LogIndex = 0
@@ -10,6 +14,7 @@ struct LogUpkeep {
     /// Samples of the last log index, covering the period within which watchers may resume.
     var samples = IndexSamples()
     private let fileSystem: any FileSystem
+    /// The directory of the log, then that of the tables.
     private let directories: [String]
 
     init(_ recovered: RecoveredNode) {
@@ -41,7 +46,8 @@ struct LogUpkeep {
             log.limitSegments(to: segmentLimit)
             if segmentLimit != nil { try log.discardEarly() }
             if needsSave { try log.saveIfThereIsRoom(state) }
-            var (bytes, files): ([UInt64], UInt64) = ([], .max)
+            var bytes: [UInt64] = []
+            var files: UInt64 = .max
             for directory in directories {
                 bytes.append(try fileSystem.availableBytes(directory))
                 files = min(files, try fileSystem.availableFiles(directory))
@@ -51,10 +57,11 @@ struct LogUpkeep {
         }
     }
 
-    /// History counts as free space, because it gives way. It does so for the log too if both are on one file system,
-    /// which is assumed as long as their free space is about the same.
+    /// History counts as free space, because it is dropped when space is needed. That helps the log too if both are on
+    /// one file system, which is assumed as long as their free space is about the same.
     private static func free(log: UInt64, tables: UInt64, history: UInt64) -> UInt64 {
-        let (least, isShared) = (min(log, tables), max(log, tables) - min(log, tables) < 16 << 20)
+        let least = min(log, tables)
+        let isShared = max(log, tables) - least < sharedSpaceTolerance
         let reclaimable = least + min(history, .max - least)
         return isShared ? reclaimable : min(log, reclaimable)
     }
@@ -66,52 +73,5 @@ struct LogUpkeep {
     /// A snapshot has replaced the log, which now begins after `index`.
     mutating func begin(after index: LogIndex) {
         savedCommit = min(savedCommit, index)
-    }
-}
-
-/// Decides how much of the log may be discarded.
-///
-/// Recovery does not need entries that the tables hold. But a follower that lags a little is served from the log, and a
-/// snapshot costs far more. So the newest entries are kept, and so are those that a responsive follower needs next,
-/// until the log reaches its size limit. A follower that has just installed a snapshot must find the entry after it, or
-/// it would need another snapshot at once.
-package struct LogRetention {
-    private let flushed: LogIndex
-    private let last: LogIndex
-    private let tailEntries: UInt64
-    private let tailStart: LogIndex
-    private let needed: LogIndex?
-    private let snapshotRetryLimit: LogIndex?
-    private let resumable: LogIndex?
-    private let archived: LogIndex?
-
-    /// - Parameters:
-    ///   - flushed: the last entry that the tables hold.
-    ///   - tailStart: the first entry of the tail, as limited by its size in bytes.
-    ///   - neededByPeers: the last entry that no responsive follower needs; nil if none needs any.
-    ///   - snapshotRetryLimit: the same for followers whose last snapshot the log outran. It applies whatever the size
-    ///     of the log.
-    ///   - resumable: the last entry that no resuming watcher can need.
-    ///   - archived: the last entry that no responsive archiver needs.
-    ///   - logBytes: the size of the log. From `maxLogBytes` on, `neededByPeers` is ignored.
-    package init(
-        flushed: LogIndex, last: LogIndex, tailEntries: UInt64, tailStart: LogIndex, neededByPeers: LogIndex?,
-        snapshotRetryLimit: LogIndex? = nil, resumable: LogIndex? = nil, archived: LogIndex? = nil, logBytes: UInt64,
-        maxLogBytes: UInt64
-    ) {
-        self.flushed = flushed
-        self.last = last
-        self.tailEntries = tailEntries
-        self.tailStart = tailStart
-        self.needed = logBytes < maxLogBytes ? neededByPeers : nil
-        self.snapshotRetryLimit = snapshotRetryLimit
-        self.resumable = resumable
-        self.archived = archived
-    }
-
-    /// The last entry that may be discarded.
-    package var discardable: LogIndex {
-        let tail = max(last.rewound(by: Int(clamping: tailEntries)), tailStart.rewound(by: 1))
-        return min(flushed, tail, needed ?? .max, snapshotRetryLimit ?? .max, resumable ?? .max, archived ?? .max)
     }
 }

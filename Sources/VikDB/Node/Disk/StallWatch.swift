@@ -28,18 +28,19 @@ struct StallWatch {
     var isInEpisode: Bool { lastStalledAt != nil }
 
     /// - Parameter delay: how long the current operation has been pending; 0 if there is none.
+    /// - Returns: whether an episode of stalls has just begun or ended; nil if neither.
     mutating func observe(_ delay: NodeDuration, at now: NodeInstant) -> Turn? {
         self.delay = delay
         if isStalled {
-            defer { lastStalledAt = now }
+            let beginsEpisode = lastStalledAt == nil
+            lastStalledAt = now
             longest = max(longest, delay)
-            return lastStalledAt == nil ? .began : nil
+            return beginsEpisode ? .began : nil
         }
         guard let since = lastStalledAt, now - since >= calm else { return nil }
-        defer {
-            lastStalledAt = nil
-            longest = .zero
-        }
-        return .ended(longest: longest)
+        let turn = Turn.ended(longest: longest)
+        lastStalledAt = nil
+        longest = .zero
+        return turn
     }
 }

@@ -15,11 +15,20 @@ struct SuccessorRotation {
     mutating func beginAttempt(among candidates: [RaftCore.PeerProgress], in term: Term, at now: NodeInstant)
         -> [MemberID]
     {
-        if term != self.term { (self.term, asked) = (term, []) }
+        if term != self.term {
+            self.term = term
+            asked = []
+        }
         lastAttempt = now
         let members = candidates.sorted { $0.match > $1.match }.map(\.member)
-        let order = members.filter { !asked.contains($0) } + asked.filter(members.contains)
-        if let first = order.first { asked = asked.filter { $0 != first } + [first] }
+        let notAsked = members.filter { !asked.contains($0) }
+        let askedBefore = asked.filter { members.contains($0) }
+        let order = notAsked + askedBefore
+        // The member that goes first now goes last next time.
+        if let first = order.first {
+            asked.removeAll { $0 == first }
+            asked.append(first)
+        }
         return order
     }
 }

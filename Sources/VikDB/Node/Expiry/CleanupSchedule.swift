@@ -31,6 +31,8 @@ struct CleanupSchedule {
     private var liveRecords: UInt64 = 0
     private var endedAt: NodeInstant = .start
 
+    /// What to do next, if anything. The caller must report the end of a scan, and the index of a proposed entry.
+    ///
     /// - Parameter writes: the engine's count of client writes.
     mutating func step(applied: LogIndex, writes: UInt64, isDiskFull: Bool, now: NodeInstant) -> Step? {
         guard applied >= pendingEntry, !isScanning else { return nil }
@@ -39,35 +41,53 @@ struct CleanupSchedule {
         guard now >= scanAt else { return nil }
         if position == nil {
             guard isPassDue(writes: writes, isDiskFull: isDiskFull, now: now) else { return nil }
-            (position, writesAtStart, liveRecords) = (StaleRecordScan.start, writes, 0)
+            position = StaleRecordScan.start
+            writesAtStart = writes
+            liveRecords = 0
         }
         isScanning = true
         return position.map { .scan(from: $0) }
     }
 
-    /// A pass is due once a quarter of the records may be stale. A few writes wait a millisecond per record.
+    /// A pass is due once a quarter of the records may be stale. After fewer writes it is due after a pause of one
+    /// millisecond per record, unless the disk is full.
     private func isPassDue(writes: UInt64, isDiskFull: Bool, now: NodeInstant) -> Bool {
         guard let writesAtStart else { return true }
-        let since = writes - writesAtStart
-        return since > 0 && (isDiskFull || since >= liveRecords / 4 || now - endedAt >= .milliseconds(Int(liveRecords)))
+        let newWrites = writes - writesAtStart
+        guard newWrites > 0 else { return false }
+        if isDiskFull || newWrites >= liveRecords / 4 { return true }
+        let pauseAfterFewWrites = NodeDuration.milliseconds(Int(liveRecords))
+        return now - endedAt >= pauseAfterFewWrites
     }
 
+    /// Records the result of a step's scan, and decides when the next one may begin.
     mutating func finish(_ scan: StaleRecordScan, isDiskFull: Bool, now: NodeInstant) {
-        (isScanning, position) = (false, scan.next)
+        isScanning = false
+        position = scan.next
         found = scan.ranges.isEmpty ? nil : CleanupEntry(scan.ranges)
         liveRecords += UInt64(scan.examined - scan.stale)
-        let isUrgent = isDiskFull || scan.stale * 10 >= scan.examined
-        scanAt = now + (position == nil ? Self.passPause : isUrgent ? .zero : Self.stepPause)
         endedAt = now
+        // A step is worth following at once if at least a tenth of its records were stale.
+        let hasFoundMuch = scan.stale * 10 >= scan.examined
+        if position == nil {
+            scanAt = now + Self.passPause
+        } else if isDiskFull || hasFoundMuch {
+            scanAt = now
+        } else {
+            scanAt = now + Self.stepPause
+        }
     }
 
     mutating func proposed(at index: LogIndex) {
-        (found, pendingEntry) = (nil, index)
+        found = nil
+        pendingEntry = index
     }
 
     /// This node no longer leads. Its last entry may be lost, and a snapshot may bring records that no write here made
     /// stale, so another pass is due when it leads again.
     mutating func interrupt() {
-        (found, pendingEntry, writesAtStart) = (nil, 0, nil)
+        found = nil
+        pendingEntry = 0
+        writesAtStart = nil
     }
 }

@@ -1,3 +1,4 @@
+import NIOCore
 import VikWire
 
 /// Advances the cluster's clock while this node is the leader, and expires the keys and leases that are due.
@@ -13,27 +14,26 @@ package struct Timekeeper {
     }
 
     /// A longer turn of the loop means that the machine was suspended or the process was stopped.
-    private static let longestTurn: UInt64 = 100_000_000
+    private static let longestTurn: TimeAmount = .milliseconds(100)
     /// Only this many of every 1,000 milliseconds count, because clocks drift and the next leader's may be slower.
     private static let countedOfThousand: UInt64 = 999
     /// A leader that fails takes the time since its last clock entry with it. So while a key or lease is pending, the
     /// interval between entries is a hundredth of its remaining time or a tenth of the term so far, whichever is less,
     /// clamped to these bounds.
-    private static let intervals: ClosedRange<UInt64> = 100...60_000
-    /// The minimum milliseconds between scans unless there is a backlog, so that frequent expiries are batched.
-    private static let batching: UInt64 = 100
-    /// A backlog counts as overdue once its oldest deadline passed this many milliseconds ago.
-    private static let overdueAfter: UInt64 = 500
-    /// The milliseconds of serving time that a client gets to repeat a renewal.
-    private static let retryTime: UInt64 = 1_000
+    private static let intervals: ClosedRange<ClusterDuration> = .milliseconds(100) ... .seconds(60)
+    /// The minimum time between scans unless there is a backlog, so that frequent expiries are batched.
+    private static let batching: ClusterDuration = .milliseconds(100)
+    /// A backlog counts as overdue once its oldest deadline passed this long ago.
+    private static let overdueAfter: ClusterDuration = .milliseconds(500)
+    /// The serving time that a client gets to repeat a renewal.
+    private static let retryTime: ClusterDuration = .seconds(1)
 
     private var term: Term = 0
-    /// Nanoseconds.
-    private var servedTime: UInt64 = 0
-    private var lastTurn: UInt64 = 0
+    private var servedTime: TimeAmount = .zero
+    private var lastTurn: MonotonicInstant = .distantPast
     private var isServing = false
     /// The serving time in this leader's last clock entry.
-    private var proposedAt: UInt64 = 0
+    private var proposedAt: ClusterDuration = .zero
 
     /// The result of the last scan, until the deadlines that it found are proposed.
     private var scan: DeadlineScan?
@@ -42,9 +42,9 @@ package struct Timekeeper {
     private var firstNew = ClusterTime.never
     private var isScanning = false
     /// The earliest value of ``served`` at which to scan again.
-    private var scanAt: UInt64 = 0
+    private var scanAt: ClusterDuration = .zero
     /// The earliest value of ``served`` at which anything may expire.
-    private var expireAt: UInt64 = 0
+    private var expireAt: ClusterDuration = .zero
     /// The clock entry that is expiring the due deadlines; 0 if there is none.
     private(set) var pendingEntry: LogIndex = 0
     /// Whether deadlines fall due faster than they are expired.
@@ -52,33 +52,45 @@ package struct Timekeeper {
 
     package init() {}
 
-    /// Milliseconds of serving time since this node became the leader.
-    package var served: UInt64 { servedTime / 1_000 * Self.countedOfThousand / 1_000_000 }
+    /// The serving time since this node became the leader.
+    package var served: ClusterDuration {
+        let countedNanoseconds = UInt64(servedTime.nanoseconds) / 1_000 * Self.countedOfThousand
+        return .milliseconds(countedNanoseconds / 1_000_000)
+    }
 
-    /// - Parameters:
-    ///   - now: in nanoseconds.
-    ///   - isServing: whether the leader would accept a renewal from now on; nil if unchanged.
-    /// - Returns: nanoseconds that were not counted.
-    package mutating func count(to now: UInt64, in term: Term, isServing: Bool?) -> UInt64 {
+    /// Counts the time since the last call, if the leader was serving then. A new term starts again from zero.
+    ///
+    /// - Parameter isServing: whether the leader would accept a renewal from now on; nil if unchanged.
+    /// - Returns: the time that was not counted.
+    package mutating func count(to now: MonotonicInstant, in term: Term, isServing: Bool?) -> TimeAmount {
         if term != self.term {
             self = Timekeeper()
-            (self.term, lastTurn) = (term, now)
+            self.term = term
+            lastTurn = now
         }
-        let passed = now - min(now, lastTurn)
-        let counted = self.isServing ? min(passed, Self.longestTurn) : 0
+        let passed = now.duration(since: lastTurn)
+        let counted = self.isServing ? min(passed, Self.longestTurn) : .zero
         servedTime += counted
-        (lastTurn, self.isServing) = (now, isServing ?? self.isServing)
+        lastTurn = now
+        if let isServing { self.isServing = isServing }
         return passed - counted
     }
 
     /// Whether this leader has counted time that a key or lease may be waiting for, and has not logged it.
     func hasUnloggedTime(in term: Term) -> Bool {
         guard term == self.term, served > proposedAt else { return false }
-        return scan.map { !$0.due.isEmpty || min($0.next, firstNew) < .never } ?? true
+        // Without the result of a scan, any deadline may be pending.
+        guard let scan else { return true }
+        return !scan.due.isEmpty || scan.next < .never || firstNew < .never
     }
 
     /// Whether a key or lease may be waiting for the clock.
-    var awaitsExpiry: Bool { isScanning || firstNew < .never || scan.map { $0.nextExpiry < .never } ?? (term > 0) }
+    var awaitsExpiry: Bool {
+        if isScanning || firstNew < .never { return true }
+        if let scan { return scan.nextExpiry < .never }
+        // Without the result of a scan, any deadline may be pending once this node has begun to count time.
+        return term > 0
+    }
 
     /// What to do next, if anything.
     ///
@@ -92,20 +104,29 @@ package struct Timekeeper {
         guard served >= expireAt else { return nil }
         if let due = scan?.due, !due.isEmpty { return .propose(due) }
         guard served >= scanAt else { return nil }
+        // The last scan still shows what is due next, unless it was cut short or an earlier deadline has been added.
         guard let scan, !scan.isCut, self.firstNew >= scan.nextExpiry else { return beginScan() }
         guard scan.next < .never else { return nil }
         let time = scan.clock.time(after: served, in: term)
-        guard scan.next >= time else { return beginScan() }
-        // Forgetting idempotency keys late does no harm.
-        let wanted =
-            scan.nextExpiry == .never ? .max : min(scan.nextExpiry.milliseconds(since: time) / 100, served / 10)
-        let interval = min(max(wanted, Self.intervals.lowerBound), Self.intervals.upperBound)
+        if scan.next < time { return beginScan() }
+        // Nothing is due, but the time must be logged now and then.
+        let interval = entryInterval(nextExpiry: scan.nextExpiry, at: time)
         return served >= proposedAt + interval ? .propose([]) : nil
+    }
+
+    /// The time between clock entries that expire nothing, as ``intervals`` describes it.
+    private func entryInterval(nextExpiry: ClusterTime, at time: ClusterTime) -> ClusterDuration {
+        // Only idempotency keys are pending, and forgetting them late does no harm.
+        guard nextExpiry < .never else { return Self.intervals.upperBound }
+        let remaining = nextExpiry.duration(since: time)
+        let wanted: ClusterDuration = min(remaining / 100, served / 10)
+        return min(max(wanted, Self.intervals.lowerBound), Self.intervals.upperBound)
     }
 
     private mutating func beginScan() -> Step {
         if firstNew < .never { start.rewind(to: firstNew) }
-        (isScanning, firstNew) = (true, .never)
+        isScanning = true
+        firstNew = .never
         return .scan(from: start)
     }
 
@@ -121,7 +142,9 @@ package struct Timekeeper {
     /// - Returns: false if the scan is from an earlier term.
     mutating func finish(_ scan: DeadlineScan, in term: Term) -> Bool {
         guard term == self.term else { return false }
-        (self.scan, start, isScanning) = (scan, scan.start, false)
+        self.scan = scan
+        start = scan.start
+        isScanning = false
         scanAt = scan.hasBacklog ? served : served + Self.batching
         isOverdue = scan.hasBacklog && scan.lateness >= Self.overdueAfter
         return true
@@ -130,6 +153,9 @@ package struct Timekeeper {
     /// Records that a clock entry was proposed at `index`.
     mutating func proposed(at index: LogIndex, expires: Bool) {
         proposedAt = served
-        if expires { (pendingEntry, scan) = (index, nil) }
+        if expires {
+            pendingEntry = index
+            scan = nil
+        }
     }
 }

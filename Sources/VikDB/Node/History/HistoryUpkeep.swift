@@ -2,31 +2,62 @@ import VikWire
 
 /// A node's share in keeping history: the times that it logs as a leader, and the age of what it keeps.
 struct HistoryUpkeep {
+    /// How often the extent is looked up although the oldest index is unchanged, since labels are pruned.
+    private static let extentInterval: NodeDuration = .minutes(1)
+
     /// Nil for a node that logs no times.
     let wallClock: (() -> UnixTime)?
+    /// A clock that nobody sets, and that also runs while the machine is suspended.
+    let steadyClock: () -> MonotonicInstant
     var labels: LabelSchedule = LabelSchedule()
     /// Clock steps up to this entry were logged before the last start.
-    var replayedThrough: LogIndex = 0
+    let replayedThrough: LogIndex
     /// The result of the last lookup; nil while no history is kept.
-    var extent: HistoryExtent?
-    var isLookingUp = false
+    private(set) var extent: HistoryExtent?
+    private var isLookingUp: Bool = false
     /// The disk space that history may take.
     var spareBytes = UInt64.max
+    /// States before this index are older than history's maximum age.
     private(set) var floor: LogIndex = 0
     private let startedAt: UnixTime
     private var samples = IndexSamples()
 
-    init(wallClock: (() -> UnixTime)?) {
+    init(wallClock: (() -> UnixTime)?, steadyClock: @escaping () -> MonotonicInstant, replayedThrough: LogIndex) {
         self.wallClock = wallClock
+        self.steadyClock = steadyClock
+        self.replayedThrough = replayedThrough
         startedAt = wallClock?() ?? UnixTime(seconds: 0)
     }
 
     /// The wall clock as it would be if nobody had set it since the start. A jump must not empty the history.
     func steadyTime(at now: NodeInstant) -> UnixTime {
-        min(startedAt.adding(seconds: UInt64((now - .start).seconds)), .latest)
+        let uptime = now - NodeInstant.start
+        return min(startedAt.adding(.seconds(uptime.seconds)), .latest)
     }
 
-    mutating func age(applied: LogIndex, seconds: UInt64, now: NodeInstant) {
-        floor = max(floor, samples.note(applied, at: now, length: .seconds(Int(seconds))))
+    /// Raises the ``floor`` to the index that was applied `maxAge` ago.
+    mutating func age(applied: LogIndex, maxAge: Duration, now: NodeInstant) {
+        let length = NodeDuration.seconds(Int(maxAge.wholeSeconds))
+        let appliedThen = samples.note(applied, at: now, length: length)
+        floor = max(floor, appliedThen)
+    }
+
+    /// Whether to look up the extent now, because it may no longer match the engine's history. If so, the caller must
+    /// pass the result to ``finishLookup(_:)``.
+    mutating func beginLookupIfDue(in engine: Engine, now: NodeInstant) -> Bool {
+        guard !isLookingUp else { return false }
+        isLookingUp = !isExtentCurrent(in: engine) || now.isMultiple(of: Self.extentInterval)
+        return isLookingUp
+    }
+
+    private func isExtentCurrent(in engine: Engine) -> Bool {
+        guard let extent else { return false }
+        let hasTime = extent.time != nil
+        return hasTime == engine.hasTimeLabels && extent.oldest == engine.oldestIndex
+    }
+
+    mutating func finishLookup(_ extent: HistoryExtent) {
+        self.extent = extent
+        isLookingUp = false
     }
 }

@@ -1,14 +1,15 @@
+import NIOCore
 import VikWire
 
 /// Decides which time labels a leader logs. It notices that the wall clock was set by comparing it with a steady one.
 struct LabelSchedule {
     /// Labels are pruned beyond this many: three days if there is a write in every second.
     private static let maxLabels: UInt32 = 1 << 18
-    private static let nanosecondsPerSecond: UInt64 = 1_000_000_000
 
     /// The last label that this node has proposed.
     private var last: (term: Term, time: UnixTime)?
-    private var reading: (wall: UnixTime, steadyNanoseconds: UInt64)?
+    /// The two clocks at the last call of ``observe(wall:steady:)``.
+    private var reading: (wall: UnixTime, steady: MonotonicInstant)?
     /// What the wall clock would have shown had it not been set, until a label records that.
     private var timeBeforeStep: UnixTime?
 
@@ -16,18 +17,21 @@ struct LabelSchedule {
 
     func hasLabel(for time: UnixTime, in term: Term) -> Bool { hasLabel(in: term) && last?.time == time }
 
-    /// Whether a run must begin now. If it waited for a write, the previous run would seem to last until then.
+    /// Whether a run, which is a series of labels from one undisturbed clock, must begin now. If it waited for a write,
+    /// the previous run would seem to last until then.
     func needsNewRun(in term: Term) -> Bool { !hasLabel(in: term) || timeBeforeStep != nil }
 
+    /// Notices whether the wall clock was set since the last call.
+    ///
     /// Each reading is compared only with the one before it, so a clock that is slewed never counts as set.
-    mutating func observe(wall: UnixTime, steadyNanoseconds: UInt64) {
-        defer { reading = (wall, steadyNanoseconds) }
+    mutating func observe(wall: UnixTime, steady: MonotonicInstant) {
+        defer { reading = (wall, steady) }
         guard let reading, timeBeforeStep == nil else { return }
-        let elapsed = steadyNanoseconds - min(steadyNanoseconds, reading.steadyNanoseconds)
-        let roundedSeconds = (elapsed + Self.nanosecondsPerSecond / 2) / Self.nanosecondsPerSecond
-        let expected = min(reading.wall.adding(seconds: roundedSeconds), .latest)
-        let difference = max(wall, expected).seconds - min(wall, expected).seconds
-        if difference > HistoryTimeline.toleranceSeconds { timeBeforeStep = expected }
+        let elapsed = steady.duration(since: reading.steady)
+        let rounded = Duration.seconds((elapsed + .milliseconds(500)).wholeSeconds)
+        let expected = min(reading.wall.adding(rounded), .latest)
+        let difference = max(wall, expected).duration(since: min(wall, expected))
+        if difference > HistoryTimeline.tolerance { timeBeforeStep = expected }
     }
 
     /// The labels that bring the log up to `time`.

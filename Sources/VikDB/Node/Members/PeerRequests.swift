@@ -68,7 +68,7 @@ struct PeerRequests {
         let outcome: AdminOutcome? =
             switch reply.outcome {
             case .changed(let index): .changed(index: index)
-            case .notChanged(let refusal): .notChanged(refusal)
+            case .notChanged(let rejection): .notChanged(rejection)
             case .unknown: .unknown(.leadershipLost)
             case .text: nil
             }

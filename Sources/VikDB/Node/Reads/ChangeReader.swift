@@ -8,27 +8,15 @@ extension NodeLanes {
     /// - Parameter maxBytes: limits the entries read and, separately, the changes that they expand to, since a small
     ///   entry can delete a thousand keys. Either may be exceeded by one entry. With 0, no entry is read.
     /// - Returns: nil if the node no longer has the next entry or its effects, or has not reached `index`. Changes
-    ///   that were forgotten count as missing only with 0, where a watch begins. One that is under way must skip them.
+    ///   that were forgotten count as missing only if `maxBytes` is 0, which is how a watch begins. A watch that is
+    ///   under way must skip them.
     func changes(after index: LogIndex, maxBytes: Int, in view: EngineView) throws(StorageError) -> ChangeBatch? {
-        guard index < view.index else { return index == view.index ? ChangeBatch(through: index) : nil }
+        guard index <= view.index else { return nil }
         var batch = ChangeBatch(through: index)
+        guard index < view.index else { return batch }
         if maxBytes > 0 {
-            let last = min(view.index, index + maxBytes / Change.overhead + 1)
-            let entries = try log.read(from: index + 1, through: last, maxBytes: maxBytes)
-            guard !entries.isEmpty else { return nil }
-            var expanded = 0
-            for entry in entries {
-                guard expanded < maxBytes else { break }
-                guard let changes = try engine.changes(of: entry, view) else {
-                    if batch.through == index { return nil }
-                    break
-                }
-                if !changes.isEmpty { batch.entries.append(ChangeBatch.Entry(index: entry.index, changes: changes)) }
-                expanded += changes.reduce(0) { $0 + $1.bytes }
-                batch.through = entry.index
-            }
-            // The changes of commands are slices of the entries.
-            batch.bytes = max(expanded, entries.reduce(0) { $0 + $1.bytes.readableBytes })
+            guard let read = try readChanges(after: index, maxBytes: maxBytes, in: view) else { return nil }
+            batch = read
         } else if index < engine.cutoffs.forgotten {
             return nil
         } else if try view.hasTrimmedEffects(of: index + 1) {
@@ -36,7 +24,32 @@ extension NodeLanes {
         }
         // A transaction's effects are discarded with its entry, which may have happened in the meantime. Also, a
         // snapshot installation may have replaced the tables but not yet the log, whose tail was never committed.
-        return max(log.base.index, engine.installedIndex) <= index ? batch : nil
+        let firstReliable = max(log.base.index, engine.installedIndex)
+        return index >= firstReliable ? batch : nil
+    }
+
+    /// Reads entries after `index`, and expands them into changes.
+    ///
+    /// - Returns: nil if the first entry or its effects are gone. If a later one is, the batch ends before it.
+    private func readChanges(after index: LogIndex, maxBytes: Int, in view: EngineView) throws(StorageError)
+        -> ChangeBatch?
+    {
+        let maxEntries: Int = maxBytes / Change.overhead + 1
+        let last = min(view.index, index + maxEntries)
+        let entries = try log.read(from: index + 1, through: last, maxBytes: maxBytes)
+        var batch = ChangeBatch(through: index)
+        var expandedBytes = 0
+        for entry in entries {
+            guard expandedBytes < maxBytes, let changes = try engine.changes(of: entry, view) else { break }
+            if !changes.isEmpty { batch.entries.append(ChangeBatch.Entry(index: entry.index, changes: changes)) }
+            expandedBytes += changes.reduce(0) { $0 + $1.bytes }
+            batch.through = entry.index
+        }
+        guard batch.through > index else { return nil }
+        // The changes of commands are slices of the entries, so the batch keeps those in memory.
+        let entryBytes: Int = entries.reduce(0) { $0 + $1.bytes.readableBytes }
+        batch.bytes = max(expandedBytes, entryBytes)
+        return batch
     }
 
     /// The previous values of one entry are held in memory together.
@@ -52,14 +65,17 @@ extension NodeLanes {
         -> ChangeBatch?
     {
         guard var batch = try changes(after: index, maxBytes: maxBytes, in: engine.view()) else { return nil }
-        let (view, entries) = (engine.view(), exchange(&batch.entries, with: []))
+        let view = engine.view()
+        let entries = exchange(&batch.entries, with: [])
         var work = 0
         for var entry in entries {
             entry.changes.removeAll { change in
-                !ranges.contains { $0.contains(Array(change.key.readableBytesView)) }
+                let key = Array(change.key.readableBytesView)
+                return !ranges.contains { $0.contains(key) }
             }
             guard !entry.changes.isEmpty else { continue }
-            guard work == 0 || work < maxBytes, let bytes = try addPrevious(to: &entry, in: previous, view) else {
+            let isWithinLimit = work == 0 || work < maxBytes
+            guard isWithinLimit, let bytes = try addPrevious(to: &entry, in: previous, view) else {
                 batch.through = entry.index - 1
                 break
             }
@@ -67,10 +83,13 @@ extension NodeLanes {
             batch.bytes += bytes
             work += bytes + entry.changes.count * Self.bytesPerLookup
         }
-        return batch.through > index || entries.isEmpty ? batch : nil
+        let failedAtFirstEntry = !entries.isEmpty && batch.through <= index
+        return failedAtFirstEntry ? nil : batch
     }
 
-    /// - Returns: their size; nil if they are not available.
+    /// Adds the previous versions to those of the changes of `entry` whose keys are in `ranges`.
+    ///
+    /// - Returns: the size of their values; nil if they are not available, or too large.
     private func addPrevious(to entry: inout ChangeBatch.Entry, in ranges: [KeyRange], _ view: EngineView)
         throws(StorageError) -> Int?
     {

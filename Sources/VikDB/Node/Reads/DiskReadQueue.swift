@@ -8,17 +8,20 @@ import VikWire
 /// clients of old reads are about to give up (Maurer, "Fail at Scale", 2015).
 struct DiskReadQueue {
     private static let targetWait: NodeDuration = .milliseconds(250)
+    /// The bounds of the number of reads that the disk is given at once.
     private static let concurrency = 16...Lane.maxClientDiskJobs
     /// A burst of this many reads is accepted before the disk's speed is known.
     private static let burst = 1_024
 
     private let options: NodeOptions
+    /// The reads of each token, oldest first. No token has an empty list.
     private var waiting: [TokenID: Deque<PendingReads.Pending>] = [:]
     /// The keys of `waiting`, in the order of their turns.
     private var turns = Deque<TokenID>()
     private var count = 0
     /// Jobs on the disk lane: those that have not taken a read yet, and the others.
-    private var (startingJobs, readingJobs) = (0, 0)
+    private var startingJobs = 0
+    private var readingJobs = 0
     /// An exponential moving sum of the reads completed within ``targetWait``.
     private var completed = 0.0
 
@@ -28,24 +31,36 @@ struct DiskReadQueue {
 
     /// Queues a read. If the disk could not serve them all in time, the token with the most reads loses one.
     mutating func append(_ read: PendingReads.Pending, _ replies: inout ReplyBatch) {
-        let inTime = Int(completed) * options.requestWait.ticks / Self.targetWait.ticks
-        if count + readingJobs >= min(max(inTime, Self.burst), options.maxDiskReads) {
-            let own = waiting[read.token]?.count ?? 0
-            guard let largest = turns.max(by: { waiting[$0]!.count < waiting[$1]!.count }),
-                waiting[largest]!.count > own + 1
-            else { return read.reject(.overloaded, &replies) }
-            waiting[largest]!.removeFirst().reject(.overloaded, &replies)
+        if count + readingJobs >= capacity {
+            guard let victim = tokenToEvict(for: read.token) else { return read.reject(.overloaded, &replies) }
+            let oldest = waiting[victim]!.removeFirst()
             count -= 1
+            oldest.reject(.overloaded, &replies)
         }
         if waiting[read.token] == nil { turns.append(read.token) }
         waiting[read.token, default: []].append(read)
         count += 1
     }
 
+    /// The number of reads that the disk completes, at its recent speed, before a new one would time out.
+    private var capacity: Int {
+        let completedInTime = Int(completed) * options.requestWait.ticks / Self.targetWait.ticks
+        return min(max(completedInTime, Self.burst), options.maxDiskReads)
+    }
+
+    /// The token with the most waiting reads, if it has more than `newcomer` would have with one more.
+    private func tokenToEvict(for newcomer: TokenID) -> TokenID? {
+        func length(of token: TokenID) -> Int { waiting[token]?.count ?? 0 }
+        guard let largest = turns.max(by: { length(of: $0) < length(of: $1) }) else { return nil }
+        return length(of: largest) > length(of: newcomer) + 1 ? largest : nil
+    }
+
     /// The number of jobs to submit now. Each must call ``begin(at:_:)``.
     mutating func takeJobs() -> Int {
         let limit = min(max(Int(completed), Self.concurrency.lowerBound), Self.concurrency.upperBound)
-        let jobs = max(0, min(count, limit - readingJobs) - startingJobs)
+        let startableReads = min(count, limit - readingJobs)
+        // Jobs that were submitted earlier will take some of those reads.
+        let jobs = max(0, startableReads - startingJobs)
         startingJobs += jobs
         return jobs
     }
@@ -54,11 +69,13 @@ struct DiskReadQueue {
     mutating func begin(at now: NodeInstant, _ replies: inout ReplyBatch) -> PendingReads.Pending? {
         startingJobs -= 1
         while let token = turns.popFirst() {
-            let isOverloaded = now >= arrival(of: waiting[token]![0]) + Self.targetWait
+            let oldestArrival = arrival(of: waiting[token]![0])
+            let isOverloaded = now >= oldestArrival + Self.targetWait
             let read = isOverloaded ? waiting[token]!.removeLast() : waiting[token]!.removeFirst()
             count -= 1
             if waiting[token]!.isEmpty { waiting[token] = nil } else { turns.append(token) }
-            guard !read.rejectIfUnwanted(at: now, &replies) else { continue }
+            let isRejected = read.rejectIfUnwanted(at: now, &replies)
+            if isRejected { continue }
             readingJobs += 1
             return read
         }
@@ -75,7 +92,9 @@ struct DiskReadQueue {
         completed *= 1 - 1 / Double(Self.targetWait.ticks)
         guard count > 0 else { return }
         for token in turns {
-            while waiting[token]!.first?.rejectIfUnwanted(at: now, &replies) == true {
+            while let oldest = waiting[token]!.first {
+                let isRejected = oldest.rejectIfUnwanted(at: now, &replies)
+                guard isRejected else { break }
                 waiting[token]!.removeFirst()
                 count -= 1
             }
@@ -84,11 +103,13 @@ struct DiskReadQueue {
         turns.removeAll { waiting[$0] == nil }
     }
 
-    mutating func rejectAll(_ refusal: Refusal, _ replies: inout ReplyBatch) {
+    mutating func rejectAll(_ rejection: Rejection, _ replies: inout ReplyBatch) {
         for token in turns {
-            for read in waiting[token]! { read.reject(refusal, &replies) }
+            for read in waiting[token]! { read.reject(rejection, &replies) }
         }
-        (waiting, turns, count) = ([:], [], 0)
+        waiting = [:]
+        turns = []
+        count = 0
     }
 
     private func arrival(of read: PendingReads.Pending) -> NodeInstant { read.deadline - options.requestWait }

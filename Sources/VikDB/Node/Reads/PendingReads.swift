@@ -17,7 +17,7 @@ struct PendingReads {
         var token: TokenID = 0
         var isStale: Bool = false
         /// The arrival time, on ``MonotonicClock``. Used only for metrics.
-        let since: UInt64
+        let since: MonotonicInstant
         let deadline: NodeInstant
 
         var isGet: Bool { if case .query(.get, _) = request { true } else { false } }
@@ -31,7 +31,8 @@ struct PendingReads {
 
         /// The start of a watch only checks a position.
         var readsChangesFromLog: Bool {
-            if case .query(.changes(_, maxBytes: 0), _) = request { false } else { isForChanges }
+            if case .query(.changes(_, maxBytes: 0), _) = request { return false }
+            return isForChanges
         }
 
         /// Rejects a read that has waited for a lane until it timed out or its client left.
@@ -43,10 +44,10 @@ struct PendingReads {
             return true
         }
 
-        func reject(_ refusal: Refusal, _ replies: inout ReplyBatch) {
+        func reject(_ rejection: Rejection, _ replies: inout ReplyBatch) {
             switch request {
-            case .query(_, let caller): replies.append(.notServed(refusal), to: caller)
-            case .backup(_, let caller): replies.append(.notServed(refusal), to: caller)
+            case .query(_, let caller): replies.append(.notServed(rejection), to: caller)
+            case .backup(_, let caller): replies.append(.notServed(rejection), to: caller)
             }
         }
     }
@@ -129,8 +130,9 @@ struct PendingReads {
         }
         if let deadline = asking.first?.reads.first?.deadline, deadline <= now {
             count -= 1
-            defer { if asking[0].reads.isEmpty { asking.removeFirst() } }
-            return (asking[0].reads.removeFirst(), isConfirmed: false)
+            let read = asking[0].reads.removeFirst()
+            if asking[0].reads.isEmpty { asking.removeFirst() }
+            return (read, isConfirmed: false)
         }
         if let first = gathering.first, first.deadline <= now {
             count -= 1

@@ -24,7 +24,11 @@ final class PinnedViews: Sendable {
 
         /// Whether it may be evicted: a client that has stopped reading must not hold up the others. A listing is read
         /// at least at the minimum transfer rate, whereas a scan's client chooses its own pace.
-        func isIdle(at now: NodeInstant) -> Bool { readers == 0 || usedAt + .seconds(isScan ? 10 : 5) <= now }
+        func isIdle(at now: NodeInstant) -> Bool {
+            if readers == 0 { return true }
+            let timeout = isScan ? PinnedViews.scanIdleTime : PinnedViews.listingIdleTime
+            return now >= usedAt + timeout
+        }
     }
 
     private struct State {
@@ -38,13 +42,22 @@ final class PinnedViews: Sendable {
 
         /// The views of scans or of listings, the most recently used last.
         func views(ofScans: Bool) -> [(key: UInt64, value: Pinned)] {
-            pinned.filter { $0.value.isScan == ofScans }.sorted {
-                ($0.value.usedAt, $0.key) < ($1.value.usedAt, $1.key)
-            }
+            let views = pinned.filter { $0.value.isScan == ofScans }
+            return views.sorted(by: PinnedViews.wasUsedEarlier)
         }
     }
 
     private static let fullLimits = (scans: 4, listings: 4)
+    /// A view may be evicted once no page has been read from it for this long.
+    private static let scanIdleTime: NodeDuration = .seconds(10)
+    private static let listingIdleTime: NodeDuration = .seconds(5)
+
+    /// Ids break ties, so that simulations are deterministic.
+    private static func wasUsedEarlier(_ left: (key: UInt64, value: Pinned), _ right: (key: UInt64, value: Pinned))
+        -> Bool
+    {
+        (left.value.usedAt, left.key) < (right.value.usedAt, right.key)
+    }
 
     private let state: Mutex<State>
 
@@ -63,11 +76,13 @@ final class PinnedViews: Sendable {
     /// - Returns: the view's id; nil if no slot is available.
     func pin(_ view: EngineView, for owner: Owner, now: NodeInstant) -> UInt64? {
         let view = view.withoutHistory
+        // The evicted view is freed only after the lock is released.
         var evicted: Pinned?
         defer { withExtendedLifetime(evicted) {} }
         return state.withLock { state in
             let isScan = owner != .listings
-            let (rivals, limit) = (state.views(ofScans: isScan), isScan ? state.limits.scans : state.limits.listings)
+            let rivals = state.views(ofScans: isScan)
+            let limit = isScan ? state.limits.scans : state.limits.listings
             if !isScan, let id = rivals.first(where: { $0.value.view.sharesStorage(with: view) })?.key {
                 state.pinned[id]?.readers += 1
                 state.pinned[id]?.usedAt = now
@@ -75,10 +90,9 @@ final class PinnedViews: Sendable {
             }
             if rivals.count >= limit {
                 func count(of owner: Owner) -> Int { rivals.count { $0.value.owner == owner } }
-                let victim =
-                    rivals.first { $0.value.isIdle(at: now) }
-                    ?? rivals.first { count(of: $0.value.owner) > count(of: owner) + 1 }
-                guard let victim else { return nil }
+                let idle = rivals.first { $0.value.isIdle(at: now) }
+                let ofLargerOwner = rivals.first { count(of: $0.value.owner) > count(of: owner) + 1 }
+                guard let victim = idle ?? ofLargerOwner else { return nil }
                 evicted = state.pinned.removeValue(forKey: victim.key)
             }
             let id = UInt64.random(in: 1 ... .max, using: &state.random)
@@ -98,7 +112,9 @@ final class PinnedViews: Sendable {
         state.withLock { state in
             guard let pinned = state.pinned[id] else { return false }
             // A scan has one reader, who may repeat any page.
-            state.pinned[id]?.readers = (pinned.isScan ? 1 : pinned.readers) - (isLastPage ? 1 : 0)
+            var readers = pinned.isScan ? 1 : pinned.readers
+            if isLastPage { readers -= 1 }
+            state.pinned[id]?.readers = readers
             state.pinned[id]?.usedAt = now
             return true
         }
@@ -108,17 +124,19 @@ final class PinnedViews: Sendable {
     /// A finished scan keeps its view, in case its client retries. Call this on a thread that may block.
     func release(unusedSince oldest: NodeInstant, isDiskFull: Bool, isRunning: Bool, _ engine: Engine, now: NodeInstant)
     {
+        // This copy keeps the released views alive until the lock is no longer held.
         let before = state.withLock(\.pinned)
         let isShortForScans = isDiskFull || engine.pressure == .stall || !isRunning
         let isShortForListings = isDiskFull || engine.isShortOfMemory(because: before.values.map(\.view))
         state.withLock { state in
-            state.limits = (
-                isShortForScans ? 0 : Self.fullLimits.scans, isShortForListings ? 1 : Self.fullLimits.listings
-            )
+            state.limits.scans = isShortForScans ? 0 : Self.fullLimits.scans
+            state.limits.listings = isShortForListings ? 1 : Self.fullLimits.listings
             state.pinned = state.pinned.filter { _, pinned in
-                guard isRunning, pinned.usedAt > oldest || oldest == .start else { return false }
-                return pinned.isScan
-                    ? !isShortForScans : isShortForListings ? !pinned.isIdle(at: now) : pinned.readers > 0
+                // `oldest` stays at the start until the node has run for the length of the timeout.
+                let hasTimedOut = pinned.usedAt <= oldest && oldest != .start
+                if !isRunning || hasTimedOut { return false }
+                if pinned.isScan { return !isShortForScans }
+                return isShortForListings ? !pinned.isIdle(at: now) : pinned.readers > 0
             }
             for (id, _) in state.views(ofScans: false).dropLast(state.limits.listings) { state.pinned[id] = nil }
         }
@@ -141,17 +159,21 @@ final class PinnedViews: Sendable {
     func fit(into engine: Engine) {
         let before = state.withLock { $0 }
         var kept = before.pinned
-        let (scans, listings) = (before.views(ofScans: true), before.views(ofScans: false))
-        let inUse = [scans, listings].flatMap { $0.filter { $0.value.readers > 0 }.dropLast() }
+        let scans = before.views(ofScans: true)
+        let listings = before.views(ofScans: false)
+        let scansInUse = scans.filter { $0.value.readers > 0 }
+        let listingsInUse = listings.filter { $0.value.readers > 0 }
+        let evictable = Array(scansInUse.dropLast()) + Array(listingsInUse.dropLast())
         let finished = (scans + listings).filter { $0.value.readers <= 0 }
-        for (id, _) in finished + inUse.sorted(by: { ($0.value.usedAt, $0.key) < ($1.value.usedAt, $1.key) }) {
+        for (id, _) in finished + evictable.sorted(by: Self.wasUsedEarlier) {
             guard engine.isShortOfMemory(because: kept.values.map(\.view)) else { break }
             kept[id] = nil
         }
         state.withLock { state in
             for (id, pinned) in before.pinned where kept[id] == nil {
                 // A new listing may have joined a finished one meanwhile.
-                if pinned.readers <= 0, state.pinned[id]?.readers ?? 0 > 0 { continue }
+                let readersNow = state.pinned[id]?.readers ?? 0
+                if pinned.readers <= 0, readersNow > 0 { continue }
                 state.pinned[id] = nil
                 // Otherwise each new listing would end an older one.
                 if !pinned.isScan, pinned.readers > 0 { state.limits.listings = 1 }

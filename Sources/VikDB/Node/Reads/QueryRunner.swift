@@ -12,10 +12,12 @@ final class QueryRunner: Sendable {
     private let diskReads: Mutex<DiskReadQueue>
     /// The node's tick.
     private let clock = Atomic<Int>(0)
-    /// A token bucket for the bytes of log pages, which all clients share.
+    /// The bytes of log pages that may be served now. All clients share them, and each tick adds more.
     private let logCredit = Mutex<Int>(maxLogCredit)
+    /// 128 MiB per second.
     private static let logBytesPerTick: Int = (128 << 20) / NodeDuration.seconds(1).ticks
     private static let maxLogCredit: Int = 16 << 20
+    /// The lowest index after which a log page was served since ``takeLowestLogRequest()`` was last called.
     private let lowestLogRequest: Mutex<LogIndex?> = Mutex(nil)
 
     init(options: NodeOptions, lanes: NodeLanes, board: StatusBoard, seed: UInt64) {
@@ -29,17 +31,18 @@ final class QueryRunner: Sendable {
         // Changes come from the log, whose reads always wait. Each HTTP loop has only a few readers of them.
         if batch.first?.readsChangesFromLog == true {
             return lanes.run(.watch) { [self] in
-                answer(batch, from: lanes.engine.view(), now: now)
+                serve(batch, from: lanes.engine.view(), now: now)
                 return nil
             }
         }
         lanes.run(.read) { [self] in
-            answer(stillWanted(batch, submittedAt: now), from: lanes.engine.view().withoutWaiting, now: now)
+            serve(stillWanted(batch, submittedAt: now), from: lanes.engine.view().withoutWaiting, now: now)
             return nil
         }
     }
 
-    /// Rejects the other reads. Only a batch that has waited for more than a tick is worth checking.
+    /// Returns the reads that their callers still wait for, and rejects the others. Only a batch that has waited for
+    /// more than a tick is worth checking.
     private func stillWanted(_ batch: [PendingReads.Pending], submittedAt: NodeInstant) -> [PendingReads.Pending] {
         let now = NodeInstant(ticks: clock.load(ordering: .relaxed))
         guard now > submittedAt + .tick else { return batch }
@@ -56,11 +59,11 @@ final class QueryRunner: Sendable {
         logCredit.withLock { $0 = min($0 + Self.logBytesPerTick, Self.maxLogCredit) }
     }
 
-    func rejectWaiting(_ refusal: Refusal, _ replies: inout ReplyBatch) {
-        diskReads.withLock { $0.rejectAll(refusal, &replies) }
+    func rejectWaiting(_ rejection: Rejection, _ replies: inout ReplyBatch) {
+        diskReads.withLock { $0.rejectAll(rejection, &replies) }
     }
 
-    /// Changes the queue, and then submits the jobs that it asks for.
+    /// Changes the queue, and then submits the disk jobs that may now start.
     private func updateDiskReads(_ change: (inout DiskReadQueue) -> Void) {
         let jobs = diskReads.withLock { queue in
             change(&queue)
@@ -81,15 +84,15 @@ final class QueryRunner: Sendable {
         replies.deliver()
         guard let read else { return }
         // A later view is just as fresh, and a queued read retains no memtable.
-        answer([read], from: lanes.engine.view(), now: now)
+        serve([read], from: lanes.engine.view(), now: now)
         updateDiskReads { $0.end() }
     }
 
     // MARK: Queries
 
-    private func answer(_ batch: [PendingReads.Pending], from view: EngineView, now: NodeInstant) {
+    private func serve(_ batch: [PendingReads.Pending], from view: EngineView, now: NodeInstant) {
         var replies = ReplyBatch()
-        var arrivals: [UInt64] = []
+        var arrivals: [MonotonicInstant] = []
         arrivals.reserveCapacity(batch.count)
         for read in batch {
             guard case .query(let query, let caller) = read.request else { continue }
@@ -118,13 +121,13 @@ final class QueryRunner: Sendable {
 
     /// Has no effect if it throws, so it can be repeated.
     ///
-    /// - Returns: ``Refusal/behind`` for a stale query whose result only a linearizable one can give.
+    /// - Returns: ``Rejection/behind`` for a stale query whose result only a linearizable one can give.
     private func outcome(
         of query: Query, for token: TokenID, isStale: Bool, _ view: EngineView, now: NodeInstant
     ) throws(StorageError) -> ReadOutcome {
         switch query {
         case .pinned(let pin, let range):
-            try page(pin, for: token, current: view, now: now) { view throws(StorageError) in
+            try readPinning(pin, for: token, current: view, now: now) { view throws(StorageError) in
                 .served(.page(try view.page(range)), index: view.index)
             }
         case .listing(let query): try page(query, current: view, now: now)
@@ -137,12 +140,8 @@ final class QueryRunner: Sendable {
                 index: view.index
             )
         case .history(let query):
-            if let pin = query.pin {
-                // Its index names the state, so the pin only takes up a slot.
-                try page(pin, for: token, current: view, now: now) { _ throws(StorageError) in
-                    try outcome(of: query, isStale: isStale, view)
-                }
-            } else {
+            // The query's point identifies the state, so the pinned view is not read. The pin only takes up a slot.
+            try readPinning(query.pin, for: token, current: view, now: now) { _ throws(StorageError) in
                 try outcome(of: query, isStale: isStale, view)
             }
         case .log(let index): try logPage(after: index, view)
@@ -186,13 +185,16 @@ final class QueryRunner: Sendable {
         return outcome
     }
 
-    /// Reads a page of a scan, and pins its view if there are more.
+    /// Calls `read` with the view that `pin` selects. A scan's view stays pinned for as long as more pages follow.
     ///
-    /// - Parameter current: the engine's latest view. The pinned view waits for the disk only if this one may.
-    private func page(
-        _ pin: Pin, for token: TokenID, current: EngineView, now: NodeInstant,
+    /// - Parameters:
+    ///   - pin: nil to read the current view and pin nothing.
+    ///   - current: the engine's latest view. The pinned view waits for the disk only if this one may.
+    private func readPinning(
+        _ pin: Pin?, for token: TokenID, current: EngineView, now: NodeInstant,
         read: (EngineView) throws(StorageError) -> ReadOutcome
     ) throws(StorageError) -> ReadOutcome {
+        guard let pin else { return try read(current) }
         guard case .kept(let id) = pin else {
             let outcome = try read(current)
             guard case .served(.page(var page), let index) = outcome, page.next != nil else { return outcome }
@@ -200,21 +202,21 @@ final class QueryRunner: Sendable {
             page.pin = id
             return .served(.page(page), index: index)
         }
+        guard case (let view, .scan(let owner))? = pins.view(id) else { return .notServed(.gone) }
         // Another token could otherwise end the scan. A read without a token means that tokens are not enforced.
-        guard case (let view, .scan(let owner))? = pins.view(id), owner == token || owner == 0 || token == 0,
-            view.index >= lanes.engine.cutoffs.forgotten
-        else { return .notServed(.gone) }
+        let mayContinue = owner == token || owner == 0 || token == 0
+        guard mayContinue, view.index >= lanes.engine.cutoffs.forgotten else { return .notServed(.gone) }
         let outcome = try read(view.with(current.state.access))
         guard case .served(.page(var page), let index) = outcome else { return outcome }
+        let isLastPage = page.next == nil
+        let isStillPinned = pins.didRead(id, isLastPage: isLastPage, now: now)
         // Without the pinned view, the next page would show a different state.
-        guard pins.didRead(id, isLastPage: page.next == nil, now: now) || page.next == nil else {
-            return .notServed(.gone)
-        }
-        page.pin = page.next == nil ? nil : id
+        guard isStillPinned || isLastPage else { return .notServed(.gone) }
+        page.pin = isLastPage ? nil : id
         return .served(.page(page), index: index)
     }
 
-    /// The same for a watcher's initial state.
+    /// Reads a page of a watcher's initial state, and pins its view if more pages follow.
     private func page(_ query: ListingQuery, current: EngineView, now: NodeInstant) throws(StorageError) -> ReadOutcome
     {
         guard let position = query.position else {

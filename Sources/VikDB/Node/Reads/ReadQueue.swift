@@ -27,7 +27,8 @@ struct ReadQueue {
 
     /// Adds a read that needs no read index, and waits for its ``PendingReads/Pending/minIndex`` alone.
     mutating func appendStale(_ read: PendingReads.Pending) {
-        early.insert(read, at: early.partitioningIndex { $0.minIndex < read.minIndex })
+        let position = early.partitioningIndex { $0.minIndex < read.minIndex }
+        early.insert(read, at: position)
     }
 
     var count: Int { reads.count + early.count }
@@ -38,16 +39,22 @@ struct ReadQueue {
         joins.append(join)
     }
 
+    /// Requests a read index for the reads and joins that have gathered, unless too many requests are in flight.
+    ///
     /// - Parameters:
     ///   - isDue: whether to request an index even if no read needs one. Reads that arrive in the meantime do not wait
     ///     for that reply.
     ///   - forCommit: whether a watcher is waiting for just the commit index.
     mutating func askForIndex(of core: inout RaftCore, isDue: Bool, forCommit: Bool, now: NodeInstant) {
-        let isAwaited = reads.isGathering || joins.isGathering && !joins.isAsking
-        if reads.awaitedRequests > 0 || joins.isAsking {
+        // Joins wait for one request at a time.
+        let joinsNeedRequest = joins.isGathering && !joins.isAsking
+        let isAwaited = reads.isGathering || joinsNeedRequest
+        let isRequestInFlight = reads.awaitedRequests > 0 || joins.isAsking
+        if isRequestInFlight {
             guard isAwaited, pacer.mayOverlap(inFlight: reads.awaitedRequests, at: now) else { return }
         } else {
-            guard isAwaited || isDue || forCommit && !isAskingForCommit else { return }
+            let needsCommit = forCommit && !isAskingForCommit
+            guard isAwaited || isDue || needsCommit else { return }
         }
         isAskingForCommit = true
         newest += 1
@@ -66,7 +73,8 @@ struct ReadQueue {
         pacer.finish(through: request, at: now)
         if request == newest { isAskingForCommit = false }
         if request >= requestOfJoins { joins.confirm(at: read.index) }
-        return reads.confirm(through: request, at: read.index).map { .readIndexWentBack(from: $0, to: read.index) }
+        guard let earlierIndex = reads.confirm(through: request, at: read.index) else { return nil }
+        return .readIndexWentBack(from: earlierIndex, to: read.index)
     }
 
     /// The reads that may be served, in jobs of at most `maxReads` gets. Any other query may take long, so it gets a
@@ -117,13 +125,13 @@ struct ReadQueue {
     }
 
     /// A stop does not wait for the next change.
-    mutating func refuseWatchers(_ replies: inout ReplyBatch) {
+    mutating func rejectWatchers(_ replies: inout ReplyBatch) {
         for read in early where read.isForChanges { read.reject(.stopping, &replies) }
         early.removeAll(where: \.isForChanges)
     }
 
-    mutating func refuseAll(_ refusal: Refusal, _ replies: inout ReplyBatch) {
-        for read in reads.takeAll() + early { read.reject(refusal, &replies) }
+    mutating func rejectAll(_ rejection: Rejection, _ replies: inout ReplyBatch) {
+        for read in reads.takeAll() + early { read.reject(rejection, &replies) }
         early = []
         for join in joins.takeExpired(at: .never) { join.answer(nil) }
     }

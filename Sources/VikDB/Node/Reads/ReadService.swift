@@ -29,16 +29,15 @@ struct ReadService {
 
     /// - Parameter obstacle: why the node serves no reads at all, if so.
     mutating func admit(
-        _ request: PendingReads.Request, _ freshness: ReadOptions, unless obstacle: Refusal?, applied: LogIndex,
+        _ request: PendingReads.Request, _ freshness: ReadOptions, unless obstacle: Rejection?, applied: LogIndex,
         now: NodeInstant, _ replies: inout ReplyBatch
     ) {
         let read = PendingReads.Pending(
             request: request, minIndex: freshness.minIndex, token: freshness.token,
-            isStale: freshness.consistency == .stale, since: MonotonicClock.nanoseconds,
+            isStale: freshness.consistency == .stale, since: MonotonicClock.now,
             deadline: now + options.requestWait)
-        if let refusal = obstacle ?? (queue.count >= options.maxWaitingReads ? .overloaded : nil) {
-            return read.reject(refusal, &replies)
-        }
+        if let obstacle { return read.reject(obstacle, &replies) }
+        guard queue.count < options.maxWaitingReads else { return read.reject(.overloaded, &replies) }
         switch freshness.consistency {
         case .linearizable: queue.append(read)
         case .stale where read.minIndex > applied: queue.appendStale(read)
@@ -64,14 +63,14 @@ struct ReadService {
     }
 
     /// Replies to all reads that no lane has yet, because the node is stopping or has failed.
-    mutating func abandonAll(_ refusal: Refusal, _ replies: inout ReplyBatch) {
-        queue.refuseAll(refusal, &replies)
-        runner.rejectWaiting(refusal, &replies)
-        while let backup = takeDueBackup() { replies.append(.notServed(refusal), to: backup.caller) }
+    mutating func abandonAll(_ rejection: Rejection, _ replies: inout ReplyBatch) {
+        queue.rejectAll(rejection, &replies)
+        runner.rejectWaiting(rejection, &replies)
+        while let backup = takeDueBackup() { replies.append(.notServed(rejection), to: backup.caller) }
     }
 
     private mutating func submit(_ batch: [PendingReads.Pending], now: NodeInstant, _ replies: inout ReplyBatch) {
-        // Each of these has a job of its own.
+        // A state hash or a backup is always alone in its batch.
         switch batch.first?.request {
         case .query(.stateHash, let caller): return startHashing(for: caller, &replies)
         case .backup(let isStale, let caller): return dueBackups.append((isStale, caller))
@@ -107,7 +106,8 @@ struct ReadService {
     ) {
         if hash == nil, isRunning, !caller.hasLeft { return hashPiece(hasher, caller) }
         isHashing = false
-        replies.append(hash.map { .served(.stateHash($0), index: hasher.index) } ?? .notServed(.stopping), to: caller)
+        guard let hash else { return replies.append(.notServed(.stopping), to: caller) }
+        replies.append(.served(.stateHash(hash), index: hasher.index), to: caller)
     }
 
     // MARK: Releasing views

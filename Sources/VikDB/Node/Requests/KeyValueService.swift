@@ -20,16 +20,6 @@ package protocol KeyValueService: AnyObject, Sendable {
     func abandonBackup(_ id: UInt64)
     /// Submits this thread's requests immediately. Otherwise an event loop's requests wait until the end of its turn.
     func flush()
-    /// Records that `count` write responses reached their connections `nanoseconds` after the node replied.
-    func observeAnswers(_ count: Int, nanoseconds: UInt64)
-    /// Adjusts the number of watchers by `change`.
-    func observeWatchers(_ change: Int)
-    /// Records that a watcher was disconnected because it stopped reading.
-    func observeLostWatcher()
-    /// Counts a request to one of etcd's routes.
-    func observeEtcdRequest()
-    /// Counts a request that failed the check of its token, and was rejected or only observed.
-    func observe(_ failure: AuthFailure, isRejected: Bool)
     /// The bytes of a new token's secret.
     func randomSecret() -> [UInt8]
     var tokens: any TokenDirectory { get }
@@ -40,15 +30,13 @@ package protocol KeyValueService: AnyObject, Sendable {
     var isLeading: Bool { get }
     var counters: NodeCounters { get }
     var metrics: NodeMetrics { get }
+    /// Where the gateway records its own part of ``metrics``.
+    var gatewayMetrics: GatewayMetrics { get }
 }
 
 extension KeyValueService {
     package var isLeading: Bool { status.reportable.role == .leader }
     package func flush() {}
-    package func observeWatchers(_ change: Int) {}
-    package func observeLostWatcher() {}
-    package func observeEtcdRequest() {}
-    package func observe(_ failure: AuthFailure, isRejected: Bool) {}
 
     package func randomSecret() -> [UInt8] {
         // Cryptographically secure on every platform.

@@ -5,7 +5,7 @@ package enum WriteOutcome: Sendable {
     /// Durable on a majority and applied. `version` is the entry's index.
     case written(version: LogIndex, result: CommandResult)
     /// The write was definitely not applied, so it is safe to retry.
-    case notApplied(Refusal)
+    case notApplied(Rejection)
     /// The write may or may not take effect, now or later.
     case unknown(UnknownReason)
 }
@@ -13,13 +13,13 @@ package enum WriteOutcome: Sendable {
 package enum ReadOutcome: Sendable {
     /// The query's result at the applied index `index`.
     case served(QueryResult, index: LogIndex)
-    case notServed(Refusal)
+    case notServed(Rejection)
 }
 
 package enum AdminOutcome: Sendable {
     /// The change is committed, with the entry at `index`; or another node leads now.
     case changed(index: LogIndex)
-    case notChanged(AdminRefusal)
+    case notChanged(AdminRejection)
     /// The change may or may not take effect, now or later.
     case unknown(UnknownReason)
 }
@@ -27,13 +27,13 @@ package enum AdminOutcome: Sendable {
 package enum ReportOutcome: Sendable {
     /// Another member's status, metrics or use of tokens.
     case report(ByteBuffer)
-    case noReport(AdminRefusal)
+    case noReport(AdminRejection)
 }
 
 package enum BackupOutcome: Sendable {
     /// A part of the state at `index`.
     case part(BackupPart, index: LogIndex)
-    case notServed(Refusal)
+    case notServed(Rejection)
 }
 
 package struct BackupPart: Equatable, Sendable {
@@ -49,8 +49,8 @@ package struct BackupPart: Equatable, Sendable {
     }
 }
 
-/// Why a request was refused before it had any effect.
-package enum Refusal: Equatable, Sendable {
+/// Why a request was rejected before it had any effect.
+package enum Rejection: Equatable, Sendable {
     /// This node does not lead. `leader`: the leader's API address, if one is known.
     case notLeader(leader: APIAddress?)
     /// The cluster is not at the level that a transaction needs, because a member does not support it yet.
@@ -87,8 +87,8 @@ package enum Refusal: Equatable, Sendable {
     case failed(String)
 
     package static let stoppingReason = "the node is stopping"
-    package static let stopping = Refusal.notReady(stoppingReason)
-    static let removed = Refusal.notReady("this node was removed from the cluster")
+    package static let stopping = Rejection.notReady(stoppingReason)
+    static let removed = Rejection.notReady("this node was removed from the cluster")
 }
 
 package enum UnknownReason: Equatable, Sendable {

@@ -2,13 +2,13 @@ import Synchronization
 
 /// The outcome of one request. Each kind of request has its own type of outcome, so it cannot get another's.
 package struct Reply<Outcome: Sendable>: Sendable {
-    package var token: UInt64
+    package var requestID: UInt64
     package var outcome: Outcome
-    /// Set for a write that took longer than ``NodeOptions/slowNanoseconds``.
+    /// Set for a write that took longer than ``NodeOptions/slowThreshold``.
     package var stages: WriteStages?
 
-    package init(token: UInt64, outcome: Outcome, stages: WriteStages? = nil) {
-        self.token = token
+    package init(requestID: UInt64, outcome: Outcome, stages: WriteStages? = nil) {
+        self.requestID = requestID
         self.outcome = outcome
         self.stages = stages
     }
@@ -25,37 +25,40 @@ package final class ReplySink<Outcome: Sendable>: Sendable {
     }
 }
 
-/// The tokens of requests that have no reply yet, and whose clients no longer wait for one. Queues reject those instead
+/// The ids of requests that have no reply yet, and whose clients no longer wait for one. Queues reject those instead
 /// of serving them. Thread-safe.
 package final class AbandonedRequests: Sendable {
-    fileprivate let tokens = Mutex<Set<UInt64>>([])
+    fileprivate let ids = Mutex<Set<UInt64>>([])
 
     package init() {}
 
-    package var count: Int { tokens.withLock(\.count) }
+    package var count: Int { ids.withLock(\.count) }
 
-    package func insert(_ token: UInt64) { tokens.withLock { _ = $0.insert(token) } }
+    package func insert(_ requestID: UInt64) { ids.withLock { _ = $0.insert(requestID) } }
 
     /// Call this when the reply arrives.
-    package func remove(_ token: UInt64) { tokens.withLock { _ = $0.remove(token) } }
+    package func remove(_ requestID: UInt64) { ids.withLock { _ = $0.remove(requestID) } }
 }
 
-/// The recipient of a reply: a sink, and the token that identifies the request to that sink.
+/// The recipient of a reply: a sink, and the id that identifies the request to that sink.
 package struct Caller<Outcome: Sendable>: Sendable {
-    package let token: UInt64
+    package let requestID: UInt64
     package let sink: ReplySink<Outcome>
 
-    package init(_ sink: ReplySink<Outcome>, token: UInt64) {
-        self.token = token
+    package init(_ sink: ReplySink<Outcome>, requestID: UInt64) {
+        self.requestID = requestID
         self.sink = sink
     }
 
     /// Whether the client no longer waits for the reply.
-    var hasLeft: Bool { sink.abandoned?.tokens.withLock { $0.contains(token) } ?? false }
+    var hasLeft: Bool {
+        guard let abandoned = sink.abandoned else { return false }
+        return abandoned.ids.withLock { $0.contains(requestID) }
+    }
 
     /// Replies at once, not in a ``ReplyBatch``.
     package func deliver(_ outcome: Outcome) {
-        sink.deliver([Reply(token: token, outcome: outcome)])
+        sink.deliver([Reply(requestID: requestID, outcome: outcome)])
     }
 }
 
@@ -98,7 +101,7 @@ private struct PendingReplies<Outcome: Sendable> {
     private var batches: [(sink: ReplySink<Outcome>, replies: [Reply<Outcome>])] = []
 
     mutating func append(_ outcome: Outcome, stages: WriteStages? = nil, to caller: Caller<Outcome>) {
-        let reply = Reply(token: caller.token, outcome: outcome, stages: stages)
+        let reply = Reply(requestID: caller.requestID, outcome: outcome, stages: stages)
         // There are only a few sinks: one per gateway event loop, plus those of members that forwarded requests.
         for index in batches.indices where batches[index].sink === caller.sink {
             batches[index].replies.append(reply)

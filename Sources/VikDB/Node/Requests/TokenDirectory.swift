@@ -1,6 +1,8 @@
 import VikWire
 
 /// A node's newest applied tokens. They are never older than the result of any read. Thread-safe.
+///
+/// This is the read-only part of ``TokenRegistry``, for the gateway, which may not use the state machine's types.
 package protocol TokenDirectory: AnyObject, Sendable {
     /// The version of ``policy``, cheap enough to read for every request.
     var version: LogIndex { get }

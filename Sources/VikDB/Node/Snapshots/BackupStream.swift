@@ -37,7 +37,8 @@ package final class BackupStream: Sendable {
     /// - Throws: ``StorageError`` if a table is unreadable or damaged, in which case the backup cannot continue.
     package func next() throws(StorageError) -> Draft {
         var products: [SnapshotProducer.Product] = []
-        var (rawBytes, isLast) = (0, false)
+        var rawBytes = 0
+        var isLast = false
         while rawBytes < Self.partBytes, !isLast {
             let product = try producer.read()
             products.append(product)

@@ -15,8 +15,8 @@ struct SnapshotInstallation {
         case receiving(SnapshotReceiver)
         case received(SnapshotReceiver)
         case replacingTables(SnapshotReceiver)
-        /// `isRefused`: the disk had no space, and the reset will be tried again.
-        case replacingLog(SnapshotReceiver, isRefused: Bool)
+        /// `isRejected`: the disk had no space, and the reset will be tried again.
+        case replacingLog(SnapshotReceiver, isRejected: Bool)
     }
 
     private var state = State.none
@@ -66,8 +66,8 @@ struct SnapshotInstallation {
         guard !isReplacing else { return }
         stop()
         guard disk.hasRoom(for: offer.estimatedBytes) else {
-            events.refusesSnapshot(offer, freeBytes: disk.freeBytes)
-            return core.replyToSnapshot(offer.transfer, .refused)
+            events.rejectsSnapshot(offer, freeBytes: disk.freeBytes)
+            return core.replyToSnapshot(offer.transfer, .rejected)
         }
         lastSerial += 1
         state = .receiving(SnapshotReceiver(offer, serial: lastSerial, engine: lanes.engine, now: now))
@@ -142,7 +142,7 @@ struct SnapshotInstallation {
         guard let receiver else { return }
         events.givesUpSnapshot(reason)
         stop()
-        core.replyToSnapshot(receiver.offer.transfer, .refused)
+        core.replyToSnapshot(receiver.offer.transfer, .rejected)
     }
 
     private mutating func stop() {
@@ -197,7 +197,7 @@ struct SnapshotInstallation {
             core.installFailed()
             giveUp(reason, &core)
         case (.keptLog, .replacingLog(let receiver, _)):
-            state = .replacingLog(receiver, isRefused: true)
+            state = .replacingLog(receiver, isRejected: true)
         case (.replacedLog(let configuration), .replacingLog(let receiver, _)):
             state = .none
             return (receiver.offer, configuration)
@@ -208,7 +208,7 @@ struct SnapshotInstallation {
     }
 
     private mutating func replaceLog(_ receiver: SnapshotReceiver) {
-        state = .replacingLog(receiver, isRefused: false)
+        state = .replacingLog(receiver, isRejected: false)
         let offer = receiver.offer
         lanes.run(.log) { [log = lanes.log, engine = lanes.engine] () throws(StorageError) in
             do throws(StorageError) {
@@ -223,7 +223,7 @@ struct SnapshotInstallation {
     /// Retries a log reset that failed for lack of disk space. Called in each round of housekeeping. Until it succeeds,
     /// this node accepts no entries.
     mutating func retry() {
-        if case .replacingLog(let receiver, isRefused: true) = state { replaceLog(receiver) }
+        if case .replacingLog(let receiver, isRejected: true) = state { replaceLog(receiver) }
     }
 
     func logProgress() {

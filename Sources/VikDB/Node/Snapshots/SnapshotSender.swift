@@ -34,10 +34,13 @@ final class SnapshotSender {
     private var compressing = 0
     private var compressed: [UInt64: SnapshotChunk] = [:]
     private static let maxCompressing = 4
+    /// The credit of at most this many ticks is saved up, or that of one chunk if that is more.
+    private static let burstTicks: Int = 10
     /// Bytes that may be produced now.
     private var credit = 0
+    /// The tick at which the transfer last made progress.
     private var movedAt: NodeInstant
-    /// The tick of the last offer on this connection; 0 if one is due.
+    /// The tick of the last offer on this connection; nil if one is due.
     private var offeredAt: NodeInstant?
     /// Whether the offer was repeated because nothing has been acknowledged for a while. The link may only be slow, so
     /// the window is not sent again unless a reply shows that the receiver lacks it.
@@ -56,8 +59,9 @@ final class SnapshotSender {
         self.offer = offer
         self.producer = producer
         maxWindow = options.snapshotWindow
-        bytesPerTick = options.snapshotBytesPerSecond.map {
-            max(1, $0 * NodeClock.tickMilliseconds / 1_000) << doublings
+        bytesPerTick = options.snapshotBytesPerSecond.map { bytesPerSecond in
+            let configured = max(1, bytesPerSecond * NodeClock.tickMilliseconds / 1_000)
+            return configured << doublings
         }
         movedAt = now
     }
@@ -83,7 +87,8 @@ final class SnapshotSender {
     func tick(_ now: NodeInstant, _ options: NodeOptions) -> Bool {
         if let bytesPerTick {
             // Unused credit is capped, so that no burst follows a pause.
-            credit = min(credit + bytesPerTick, max(10 * bytesPerTick, WireLimits.targetSnapshotChunkBytes))
+            let maxCredit = max(Self.burstTicks * bytesPerTick, WireLimits.targetSnapshotChunkBytes)
+            credit = min(credit + bytesPerTick, maxCredit)
         }
         if isConnected, let offeredAt, now - max(offeredAt, movedAt) >= options.snapshotOfferTimeout {
             isProbing = true
@@ -95,9 +100,10 @@ final class SnapshotSender {
     /// Whether to read the next chunk now. The caller then reads it, and reports that with ``read(_:_:)`` and, once it
     /// is compressed, with ``add(_:_:)``.
     func takeRead() -> Bool {
-        guard !isReading, end == nil, compressing < Self.maxCompressing, window.count + compressing < maxWindow,
-            bytesPerTick == nil || credit > 0
-        else { return false }
+        guard !isReading, end == nil else { return false }
+        let hasFreeSlot = compressing < Self.maxCompressing && window.count + compressing < maxWindow
+        let hasCredit = bytesPerTick == nil || credit > 0
+        guard hasFreeSlot, hasCredit else { return false }
         isReading = true
         return true
     }
@@ -129,7 +135,7 @@ final class SnapshotSender {
     /// - Throws: ``PeerViolation``, without changing any state, if no correct receiver sends this reply.
     func answered(_ outcome: SnapshotReply.Outcome, _ now: NodeInstant) throws(PeerViolation) -> Verdict {
         switch outcome {
-        case .refused: return .over
+        case .rejected: return .over
         case .installed(let index): return index >= offer.index ? .installed(index) : .over
         case .wants(let sequence):
             guard sequence <= nextSequence else {

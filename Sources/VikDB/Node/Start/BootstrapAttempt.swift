@@ -31,7 +31,7 @@ struct BootstrapAttempt {
     ///
     /// - Returns: whether that matters, because this node would bootstrap one with it.
     mutating func exclude(_ hello: Hello) -> Bool {
-        if hello.isStoreRefused { plan?.record(hello) } else { plan?.exclude(hello) }
+        if hello.isStoreRejected { plan?.record(hello) } else { plan?.exclude(hello) }
         return plan != nil
     }
 

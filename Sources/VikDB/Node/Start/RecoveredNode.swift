@@ -68,7 +68,8 @@ package struct RecoveredNode {
             let log = try LogDirectory(path, fileSystem)
             return (log.hasHardState || !log.segments.isEmpty, try !DirectoryListing(path, fileSystem).files.isEmpty)
         }
-        let (first, second) = (try holds(logDirectory), try holds(tableDirectory))
+        let first = try holds(logDirectory)
+        let second = try holds(tableDirectory)
         guard first == (false, true) || second == (true, false) else { return }
         throw .incompatible(
             path: logDirectory,

@@ -64,12 +64,14 @@ struct ElectionLog {
             last = state
         }
         guard let leader = state.leader else { return noteVacancy(state, now: now) }
-        (leaderlessSince, campaigns) = (nil, 0)
+        leaderlessSince = nil
+        campaigns = 0
         guard isLeaderNamed, isVacancyLogged || followed?.leader != leader || followed?.term != state.term else {
             return
         }
         if state.role != .leader { log("following the leader", state, ["leader": name(of: leader)]) }
-        (followed, isVacancyLogged) = ((leader, state.term), false)
+        followed = (leader, state.term)
+        isVacancyLogged = false
         _ = reminder.isDue(nil, at: now)
     }
 
@@ -93,7 +95,8 @@ struct ElectionLog {
     private mutating func noteRole(_ state: State) {
         switch state.role {
         case .preCandidate where !isVacancyLogged && termOfLoggedPreVote != state.term:
-            (isVacancyLogged, termOfLoggedPreVote) = (true, state.term)
+            isVacancyLogged = true
+            termOfLoggedPreVote = state.term
             if let leader = last.leader {
                 log("starting an election: the leader has gone silent", state, ["leader": name(of: leader)])
             } else {

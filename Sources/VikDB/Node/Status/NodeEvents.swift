@@ -3,7 +3,7 @@ import VikWire
 
 /// Logs the events of the shell, and remembers what was last logged, so that a lasting condition is logged once.
 ///
-/// Confined to the node's loop. docs/log-messages.md explains the messages to operators.
+/// Confined to the node's loop. docs/runbook.md explains the messages to operators.
 final class NodeEvents {
     private let logger: Logger
     private let members: MemberDirectory
@@ -15,7 +15,7 @@ final class NodeEvents {
     private var notedMerge: UInt64 = 0
     private var bootstrapReminder: Reminder<NodeClock>
     private var isDiskNotedFull = false
-    /// The refused file that was logged. Kept until the disk has space again, because each retry uses another file
+    /// The rejected file that was logged. Kept until the disk has space again, because each retry uses another file
     /// name.
     private var notedFile: String?
     private var isPostponementNoted = false
@@ -46,9 +46,8 @@ final class NodeEvents {
     }
 
     func relocates(_ relocations: [Relocation]) {
-        logger.notice(
-            "recording names and addresses of members",
-            metadata: ["members": "\(relocations.map { "\($0.nodeName) at \($0.address)" }.joined(separator: ", "))"])
+        let list = relocations.map { "\($0.nodeName) at \($0.address)" }.joined(separator: ", ")
+        logger.notice("recording names and addresses of members", metadata: ["members": "\(list)"])
     }
 
     func recordsNewAddresses() {
@@ -70,7 +69,7 @@ final class NodeEvents {
         logger.warning("\(PeerRejections.unknown)", metadata: ["member": "\(hello.nodeName)"])
     }
 
-    func isRefused(_ text: String) {
+    func isRejected(_ text: String) {
         logger.warning("\(text)")
     }
 
@@ -92,7 +91,7 @@ final class NodeEvents {
     }
 
     /// Logged once for each member and cause.
-    func refuses(_ member: MemberID, because violation: PeerViolation, term: Term) {
+    func rejects(_ member: MemberID, because violation: PeerViolation, term: Term) {
         guard notedViolations.note(violation.cause, of: member) else { return }
         var metadata: Logger.Metadata = ["member": "\(members.nodeName(of: member))", "term": "\(term)"]
         if case .secondLeader(_, let leader) = violation { metadata["leader"] = "\(members.nodeName(of: leader))" }
@@ -103,7 +102,8 @@ final class NodeEvents {
 
     /// Logs what the first start waits for, which may last forever; nil once it is over.
     func waits(toBootstrap bootstrap: Bootstrap?, hasSeenTerm: Bool, now: NodeInstant) {
-        let (duplicate, member) = (bootstrap?.doubledName, bootstrap?.memberWithEntries?.nodeName)
+        let duplicate = bootstrap?.doubledName
+        let member = bootstrap?.memberWithEntries?.nodeName
         let obstacle = bootstrap?.obstacle(hasSeenTerm: hasSeenTerm)
         if duplicate == nil, member == nil, obstacle != nil {
             // Most founders respond within seconds, so check only occasionally.
@@ -186,7 +186,7 @@ final class NodeEvents {
         logger.info("receiving a snapshot", metadata: ["percent": "\(percent)"])
     }
 
-    func refusesSnapshot(_ offer: SnapshotOffer, freeBytes: UInt64) {
+    func rejectsSnapshot(_ offer: SnapshotOffer, freeBytes: UInt64) {
         logger.warning(
             "snapshot rejected: not enough disk space",
             metadata: ["bytes": "\(offer.estimatedBytes)", "free_bytes": "\(freeBytes)"])
@@ -202,18 +202,22 @@ final class NodeEvents {
 
     // MARK: Disk and engine
 
-    /// Logs once that the disk is full, once more when it refuses a file, and once when it has space again.
+    /// Logs once that the disk is full, once more when it rejects a file, and once when it has space again.
     func disk(_ disk: DiskSpace) {
-        let isNewFile = disk.refusedFile != nil && notedFile == nil
+        let isNewFile = disk.rejectedFile != nil && notedFile == nil
         guard disk.isFull != isDiskNotedFull || isNewFile else { return }
         isDiskNotedFull = disk.isFull
-        notedFile = disk.isFull ? disk.refusedFile ?? notedFile : nil
+        if !disk.isFull {
+            notedFile = nil
+        } else if let file = disk.rejectedFile {
+            notedFile = file
+        }
         let metadata = metadata(of: disk)
         if !disk.isFull {
             logger.warning("the disk has space again", metadata: metadata)
-        } else if disk.refusedSegment != nil {
+        } else if disk.rejectedSegment != nil {
             logger.error("the disk is full: nothing more is acknowledged until it has space", metadata: metadata)
-        } else if disk.refusedTable != nil {
+        } else if disk.rejectedTable != nil {
             logger.error("the disk is full: writes are refused", metadata: metadata)
         } else {
             logger.warning("the disk is almost full: writes are refused", metadata: metadata)
@@ -261,7 +265,7 @@ final class NodeEvents {
         var metadata: Logger.Metadata = [:]
         if disk.freeBytes < .max { metadata["free_bytes"] = "\(disk.freeBytes)" }
         if disk.freeFiles < .max { metadata["free_files"] = "\(disk.freeFiles)" }
-        if let file = disk.refusedFile { metadata["file"] = "\(file)" }
+        if let file = disk.rejectedFile { metadata["file"] = "\(file)" }
         return metadata
     }
 
@@ -338,32 +342,12 @@ final class NodeEvents {
 
     /// Logs slowdowns and stalls since the last call, if there were any.
     func pressure(_ record: PressureRecord) {
-        let slowed = record.slowdowns.milliseconds - notedPressure.slowdowns.milliseconds
-        let stalled = record.stalls.milliseconds - notedPressure.stalls.milliseconds
+        let slowed = record.slowdowns.duration - notedPressure.slowdowns.duration
+        let stalled = record.stalls.duration - notedPressure.stalls.duration
         notedPressure = record
-        guard slowed + stalled > 0 else { return }
+        guard slowed + stalled > .zero else { return }
         logger.info(
             "writes had to wait for flushes and merges",
-            metadata: ["slowed_down_ms": "\(slowed)", "stalled_ms": "\(stalled)"])
-    }
-}
-
-/// Remembers which violations were logged, so that each cause is logged once for each member.
-struct NotedViolations {
-    private struct Noted: Hashable {
-        let member: MemberID
-        let cause: PeerViolation.Cause
-    }
-
-    /// Enough for each cause of each member of a full cluster. More means that members have come and gone, and the
-    /// record starts over.
-    static let maxNoted = WireLimits.maxMembers * PeerViolation.Cause.allCases.count
-
-    private var noted: Set<Noted> = []
-
-    /// - Returns: true if it has not been logged before.
-    mutating func note(_ cause: PeerViolation.Cause, of member: MemberID) -> Bool {
-        if noted.count >= Self.maxNoted { noted.removeAll(keepingCapacity: true) }
-        return noted.insert(Noted(member: member, cause: cause)).inserted
+            metadata: ["slowed_down_ms": "\(slowed.milliseconds)", "stalled_ms": "\(stalled.milliseconds)"])
     }
 }

@@ -1,31 +1,5 @@
+import NIOCore
 import VikWire
-
-/// A histogram whose buckets double in width.
-package struct Histogram: Sendable, Equatable {
-    /// The upper bounds of all buckets but the last, which has none.
-    package let bounds: [UInt64]
-    /// One count for each bound, and one for the last bucket.
-    package private(set) var counts: [UInt64]
-    package private(set) var sum: UInt64 = 0
-
-    init(from first: UInt64, buckets: Int) {
-        bounds = (0..<buckets).map { first << UInt64($0) }
-        counts = Array(repeating: 0, count: buckets + 1)
-    }
-
-    /// For times in nanoseconds: from 31 us to 4 s.
-    static var times: Histogram { Histogram(from: 31_250, buckets: 18) }
-
-    mutating func observe(_ value: UInt64, times count: UInt64 = 1) {
-        // The bucket is the number of times that the first bound must be doubled to reach `value`.
-        let scaled = (value + bounds[0] - 1) / bounds[0]
-        let bucket = scaled <= 1 ? 0 : UInt64.bitWidth - (scaled - 1).leadingZeroBitCount
-        counts[min(bucket, bounds.count)] += count
-        sum &+= value * count
-    }
-
-    package var count: UInt64 { counts.reduce(0, +) }
-}
 
 /// A node's metrics since it started. The shell updates them on its loop, and publishes a copy once per tick.
 package struct NodeMetrics: Sendable, Equatable {
@@ -48,10 +22,10 @@ package struct NodeMetrics: Sendable, Equatable {
     package var electionsWon: UInt64 = 0
     /// How long the current write to the log has been pending, and how long committed entries have waited for the
     /// engine; 0 if there are none.
-    package var logWriteOutMilliseconds: UInt64 = 0
-    package var applyBehindMilliseconds: UInt64 = 0
+    package var logWriteDelay: NodeDuration = .zero
+    package var applyDelay: NodeDuration = .zero
     /// How long the oldest job of each lane has made no progress, indexed by the raw value of the lane.
-    package var laneIdleMilliseconds: [UInt64] = []
+    package var laneIdleTimes: [NodeDuration] = []
     /// The outcomes of this node's client transactions, and the number of writes forwarded to the leader.
     package var transactions: [Decision.Outcome: UInt64] = [:]
     package var repeatedTransactions: UInt64 = 0
@@ -70,13 +44,13 @@ package struct NodeMetrics: Sendable, Equatable {
     package var increments: UInt64 = 0
     /// How late this leader detected the most recently expired keys and leases, and how long the cluster clock was
     /// paused during its leadership.
-    package var endsLateMilliseconds: UInt64 = 0
-    package var clockStandstillNanoseconds: UInt64 = 0
+    package var expiryDelay: ClusterDuration = .zero
+    package var clockStandstill: TimeAmount = .zero
     /// Writes with a TTL that were delayed because expiry was overdue.
     package var throttledWrites: UInt64 = 0
     /// Idempotency keys that the cluster remembers, and the age of the oldest one.
     package var idempotencyKeys: UInt64 = 0
-    package var idempotencyMilliseconds: UInt64 = 0
+    package var idempotencyKeyAge: ClusterDuration = .zero
     /// Waiting requests.
     package var waitingWrites = 0
     package var waitingReads = 0
@@ -117,14 +91,15 @@ package struct NodeMetrics: Sendable, Equatable {
         tableBytes = engine.levels.map(\.bytes)
         tableEntries = engine.levels.map(\.entries)
         tableTombstones = engine.levels.map(\.tombstones)
-        (historyTables, historyBytes) = (engine.historyTables, engine.historyBytes)
+        historyTables = engine.historyTables
+        historyBytes = engine.historyBytes
         isSweeping = engine.isSweeping
         sealedMemtables = engine.sealedMemtables
         blockCache = engine.blockCache
         openTables = engine.openTables
         work = engine.counters
         idempotencyKeys = engine.idempotencyKeys
-        idempotencyMilliseconds = engine.idempotencyMilliseconds
+        idempotencyKeyAge = engine.idempotencyKeyAge
     }
 
     /// The number of finished merges for each cause.
@@ -144,7 +119,9 @@ package struct NodeMetrics: Sendable, Equatable {
     /// The size of all tables, divided by that of the lowest level that has any, which stands for the live data; nil if
     /// there are none.
     package var spaceAmplification: Double? {
-        tableBytes.last { $0 > 0 }.map { lowest in Double(tableBytes.reduce(0, +)) / Double(lowest) }
+        guard let liveBytes = tableBytes.last(where: { $0 > 0 }) else { return nil }
+        let totalBytes = tableBytes.reduce(0, +)
+        return Double(totalBytes) / Double(liveBytes)
     }
 }
 
@@ -163,7 +140,7 @@ package struct NodeCounters: Sendable, Equatable {
     package var snapshotsInstalled = 0
     /// Snapshots that had to be repeated, because the log outran the last one.
     package var snapshotsRepeated = 0
-    /// Messages refused because no correct member sends them.
+    /// Messages rejected because no correct member sends them.
     package var peerViolations = 0
 
     package init() {}
@@ -171,14 +148,14 @@ package struct NodeCounters: Sendable, Equatable {
 
 /// How often and how long writes had to wait for flushes and merges, sampled once per tick.
 package struct PressureRecord: Sendable, Equatable {
-    /// How many times the pressure reached this severity, and the total milliseconds spent there.
+    /// How many times the pressure reached this severity, and the total time spent there.
     package struct Episodes: Sendable, Equatable {
         package private(set) var count: UInt64 = 0
-        package private(set) var milliseconds: UInt64 = 0
+        package private(set) var duration: NodeDuration = .zero
 
-        fileprivate mutating func tick(isNew: Bool, milliseconds: UInt64) {
+        fileprivate mutating func tick(isNew: Bool, lasting duration: NodeDuration) {
             if isNew { count += 1 }
-            self.milliseconds += milliseconds
+            self.duration += duration
         }
     }
 
@@ -188,11 +165,11 @@ package struct PressureRecord: Sendable, Equatable {
 
     package init() {}
 
-    package mutating func tick(_ pressure: WritePressure, milliseconds: UInt64) {
+    package mutating func tick(_ pressure: WritePressure, lasting duration: NodeDuration) {
         switch pressure {
         case .none: break
-        case .slowdown: slowdowns.tick(isNew: current < pressure, milliseconds: milliseconds)
-        case .stall: stalls.tick(isNew: current < pressure, milliseconds: milliseconds)
+        case .slowdown: slowdowns.tick(isNew: current < pressure, lasting: duration)
+        case .stall: stalls.tick(isNew: current < pressure, lasting: duration)
         }
         current = pressure
     }

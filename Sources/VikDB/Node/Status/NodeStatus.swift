@@ -14,16 +14,16 @@ package struct MemberStatus: Equatable, Sendable {
     /// long it has been silent, counting from this leader's election at the earliest.
     package var match: LogIndex?
     package var lag: UInt64?
-    package var silentMilliseconds: UInt64?
+    package var silence: NodeDuration?
     /// The time since this leader last heard from the member; nil if it never has.
-    package var lastContactMilliseconds: UInt64?
+    package var sinceLastContact: NodeDuration?
     /// The progress of the snapshot that is being sent to it, in percent; nil if there is none.
     package var snapshotPercent: Int?
 
     package init(
         id: MemberID, nodeName: String, address: String, apiAddress: APIAddress?, role: MemberRole, isLeader: Bool,
-        match: LogIndex? = nil, lag: UInt64? = nil, silentMilliseconds: UInt64? = nil,
-        lastContactMilliseconds: UInt64? = nil, snapshotPercent: Int? = nil
+        match: LogIndex? = nil, lag: UInt64? = nil, silence: NodeDuration? = nil,
+        sinceLastContact: NodeDuration? = nil, snapshotPercent: Int? = nil
     ) {
         self.id = id
         self.nodeName = nodeName
@@ -33,8 +33,8 @@ package struct MemberStatus: Equatable, Sendable {
         self.isLeader = isLeader
         self.match = match
         self.lag = lag
-        self.silentMilliseconds = silentMilliseconds
-        self.lastContactMilliseconds = lastContactMilliseconds
+        self.silence = silence
+        self.sinceLastContact = sinceLastContact
         self.snapshotPercent = snapshotPercent
     }
 }
@@ -43,23 +43,22 @@ package struct MemberStatus: Equatable, Sendable {
 /// last, which may no longer be true (invariant 36).
 extension NodeStatus {
     /// Past this age the node names no leader, redirects nobody and is not ready.
-    package static let maxAgeMilliseconds: UInt64 = 2_000
+    package static let maxAge: TimeAmount = .seconds(2)
     /// Past this age `/livez` fails, because the loop is unlikely to recover.
-    package static let maxSilenceMilliseconds: UInt64 = 5_000
+    package static let maxSilence: TimeAmount = .seconds(5)
 
-    /// The time since the node's loop last ticked; 0 if no loop drives the node.
-    package var ageMilliseconds: UInt64 {
-        guard let tickedAt else { return 0 }
-        let now = MonotonicClock.nanoseconds
-        return (now - min(now, tickedAt)) / 1_000_000
+    /// The time since the node's loop last ticked, in whole milliseconds; zero if no loop drives the node.
+    package var age: TimeAmount {
+        guard let tickedAt else { return .zero }
+        return .milliseconds(MonotonicClock.now.duration(since: tickedAt).wholeMilliseconds)
     }
 
-    package var isStale: Bool { ageMilliseconds > Self.maxAgeMilliseconds }
+    package var isStale: Bool { age > Self.maxAge }
 
     /// A sentence that says how long the loop has been silent; nil if the status is not older than `limit`.
-    package func silence(pastMilliseconds limit: UInt64 = maxAgeMilliseconds) -> String? {
-        let age = ageMilliseconds
-        return age > limit ? "the node hangs: its loop has not run for \(age / 1_000) s" : nil
+    package func silence(past limit: TimeAmount = maxAge) -> String? {
+        let age = self.age
+        return age > limit ? "the node hangs: its loop has not run for \(age.wholeSeconds) s" : nil
     }
 
     /// The first reason why the node cannot serve, if any.
@@ -72,7 +71,7 @@ extension NodeStatus {
         status.role = .unknown
         status.leaderID = nil
         status.leaderAPIAddress = nil
-        for place in status.members.indices { status.members[place].isLeader = false }
+        for position in status.members.indices { status.members[position].isLeader = false }
         status.trouble = failure ?? silence
         return status
     }
@@ -82,15 +81,15 @@ extension NodeStatus {
 package struct ArchiveStatus: Equatable, Sendable {
     /// The newest state that can be restored.
     package var index: LogIndex
-    /// The age of the oldest later write; 0 if there is none.
-    package var lagSeconds: UInt64
+    /// The age of the oldest later write; zero if there is none.
+    package var lag: Duration
     /// Nil unless an archiver has reported it.
     package var fullBackup: FullBackup?
 
     package struct FullBackup: Equatable, Sendable {
-        package var ageSeconds: UInt64
-        /// How long ago the next one was due; 0 if it is not.
-        package var overdueSeconds: UInt64
+        package var age: Duration
+        /// How long ago the next one was due; zero if it is not.
+        package var overdue: Duration
     }
 }
 
@@ -120,7 +119,7 @@ package struct NodeStatus: Sendable, Equatable {
     package var memberID = MemberID.none
     /// Lets clients tell clusters apart. It differs from the cluster id, which an outsider could use to impersonate a
     /// former member.
-    package var clusterToken: UInt64 = 0
+    package var clusterFingerprint: UInt64 = 0
     /// Determines which kinds of entries the cluster's log may contain.
     package var level = Level.first
     package var role = Role.follower
@@ -146,7 +145,7 @@ package struct NodeStatus: Sendable, Equatable {
     package var archive: ArchiveStatus?
     /// The progress of an incoming snapshot, in percent; nil if there is none.
     package var incomingSnapshotPercent: Int?
-    /// Writes are refused because the disk is full.
+    /// Writes are rejected because the disk is full.
     package var isDiskFull = false
     /// This node leads, and rejects writes because no majority has room for them.
     package var isMajorityFull = false
@@ -157,8 +156,8 @@ package struct NodeStatus: Sendable, Equatable {
     package var applyStall: String?
     /// Whether the node may still have to apply entries that were committed before it began following its leader.
     package var isCatchingUp = false
-    /// The file that the disk refused, if that is how the node found out that it is full.
-    package var refusedFile: String?
+    /// The file that the disk rejected, if that is how the node found out that it is full.
+    package var rejectedFile: String?
     /// Bytes in memtables, in log segments, and number of tables.
     package var memtableBytes = 0
     package var logBytes: UInt64 = 0
@@ -173,13 +172,13 @@ package struct NodeStatus: Sendable, Equatable {
     /// Peers that are connected without encryption, although this node would encrypt.
     package var plainPeers: Set<MemberID> = []
     /// When the node's loop last ticked, on ``MonotonicClock``; nil if no loop drives the node, as in the simulator.
-    package var tickedAt: UInt64?
+    package var tickedAt: MonotonicInstant?
 
     package init(isReplicated: Bool, nodeID: String) {
         self.isReplicated = isReplicated
         self.nodeID = nodeID
     }
 
-    /// See ``clusterToken``.
-    static func token(of cluster: ClusterID) -> UInt64 { Hash64.fold(cluster.high ^ Hash64.fold(cluster.low)) }
+    /// See ``clusterFingerprint``.
+    static func fingerprint(of cluster: ClusterID) -> UInt64 { Hash64.fold(cluster.high ^ Hash64.fold(cluster.low)) }
 }

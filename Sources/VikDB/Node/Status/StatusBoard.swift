@@ -7,15 +7,9 @@ package final class StatusBoard: Sendable {
     private struct State {
         var status: NodeStatus
         var counters = NodeCounters()
-        /// Excludes the metrics below, which other threads record.
+        /// Excludes the latency of reads, which other threads record, and the ``GatewayMetrics``.
         var metrics = NodeMetrics()
         var readLatency = Histogram.times
-        var answerTime = Histogram.times
-        var watchers = 0
-        var lostWatchers: UInt64 = 0
-        var etcdRequests: UInt64 = 0
-        var rejectedRequests: [AuthFailure: UInt64] = [:]
-        var observedRequests: [AuthFailure: UInt64] = [:]
     }
 
     private let state: Mutex<State>
@@ -31,18 +25,13 @@ package final class StatusBoard: Sendable {
         state.withLock { state in
             var metrics = state.metrics
             metrics.readLatency = state.readLatency
-            metrics.answerTime = state.answerTime
-            metrics.watchers = state.watchers
-            metrics.lostWatchers = state.lostWatchers
-            metrics.etcdRequests = state.etcdRequests
-            (metrics.rejectedRequests, metrics.observedRequests) = (state.rejectedRequests, state.observedRequests)
             return metrics
         }
     }
 
     /// Records that the loop is alive. The age of the status counts from the last call.
     package func ticked() {
-        let now = MonotonicClock.nanoseconds
+        let now = MonotonicClock.now
         state.withLock { $0.status.tickedAt = now }
     }
 
@@ -55,36 +44,10 @@ package final class StatusBoard: Sendable {
     }
 
     /// Records the latency of reads that arrived at these times and have just completed.
-    func observeReads(since times: some Sequence<UInt64>) {
-        let now = MonotonicClock.nanoseconds
+    func observeReads(since times: some Sequence<MonotonicInstant>) {
+        let now = MonotonicClock.now
         state.withLock { state in
             for time in times { state.readLatency.observe(now - time) }
-        }
-    }
-
-    func observeAnswers(_ count: Int, nanoseconds: UInt64) {
-        state.withLock { $0.answerTime.observe(nanoseconds, times: UInt64(count)) }
-    }
-
-    func observeWatchers(_ change: Int) {
-        state.withLock { $0.watchers += change }
-    }
-
-    func observeLostWatcher() {
-        state.withLock { $0.lostWatchers += 1 }
-    }
-
-    func observeEtcdRequest() {
-        state.withLock { $0.etcdRequests += 1 }
-    }
-
-    func observe(_ failure: AuthFailure, isRejected: Bool) {
-        state.withLock { state in
-            if isRejected {
-                state.rejectedRequests[failure, default: 0] += 1
-            } else {
-                state.observedRequests[failure, default: 0] += 1
-            }
         }
     }
 

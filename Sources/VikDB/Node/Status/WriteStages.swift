@@ -1,20 +1,21 @@
 import DequeModule
+import NIOCore
 import VikWire
 
-/// Where a leader's write spent its time, in nanoseconds.
+/// Where a leader's write spent its time.
 ///
 /// A class, so that the replies that come without one stay small.
 package final class WriteStages: Sendable {
     /// Until it was proposed: without a leader it waits for one.
-    package let queue: UInt64
+    package let queue: TimeAmount
     /// Until its entry was durable here, or committed by others if that came first.
-    package let log: UInt64
+    package let log: TimeAmount
     /// Until its entry was committed.
-    package let replicate: UInt64
+    package let replicate: TimeAmount
     /// Until it was applied.
-    package let apply: UInt64
+    package let apply: TimeAmount
 
-    package init(queue: UInt64, log: UInt64, replicate: UInt64, apply: UInt64) {
+    package init(queue: TimeAmount, log: TimeAmount, replicate: TimeAmount, apply: TimeAmount) {
         self.queue = queue
         self.log = log
         self.replicate = replicate
@@ -27,7 +28,7 @@ package final class WriteStages: Sendable {
 struct StageMarks {
     private struct Mark {
         let index: LogIndex
-        let time: UInt64
+        let time: MonotonicInstant
     }
 
     /// In the order of their indexes, from the first one that is not applied yet.
@@ -43,20 +44,23 @@ struct StageMarks {
     }
 
     private static func note(_ index: LogIndex, _ marks: inout Deque<Mark>) {
-        guard index > marks.last?.index ?? 0 else { return }
-        marks.append(Mark(index: index, time: MonotonicClock.nanoseconds))
+        let lastMarked: LogIndex = marks.last?.index ?? 0
+        guard index > lastMarked else { return }
+        marks.append(Mark(index: index, time: MonotonicClock.now))
     }
 
     /// When the entry at `index` became durable locally and when it was committed, given that it was proposed at
     /// `start` and applied at `end`. Called in log order.
-    mutating func times(of index: LogIndex, from start: UInt64, to end: UInt64) -> (durable: UInt64, committed: UInt64)
-    {
+    mutating func times(of index: LogIndex, from start: MonotonicInstant, to end: MonotonicInstant) -> (
+        durable: MonotonicInstant, committed: MonotonicInstant
+    ) {
         let committed = max(Self.time(of: index, &committed) ?? end, start)
         let durable = max(Self.time(of: index, &durable) ?? committed, start)
         return (min(durable, committed), committed)
     }
 
-    private static func time(of index: LogIndex, _ marks: inout Deque<Mark>) -> UInt64? {
+    /// The time of the first mark that covers `index`, if there is one. Earlier marks are dropped.
+    private static func time(of index: LogIndex, _ marks: inout Deque<Mark>) -> MonotonicInstant? {
         while let first = marks.first, first.index < index { marks.removeFirst() }
         return marks.first?.time
     }

@@ -8,8 +8,8 @@ struct Applier {
     var stage: ApplyStage
     var stages = StageMarks()
     var prefetch: KeyPrefetch
-    /// When the run on the apply lane began, in nanoseconds.
-    private(set) var runStart: UInt64 = 0
+    /// When the run on the apply lane began.
+    private(set) var runStart: MonotonicInstant = .distantPast
     private let options: NodeOptions
     private let lanes: NodeLanes
 
@@ -23,7 +23,8 @@ struct Applier {
     /// Begins to apply the next run of entries, if there is one and the engine can take it.
     ///
     /// - Returns: the run if it was applied at once. Otherwise it arrives as an input.
-    mutating func begin(_ core: inout RaftCore, _ writes: inout WriteQueue, clock: () -> UInt64) throws(StorageError)
+    mutating func begin(_ core: inout RaftCore, _ writes: inout WriteQueue, clock: () -> MonotonicInstant)
+        throws(StorageError)
         -> AppliedRun?
     {
         guard stage.applied < core.applicable, !lanes.engine.isStalled,
@@ -32,11 +33,10 @@ struct Applier {
         let maxBytes = options.maxApplyBytes
         let cached = core.cachedEntries(
             from: run.lowerBound, through: run.upperBound, maxBytes: maxBytes, maxCount: options.maxApplyEntries)
-        if let cached, cached.last?.index == core.applicable,
-            let operations = operationsIfFew(in: cached),
+        // A run is applied on the loop only if it is small and nothing else waits. The engine may still decline.
+        if let cached, cached.last?.index == core.applicable, let operations = operationsIfFew(in: cached) {
             let results = try lanes.engine.applyAtOnce(cached, operations: operations)
-        {
-            return AppliedRun(cached, results)
+            if let results { return AppliedRun(cached, results) }
         }
         runStart = clock()
         let reads = writes.reads(through: run.upperBound)
@@ -60,27 +60,31 @@ struct Applier {
         if let entries, entries.contains(where: \.kind.readsState) { prefetch.begin(run: entries) }
     }
 
-    /// Returns nil if there are too many operations or bytes, or if any entry reads state.
+    /// The number of operations; nil if there are too many operations or bytes, or if any entry reads state.
     private func operationsIfFew(in entries: [Entry]) -> Int? {
         guard entries.count <= options.maxDirectOperations else { return nil }
-        var (operations, bytes) = (0, 0)
+        var operations = 0
+        var bytes = 0
         for entry in entries {
             guard !entry.kind.readsState else { return nil }
             let payload = entry.payload
+            // The payload of a command begins with the number of its operations. Any other entry counts as one.
             let announced: UInt32? = entry.kind == .command ? payload.getInteger(at: payload.readerIndex) : nil
             operations += Int(announced ?? 1)
             bytes += entry.bytes.readableBytes
         }
-        return operations <= options.maxDirectOperations && bytes <= options.maxDirectBytes ? operations : nil
+        guard operations <= options.maxDirectOperations, bytes <= options.maxDirectBytes else { return nil }
+        return operations
     }
 
+    /// Ends a run, and replies to the writes whose entries it has applied.
     mutating func finish(
         _ run: AppliedRun, _ core: inout RaftCore, _ writes: inout WriteQueue, _ metrics: inout NodeMetrics,
         _ replies: inout ReplyBatch
     ) {
         let first = stage.applied + 1
         stage.end(run)
-        let time = MonotonicClock.nanoseconds
+        let time = MonotonicClock.now
         while let write = writes.popApplied(through: run.through) {
             // The entry at this index may be another leader's.
             guard core.termOfEntry(at: write.index) == write.term, let result = run.results[Int(write.index - first)]
@@ -90,6 +94,7 @@ struct Applier {
             }
             let slow = note(write, appliedAt: time, &metrics)
             if case .decided(let decision, _) = result {
+                // A transaction that is only replayed under its idempotency key names its first run.
                 if decision.firstRun == 0 {
                     metrics.transactions[decision.outcome, default: 0] += 1
                     metrics.increments += UInt64(decision.numbers.count)
@@ -105,7 +110,9 @@ struct Applier {
     /// Records the stage timings of an applied write.
     ///
     /// - Returns: the timings, if the write was slow enough to report them to its caller.
-    private mutating func note(_ write: PendingWrites.Pending, appliedAt now: UInt64, _ metrics: inout NodeMetrics)
+    private mutating func note(
+        _ write: PendingWrites.Pending, appliedAt now: MonotonicInstant, _ metrics: inout NodeMetrics
+    )
         -> WriteStages?
     {
         let (durable, committed) = stages.times(of: write.index, from: write.since, to: now)
@@ -114,7 +121,7 @@ struct Applier {
         metrics.logTime.observe(durable - write.since)
         metrics.replicationTime.observe(committed - durable)
         metrics.applyTime.observe(now - committed)
-        guard now - write.admitted >= options.slowNanoseconds else { return nil }
+        guard now - write.admitted >= options.slowThreshold else { return nil }
         return WriteStages(
             queue: write.since - write.admitted, log: durable - write.since, replicate: committed - durable,
             apply: now - committed)

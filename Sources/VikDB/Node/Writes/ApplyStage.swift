@@ -8,6 +8,7 @@ struct ApplyStage {
     private(set) var isRunning = false
     /// The index being timed, and the tick at which it was sampled. Once it is applied, a new sample is taken.
     private var timed: (index: LogIndex, since: NodeInstant) = (0, .start)
+    /// How long the previous sample took to be applied.
     private var lastWait: NodeDuration = .zero
     /// The time between an entry becoming applicable and being applied; 0 if none is waiting.
     private(set) var lag: NodeDuration = .zero
@@ -29,7 +30,9 @@ struct ApplyStage {
     mutating func begin(applicable: LogIndex, maxEntries: Int) -> ClosedRange<LogIndex>? {
         guard !isRunning, applied < applicable else { return nil }
         isRunning = true
-        return applied + 1...min(applicable, applied + maxEntries)
+        let first = applied + 1
+        let last = min(applicable, applied + maxEntries)
+        return first...last
     }
 
     mutating func end(_ run: AppliedRun) {

@@ -61,15 +61,17 @@ struct ForwardedWrites {
         _ window: inout WriteWindow, _ replies: inout ReplyBatch
     ) -> PeerViolation? {
         guard let write = waiting[reply.id], write.leader == member else { return nil }
-        var violation: PeerViolation?
-        if !write.proposal.mayBeAnswered(by: reply.outcome) { violation = .answersOtherwise(reply.id) }
-        if violation == nil, case .written(let version, _) = outcome {
+        remove(reply.id)
+        guard write.proposal.mayBeAnswered(by: reply.outcome) else {
+            replies.append(.unknown(.connectionLost), to: write.caller)
+            return .answersOtherwise(reply.id)
+        }
+        if case .written(let version, _) = outcome {
             newestVersion = max(newestVersion, version)
             window.complete(cost: write.cost.amount, latency: now - write.tick)
         }
-        replies.append(violation == nil ? outcome : .unknown(.connectionLost), to: write.caller)
-        remove(reply.id)
-        return violation
+        replies.append(outcome, to: write.caller)
+        return nil
     }
 
     /// Shortens the wait for a deposed leader, which may be frozen with its connections open.
@@ -116,7 +118,10 @@ struct ForwardedWrites {
     /// Replies in the order of the writes, so that simulations are deterministic.
     private mutating func abandon(_ replies: inout ReplyBatch, because reason: (Waiting) -> UnknownReason?) {
         guard !waiting.isEmpty else { return }
-        let abandoned = waiting.compactMap { id, write in reason(write).map { (id: id, write.caller, $0) } }
+        var abandoned: [(id: UInt64, caller: Caller<WriteOutcome>, reason: UnknownReason)] = []
+        for (id, write) in waiting {
+            if let cause = reason(write) { abandoned.append((id, write.caller, cause)) }
+        }
         for (id, caller, reason) in abandoned.sorted(by: { $0.id < $1.id }) {
             replies.append(.unknown(reason), to: caller)
             remove(id)
@@ -155,11 +160,17 @@ extension Proposal {
             default: false
             }
         case .decided(_, let decision, let results):
-            if kind == .lease { return (try? LeaseCommand.idempotencyKey(in: payload)) != nil && results.isEmpty }
+            if kind == .lease {
+                // A lease command gets such a reply only if it has an idempotency key.
+                let key = try? LeaseCommand.idempotencyKey(in: payload)
+                return key != nil && results.isEmpty
+            }
             guard kind == .transaction, let transaction = try? Transaction(from: payload) else { return false }
             let reads = reads?.reads(for: decision.outcome).count ?? 0
             // A correct leader replays the result of another request whose checksum is the same.
-            return (decision.firstRun != 0 || decision.fits(transaction)) && results.count == reads
+            let isReplay = decision.firstRun != 0
+            guard isReplay || decision.fits(transaction) else { return false }
+            return results.count == reads
         }
     }
 }

@@ -7,18 +7,20 @@ import VikWire
 /// it for the entries that it logs, and again for those that are slow to apply: a flush or merge may have moved their
 /// keys since. Confined to the node's loop.
 struct KeyPrefetch {
+    /// The most groups of logged entries that are read at a time, so that jobs do not pile up behind a slow disk.
     private static let maxLoggedGroups: Int = 32
-    /// A run of the engine ends after about this many, and reading further ahead would only delay its own.
+    /// A run of the engine ends after about this many lookups, and reading further ahead would only delay its own.
     private static let maxLookupsOfRun: Int = 1_000
     /// How long after a miss prefetching is worth its time.
     private static let missMemory: NodeDuration = .milliseconds(100)
 
     private let lanes: NodeLanes
-    /// What is being read.
+    /// The number of logged groups that are being read.
     private var loggedGroups: Int = 0
     private var isReadingRun: Bool = false
     private var misses: UInt64 = 0
     private var lastMiss: NodeInstant?
+    /// Whether a lookup has missed the cache within ``missMemory``.
     private var isWorthwhile = false
 
     init(lanes: NodeLanes) {
@@ -36,9 +38,11 @@ struct KeyPrefetch {
             self.misses = misses
             lastMiss = now
         }
-        isWorthwhile = lastMiss.map { now - $0 < Self.missMemory } ?? false
+        guard let lastMiss else { return }
+        isWorthwhile = now - lastMiss < Self.missMemory
     }
 
+    /// Reads the keys of entries that are being written to the log, if that is worthwhile.
     mutating func begin(logged entries: [Entry]) {
         guard isWorthwhile, loggedGroups < Self.maxLoggedGroups, entries.contains(where: \.kind.readsState) else {
             return
@@ -71,7 +75,8 @@ struct KeyPrefetch {
         }
     }
 
-    /// Ends with ``NodeInput/writePrefetched(_:_:)``.
+    /// Reads the keys of a waiting write, then measures it in a trial run. Ends with
+    /// ``NodeInput/writePrefetched(_:_:)``.
     func begin(_ proposal: Proposal, _ ticket: PrefetchTicket) {
         lanes.run(.prefetch) { [lanes] () throws(StorageError) in
             let lookups = try lanes.engine.view().lookups(of: proposal)

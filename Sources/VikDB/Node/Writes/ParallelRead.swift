@@ -14,6 +14,7 @@ final class ParallelRead: Sendable {
     private let lanes: NodeLanes
     private let completion: Completion
     private let nextLookup: Atomic<Int> = Atomic(0)
+    /// The number of jobs that are queued or running.
     private let jobs: Atomic<Int>
 
     private init(_ lookups: [KeyLookup], jobs: Int, lanes: NodeLanes, completion: @escaping Completion) {
@@ -29,14 +30,17 @@ final class ParallelRead: Sendable {
     static func run(_ lookups: [KeyLookup], on lanes: NodeLanes, completion: @escaping Completion)
         throws(StorageError) -> NodeInput?
     {
-        let sample = stride(from: 0, to: lookups.count, by: max(1, lookups.count / sampleSize)).map { lookups[$0] }
+        let spacing = max(1, lookups.count / sampleSize)
+        let sample = stride(from: 0, to: lookups.count, by: spacing).map { lookups[$0] }
         if try lanes.engine.view().hasInMemory(sample) { return try completion() }
-        let jobs = min(maxJobs, (lookups.count + lookupsPerJob - 1) / lookupsPerJob)
+        let batches = (lookups.count + lookupsPerJob - 1) / lookupsPerJob
+        let jobs = min(maxJobs, batches)
         let read = ParallelRead(lookups, jobs: jobs, lanes: lanes, completion: completion)
         for _ in 0..<jobs { read.submitJob() }
         return nil
     }
 
+    /// Each job reads the next few keys, and submits its successor if any are left. The last one calls `completion`.
     private func submitJob() {
         lanes.run(.prefetch) { [self] () throws(StorageError) in
             let (start, end) = nextLookup.add(Self.lookupsPerJob, ordering: .relaxed)

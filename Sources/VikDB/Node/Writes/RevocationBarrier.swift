@@ -18,12 +18,14 @@ struct RevocationBarrier {
 
     mutating func close(until index: LogIndex) { self.index = index }
 
-    /// After a restart the entries are only on disk, and any of them may be one.
+    /// The last unapplied entry that may revoke something; 0 if there is none. After a restart the entries are only on
+    /// disk, and any of them may be one.
     private static func lastRevocation(in core: inout RaftCore, after applied: LogIndex) -> LogIndex {
         guard applied < core.lastIndex else { return 0 }
         guard
             let entries = core.cachedEntries(from: applied + 1, through: core.lastIndex, maxBytes: .max, maxCount: .max)
         else { return core.lastIndex }
-        return entries.last { $0.kind == .token && TokenCommand.mayRevoke($0.payload) }?.index ?? 0
+        let revocation = entries.last { $0.kind == .token && TokenCommand.mayRevoke($0.payload) }
+        return revocation?.index ?? 0
     }
 }

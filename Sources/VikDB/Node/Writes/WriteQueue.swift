@@ -28,6 +28,7 @@ struct WriteQueue {
     /// What this leader has proposed and not yet applied, including writes that have timed out.
     private var unapplied: Deque<Group> = []
     private var unappliedLoad = WriteLoad()
+    private var barrier: RevocationBarrier = RevocationBarrier()
 
     var count: Int { admitted.count + proposed.count }
     var load: WriteLoad { admittedLoad + unappliedLoad }
@@ -39,6 +40,7 @@ struct WriteQueue {
         admitted.contains { !$0.write.proposal.renewsLeases && $0.write.proposal.kind != .archive }
     }
 
+    /// Whether a renewal or touch that arrived at `tick` or earlier has not been proposed yet.
     func holdsRenewalOrTouch(arrivedBy tick: NodeInstant) -> Bool {
         admitted.contains { $0.write.tick <= tick && $0.write.cost.extendsLifetimes }
     }
@@ -58,21 +60,26 @@ struct WriteQueue {
         admitted.append(Admitted(write: write, deadline: deadline))
     }
 
+    /// Whether this leader has applied every entry of its log that may revoke a token.
+    mutating func areRevocationsApplied(_ core: inout RaftCore, applied: LogIndex) -> Bool {
+        barrier.isOpen(&core, applied: applied)
+    }
+
     /// Proposes the admitted writes together, so that they share one allocation, one append and one sync. Those after a
     /// command that may revoke a token stay admitted, except for renewals.
     ///
-    /// - Returns: the index of that command, if there was one.
+    /// If the cluster's level allows access tokens, the caller must first check ``areRevocationsApplied(_:applied:)``.
     mutating func propose(to core: inout RaftCore, now: NodeInstant, deadline: NodeInstant, _ replies: inout ReplyBatch)
-        -> LogIndex?
     {
-        let revocation = neededLevel < .tokens ? nil : moveRenewalsBeforeFirstRevocation()
-        let count = revocation.map { $0 + 1 } ?? admitted.count
+        var revocation: Int?
+        if neededLevel >= .tokens { revocation = moveRenewalsBeforeFirstRevocation() }
+        let count = if let revocation { revocation + 1 } else { admitted.count }
         guard let (first, term) = core.propose((0..<count).map { admitted[$0].write.proposal }) else {
             // Too many bytes wait to be committed.
-            refuseAdmitted(.overloaded, &replies)
-            return nil
+            rejectAdmitted(.overloaded, &replies)
+            return
         }
-        let since = MonotonicClock.nanoseconds
+        let since = MonotonicClock.now
         var load = WriteLoad()
         for offset in 0..<count {
             proposed.append(
@@ -83,10 +90,11 @@ struct WriteQueue {
             load.add(admitted[offset].write.cost)
         }
         unapplied.append(Group(last: first + count - 1, load: load, tick: now))
-        (admittedLoad, unappliedLoad) = (admittedLoad - load, unappliedLoad + load)
+        admittedLoad = admittedLoad - load
+        unappliedLoad = unappliedLoad + load
         admitted.removeFirst(count)
         if admitted.isEmpty { neededLevel = .first }
-        return revocation.map { first + $0 }
+        if let revocation { barrier.close(until: first + revocation) }
     }
 
     /// Each revocation takes a commit of its own, and a lease must not have to outlast a series of them.
@@ -117,19 +125,20 @@ struct WriteQueue {
         return wasRenewal
     }
 
-    /// Refuses admitted writes that have waited for a leader until their deadline.
+    /// Rejects admitted writes that have waited for a leader until their deadline.
     ///
-    /// - Parameter now: the current tick; nil to refuse all of them.
+    /// - Parameter now: the current tick; nil to reject all of them.
     /// - Returns: whether one of them was a renewal or a touch.
     @discardableResult
-    mutating func refuseAdmitted(_ refusal: Refusal, expiredAt now: NodeInstant? = nil, _ replies: inout ReplyBatch)
+    mutating func rejectAdmitted(_ rejection: Rejection, expiredAt now: NodeInstant? = nil, _ replies: inout ReplyBatch)
         -> Bool
     {
         var wasRenewal = false
-        let count = now.map { now in admitted.prefix { $0.deadline <= now }.count } ?? admitted.count
+        var count = admitted.count
+        if let now, let firstInTime = admitted.firstIndex(where: { $0.deadline > now }) { count = firstInTime }
         for held in admitted.prefix(count) {
             admittedLoad.remove(held.write.cost)
-            replies.append(.notApplied(refusal), to: held.write.caller)
+            replies.append(.notApplied(rejection), to: held.write.caller)
             if held.write.cost.extendsLifetimes { wasRenewal = true }
         }
         admitted.removeFirst(count)
@@ -150,7 +159,8 @@ struct WriteQueue {
 
     /// Removes and returns the admitted writes.
     mutating func takeAdmitted() -> [Admitted] {
-        (admittedLoad, neededLevel) = (WriteLoad(), .first)
+        admittedLoad = WriteLoad()
+        neededLevel = .first
         return exchange(&admitted, with: [])
     }
 
@@ -169,7 +179,10 @@ struct WriteQueue {
     }
 
     /// This node no longer leads, so its entries may never be applied.
-    mutating func forgetUnapplied() { (unapplied, unappliedLoad) = ([], WriteLoad()) }
+    mutating func forgetUnapplied() {
+        unapplied = []
+        unappliedLoad = WriteLoad()
+    }
 
     /// The reads that clients attached to the entries up to `index`.
     func reads(through index: LogIndex) -> [LogIndex: TransactionReads] {
@@ -196,75 +209,11 @@ struct WriteQueue {
         }
     }
 
-    /// The same for those that are not after `index`.
+    /// Answers the proposed writes up to `index` with an unknown outcome.
     mutating func abandonProposed(through index: LogIndex, _ reason: UnknownReason, _ replies: inout ReplyBatch) {
         while let write = proposed.popFirst(through: index) {
             replies.append(.unknown(reason), to: write.caller)
         }
-    }
-}
-
-/// This node's proposals whose entries are not applied yet, in log order, which is also the order of their deadlines.
-struct PendingWrites {
-    struct Pending {
-        let index: LogIndex
-        let term: Term
-        let deadline: NodeInstant
-        /// When it arrived and when it was proposed, on ``MonotonicClock``. Only metrics use them.
-        let admitted: UInt64
-        let since: UInt64
-        let caller: Caller<WriteOutcome>
-    }
-
-    private var queue: Deque<Pending> = []
-    /// The reads attached to transactions, by entry index. They are removed together with their write, because another
-    /// entry may later take that index.
-    private var reads: [LogIndex: TransactionReads] = [:]
-
-    var count: Int { queue.count }
-    var isEmpty: Bool { queue.isEmpty }
-
-    /// - Parameter along: the reads that the client attached to the write.
-    mutating func append(_ pending: Pending, reading along: TransactionReads?) {
-        precondition(queue.last.map { $0.index < pending.index } ?? true, "proposals have increasing indexes")
-        queue.append(pending)
-        if let along { reads[pending.index] = along }
-    }
-
-    /// The reads attached to the entries up to `index`. If another leader's entry has taken an index, the results are
-    /// discarded.
-    func reads(through index: LogIndex) -> [LogIndex: TransactionReads] {
-        reads.isEmpty ? [:] : reads.filter { $0.key <= index }
-    }
-
-    /// Removes and returns the first write, if its entry is not after `index`.
-    mutating func popFirst(through index: LogIndex) -> Pending? {
-        guard let first = queue.first, first.index <= index else { return nil }
-        return removeFirst()
-    }
-
-    /// Removes and returns the first write, if it has timed out.
-    mutating func popFirst(expiredAt now: NodeInstant) -> Pending? {
-        guard let first = queue.first, first.deadline <= now else { return nil }
-        return removeFirst()
-    }
-
-    /// Removes and returns the last write, if its entry is after `index`.
-    mutating func popLast(after index: LogIndex) -> Pending? {
-        guard let last = queue.last, last.index > index else { return nil }
-        queue.removeLast()
-        forget(last)
-        return last
-    }
-
-    private mutating func removeFirst() -> Pending {
-        let first = queue.removeFirst()
-        forget(first)
-        return first
-    }
-
-    private mutating func forget(_ removed: Pending) {
-        if !reads.isEmpty { reads[removed.index] = nil }
     }
 }
 

@@ -4,24 +4,10 @@ import unittest
 
 import etcd3gw
 from etcd3gw.exceptions import Etcd3Exception
-from gateway import Client, TokenCluster, b64, wait_until_serving
+from gateway import Client, TokenTestCase, b64
 
 
-class AuthenticationTests(unittest.TestCase):
-    cluster: TokenCluster
-    port: int
-
-    @classmethod
-    def setUpClass(cls) -> None:
-        cls.cluster = cls.enterClassContext(TokenCluster())
-        leader = wait_until_serving(cls.cluster)
-        cls.port = next(node for node in cls.cluster.nodes if node is not leader).api
-        cls.cluster.enforce()
-
-    def setUp(self) -> None:
-        self.name = self._testMethodName[:64]
-        self.secret = self.cluster.create_token(self.name, "/app/")
-
+class AuthenticationTests(TokenTestCase):
     def etcd3gw_client(self, secret: str) -> etcd3gw.Etcd3Client:
         client = etcd3gw.client("127.0.0.1", self.port, timeout=20)
         client.session.trust_env = False

@@ -15,7 +15,7 @@ import sys
 import tempfile
 import unittest
 
-from gateway import PROGRAM, ROOT_TOKEN, Client, Cluster, TokenCluster, b64, wait_for, wait_until_serving
+from gateway import PROGRAM, ROOT_TOKEN, Client, Cluster, TokenTestCase, b64, wait_for, wait_until_serving
 
 IS_QUICK = "--quick" in sys.argv
 MIB = 1 << 20
@@ -97,10 +97,8 @@ class ErrorTestCase(unittest.TestCase):
         return self.succeed("lease/grant", {"TTL": 600})["ID"]
 
 
-class AuthenticationTests(ErrorTestCase):
+class AuthenticationTests(ErrorTestCase, TokenTestCase):
     """The table under "Authentication", at a follower."""
-
-    cluster: TokenCluster
 
     KEY_REQUESTS = {
         "kv/range": key("/other"),
@@ -121,16 +119,8 @@ class AuthenticationTests(ErrorTestCase):
     }
     ALL_REQUESTS = KEY_REQUESTS | ADMIN_REQUESTS | OTHER_REQUESTS
 
-    @classmethod
-    def setUpClass(cls) -> None:
-        cls.cluster = cls.enterClassContext(TokenCluster())
-        leader = wait_until_serving(cls.cluster)
-        cls.port = next(node for node in cls.cluster.nodes if node is not leader).api
-        cls.cluster.enforce()
-
     def setUp(self) -> None:
-        self.name = self._testMethodName[:64]
-        self.secret = self.cluster.create_token(self.name, "/app/")
+        super().setUp()
         self.authorization = self.succeed("auth/authenticate", {"name": self.name, "password": self.secret})["token"]
 
     @contextlib.contextmanager
@@ -256,7 +246,7 @@ class AuthenticationTests(ErrorTestCase):
 
 
 class RefusalTests(ErrorTestCase):
-    """The table under "Refused", at a follower. No test changes the keys under many/ and large/."""
+    """The table under "Rejected requests", at a follower. No test changes the keys under many/ and large/."""
 
     PAGE = 1100
 
@@ -416,7 +406,7 @@ class RefusalTests(ErrorTestCase):
 
 
 class ShortageTests(ErrorTestCase):
-    """The rows under "Refused" that leave a node unfit for other tests. Each has a standalone node of its own."""
+    """The rows under "Rejected requests" that leave a node unfit for other tests. Each has a node of its own."""
 
     def setUp(self) -> None:
         cluster = self.enterContext(Cluster(tempfile.gettempdir(), ["-max-range-limit", "2"], count=1, program=PROGRAM))

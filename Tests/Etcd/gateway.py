@@ -10,6 +10,7 @@ import socket
 import sys
 import tempfile
 import threading
+import unittest
 from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "scripts", "measure"))
@@ -85,6 +86,24 @@ def wait_until_serving(cluster):
 
     wait_for("the start of the cluster", lambda: all(map(serves, cluster.nodes)), 60)
     return cluster.wait_for_leader()
+
+
+class TokenTestCase(unittest.TestCase):
+    """Runs its tests at a follower that enforces tokens. Each test has a token of its own for the prefix /app/."""
+
+    cluster: TokenCluster
+    port: int
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.cluster = cls.enterClassContext(TokenCluster())
+        leader = wait_until_serving(cls.cluster)
+        cls.port = next(node for node in cls.cluster.nodes if node is not leader).api
+        cls.cluster.enforce()
+
+    def setUp(self) -> None:
+        self.name = self._testMethodName[:64]
+        self.secret = self.cluster.create_token(self.name, "/app/")
 
 
 def b64(data):

@@ -3,7 +3,7 @@ import Logging
 import NIOCore
 import VikWire
 
-/// The file of `-audit-log`: who changed the cluster, who was refused, and, with `-audit-writes`, who wrote.
+/// The file of `-audit-log`: who changed the cluster, who was rejected, and, with `-audit-writes`, who wrote.
 ///
 /// Thread-safe. A dedicated thread writes and reopens the file, so callers never wait for the disk. The thread and the
 /// open file last until the process exits.
@@ -35,7 +35,12 @@ package final class AuditLog: Sendable {
                     "the audit log cannot be written: its lines are dropped",
                     metadata: ["file": "\(path)", "error": "\(errorText(code))"])
             },
-            sentence: { "{\"time\":\"\(WallClock.timestamp)\",\"dropped\":\($0)}" })
+            sentence: { count in
+                JSONWriter.text { json in
+                    json.field("time", WallClock.timestamp)
+                    json.field("dropped", count)
+                }
+            })
     }
 
     private static func open(_ path: String) throws(Failure) -> Int32 {
@@ -71,143 +76,15 @@ package final class AuditLog: Sendable {
         }
     }
 
-    /// Waits until all lines so far are written, for at most this many milliseconds.
+    /// Waits until all lines so far are written, for at most `limit`.
     ///
     /// - Returns: whether they were all written in time.
-    package func drain(milliseconds: UInt64) -> Bool { writer.drain(milliseconds: milliseconds) }
+    package func drain(atMost limit: TimeAmount) -> Bool { writer.drain(atMost: limit) }
 
     /// The total number of dropped lines.
     var droppedLines: Int { writer.dropped }
 
     func write(_ record: AuditRecord) {
         writer.write(line: record.line(at: WallClock.timestamp))
-    }
-}
-
-/// A line of the audit log: the client, its request and the outcome. It may contain keys, but never values.
-struct AuditRecord {
-    /// Who sent a request.
-    struct Client {
-        var address: String
-        /// The subject and fingerprint of the client's certificate, if one was required.
-        var certificate: String?
-        var fingerprint: String?
-    }
-
-    /// What a request is about, beyond its route.
-    enum Subject {
-        case key([UInt8])
-        /// - operations: for a transaction, the total of both branches.
-        case batch(operations: Int, firstKeys: [[UInt8]])
-        case range(KeyRange)
-        case member(String, address: String? = nil)
-        case leases([LogIndex])
-        /// A change of a token or the mode, in words.
-        case change(String)
-
-        /// The maximum number of a batch's keys listed on one line.
-        private static let maxKeys = 16
-    }
-
-    var client: Client
-    var identity = Identity.anonymous
-    /// Nil, like `path`, if the connection was refused before a request arrived.
-    var method: RequestMethod?
-    /// The route as written in docs/http-api.md.
-    var path: String?
-    var subject: Subject?
-    /// Nil if no response was sent.
-    var status: HTTPStatus?
-    /// Why the request failed.
-    var reason: String?
-    /// How many failed requests have no line, since the previous one that has.
-    var omitted = 0
-
-    /// The record as JSON, with control characters escaped, so that it is one line.
-    func line(at time: String) -> String {
-        var line = ByteBuffer(string: "{\"time\":\"\(time)\"")
-        line.writeField("client", client.address)
-        line.writeField("certificate", client.certificate)
-        line.writeField("fingerprint", client.fingerprint)
-        line.writeField("token", identity.token?.name)
-        if identity.isRoot { line.writeString(",\"root\":true") }
-        line.writeField("claimed_token", identity.claimedName)
-        line.writeField("method", method?.rawValue)
-        line.writeField("route", path)
-        switch subject {
-        case .key(let key):
-            line.writeString(",\"key\":")
-            line.writeBase64(key)
-        case .batch(let operations, let keys):
-            line.writeString(",\"operations\":\(operations),\"keys\":[")
-            for (position, key) in keys.enumerated() {
-                if position > 0 { line.writeString(",") }
-                line.writeBase64(key)
-            }
-            line.writeString("]")
-        case .range(let range):
-            line.writeString(",\"start\":")
-            line.writeBase64(range.start)
-            line.writeString(",\"end\":")
-            line.writeBase64(range.end)
-        case .member(let nodeName, let address):
-            line.writeField("member", nodeName)
-            line.writeField("address", address)
-        case .leases(let leases):
-            line.writeString(",\"leases\":[" + leases.map(String.init).joined(separator: ",") + "]")
-        case .change(let change): line.writeField("change", change)
-        case nil: break
-        }
-        if let status { line.writeString(",\"status\":\(status.rawValue)") }
-        line.writeField("reason", reason)
-        if omitted > 0 { line.writeString(",\"omitted\":\(omitted)") }
-        line.writeString("}")
-        return String(buffer: line)
-    }
-}
-
-extension AuditRecord.Subject {
-    init?(_ request: AdminRequest) {
-        switch request {
-        case .setMember(let nodeName, let address, _): self = .member(nodeName, address: address)
-        case .remove(let nodeName), .promote(let nodeName), .transferLeadership(to: let nodeName?):
-            self = .member(nodeName)
-        case .transferLeadership(to: nil), .mergeTables: return nil
-        }
-    }
-
-    /// Lists the keys that the operations write, and the start key of each range that they delete.
-    init(_ operations: [Transaction.Operation]) {
-        var keys: [[UInt8]] = []
-        for operation in operations where keys.count < Self.maxKeys && !keys.contains(operation.key) {
-            keys.append(operation.key)
-        }
-        self = .batch(operations: operations.count, firstKeys: keys)
-    }
-
-    /// - Parameter command: the encoded batch.
-    init?(_ command: ByteBuffer) {
-        var keys: [[UInt8]] = []
-        let count = try? Command.forEachOperation(in: command) { _, key, _ in
-            // Duplicate keys are listed once, so that they cannot crowd out other keys.
-            if keys.count < Self.maxKeys, !keys.contains(where: { $0.elementsEqual(key) }) { keys.append(Array(key)) }
-        }
-        guard let count else { return nil }
-        self = .batch(operations: count, firstKeys: keys)
-    }
-}
-
-extension ByteBuffer {
-    /// Writes nothing if `text` is nil.
-    fileprivate mutating func writeField(_ name: StaticString, _ text: String?) {
-        guard let text else { return }
-        writeString(",\"\(name)\":")
-        writeQuoted(text)
-    }
-
-    fileprivate mutating func writeBase64(_ bytes: [UInt8]) {
-        writeString("\"")
-        Base64.encode(bytes.span, into: &self)
-        writeString("\"")
     }
 }

@@ -2,11 +2,11 @@ import Logging
 import NIOCore
 import VikWire
 
-/// The gateway's state on one event loop: connections, request tokens and the clock for timeouts. Bound to that loop,
+/// The gateway's state on one event loop: connections, request ids and the clock for timeouts. Bound to that loop,
 /// except for its reply sinks, which the node calls from its own threads.
 ///
-/// A token is a connection's slot and that slot's generation, which changes with each request, with its reply, and when
-/// the connection closes. A reply that comes too late finds another generation and is dropped.
+/// A request id is a connection's slot and that slot's generation, which changes with each request, with its reply, and
+/// when the connection closes. A reply that comes too late finds another generation and is dropped.
 ///
 /// `@unchecked Sendable`: the sinks touch only immutable state; everything else runs on `eventLoop`, as preconditions
 /// check.
@@ -57,6 +57,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     private(set) var now = GatewayInstant.start + .tick
     let timeouts: HTTPExchange.Timeouts
     private static let tick = TimeAmount.milliseconds(Int64(GatewayClock.tickMilliseconds))
+    /// The low bits of a request id hold the slot, and the others its generation.
     private static let slotBits = 24
     private static let renewalInterval: GatewayDuration = .seconds(1)
     private static let reminderInterval: GatewayDuration = .minutes(1)
@@ -70,7 +71,8 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     private var warnedAddress: String?
     private var slowRequests: SlowRequests?
     private var slowReaders = Reminder(first: reminderInterval, longest: 60 * reminderInterval)
-    private var slots: [Slot] = []
+    /// Every request changes its slot several times, and no access calls back into the loop.
+    @exclusivity(unchecked) private var slots: [Slot] = []
     private var freeSlots: [Int] = []
     private var connectionCount = 0
     private var deadlineChecks: SlotTimers = SlotTimers()
@@ -106,18 +108,15 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
         accessLog = AccessLog(service: service, isSecure: redirect.ownAddress?.isSecure == true, logger: logger)
         self.budget = budget
         self.logger = logger
-        slowRequests = options.slowNanoseconds.map { SlowRequests(limit: $0, logger: logger) }
+        slowRequests = options.slowThreshold.map { SlowRequests(limit: $0, logger: logger) }
         timeouts = HTTPExchange.Timeouts(options)
-        checkInterval = max(.tick, .milliseconds(Int(options.acknowledgementInterval.nanoseconds / 1_000_000)))
+        checkInterval = max(.tick, .milliseconds(Int(options.acknowledgementInterval.wholeMilliseconds)))
         bodies = Quota(limit: options.maxCollectedBytes)
         answers = Quota(limit: options.maxUnsentBytes)
         pages = PageQueue(limit: options.maxPages)
         feed = ChangeFeed(eventLoop: eventLoop, service: service, options)
         turns = TurnScheduler(eventLoop: eventLoop, service: service)
     }
-
-    /// The event loop's clock, which a simulation controls.
-    private var nanoseconds: UInt64 { eventLoop.now.uptimeNanoseconds }
 
     var browserRules: BrowserRules { options.browserRules }
 
@@ -154,12 +153,12 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
         if let storedSinks { return storedSinks }
         let sinks = Sinks(
             writes: sink { [self] reply in
-                connection(awaiting: reply.token)?.complete(reply)
+                connection(awaiting: reply.requestID)?.complete(reply)
                 return if case .written = reply.outcome { true } else { false }
             }, reads: sink { $0.complete($1) }, catchUps: sink { $0.complete(catchingUp: $1) },
             changes: sink { $0.complete($1) }, reports: sink { $0.complete($1) },
             backups: sink { [self] reply in
-                if let connection = connection(awaiting: reply.token) {
+                if let connection = connection(awaiting: reply.requestID) {
                     connection.complete(reply.outcome)
                 } else if case .part(let part, _) = reply.outcome {
                     // The client is gone, but the node still holds the state it was streaming.
@@ -174,7 +173,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     private func sink<Outcome>(_ complete: @escaping @Sendable (HTTPConnection, Outcome) -> Void) -> ReplySink<Outcome>
     {
         sink { [self] reply in
-            if let connection = connection(awaiting: reply.token) { complete(connection, reply.outcome) }
+            if let connection = connection(awaiting: reply.requestID) { complete(connection, reply.outcome) }
             return false
         }
     }
@@ -182,14 +181,15 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     /// - Parameter handle: called on this loop. Returns whether the reply was for a successful write.
     private func sink<Outcome>(_ handle: @escaping @Sendable (Reply<Outcome>) -> Bool) -> ReplySink<Outcome> {
         ReplySink(abandoned: abandoned) { [self] replies in
-            let delivery = nanoseconds
+            // The event loop's clock is the one that a simulation controls.
+            let delivery = eventLoop.now
             eventLoop.execute { [self] in complete(replies[...], since: delivery, handle) }
         }
     }
 
     /// Sends responses in the order of the replies. When the time budget runs out, defers the rest to the next round.
     private func complete<Outcome>(
-        _ replies: ArraySlice<Reply<Outcome>>, since delivery: UInt64, _ handle: @escaping (Reply<Outcome>) -> Bool
+        _ replies: ArraySlice<Reply<Outcome>>, since delivery: NIODeadline, _ handle: @escaping (Reply<Outcome>) -> Bool
     ) {
         var writes = 0
         let rest = turns.run(replies) { reply in
@@ -198,28 +198,28 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
             return isWrite
         }
         if !rest.isEmpty { turns.deferToNextRound { [self] in complete(rest, since: delivery, handle) } }
-        if writes > 0 { service.observeAnswers(writes, nanoseconds: nanoseconds - delivery) }
+        if writes > 0 { service.gatewayMetrics.observeAnswers(writes, delay: eventLoop.now - delivery) }
         readWaitingPages()
         // Hand over now. At the end of the turn, the next round could become due first and starve the sockets.
         service.flush()
     }
 
-    /// Uses up a token. Returns nil if its request is no longer in progress.
-    private func connection(awaiting token: UInt64) -> HTTPConnection? {
-        pages.end(token)
-        guard let slot = slot(of: token) else {
-            abandoned.remove(token)
+    /// Uses up a request id. Returns nil if its request is no longer in progress.
+    private func connection(awaiting requestID: UInt64) -> HTTPConnection? {
+        pages.end(requestID)
+        guard let slot = slot(of: requestID) else {
+            abandoned.remove(requestID)
             return nil
         }
         let (connection, request) = slots[slot].finishRequest()
-        if case .abandoned = request { abandoned.remove(token) }
+        if case .abandoned = request { abandoned.remove(requestID) }
         return connection
     }
 
-    /// Nil: the request with this token is no longer in progress.
-    private func slot(of token: UInt64) -> Int? {
-        let slot = Int(token & (1 << Self.slotBits - 1))
-        return slots[slot].generation == token >> Self.slotBits ? slot : nil
+    /// Nil: the request with this id is no longer in progress.
+    private func slot(of requestID: UInt64) -> Int? {
+        let slot = Int(requestID & (1 << Self.slotBits - 1))
+        return slots[slot].generation == requestID >> Self.slotBits ? slot : nil
     }
 
     /// The node's status as reported to clients (invariant 36).
@@ -250,7 +250,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
         guard let place = budget.take(seat, isAdmin: isAdmin) else { return nil }
         if sweeper == nil { startSweeping() }
         connectionCount += 1
-        if freeSlots.popLast() == nil { slots.append(Slot()) }
+        if freeSlots.isEmpty { slots.append(Slot()) } else { freeSlots.removeLast() }
         slots[slot].connection = connection
         slots[slot].seat = seat
         deadlineChecks.set(slot, to: now)
@@ -264,7 +264,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
 
     func remove(slot: Int) {
         eventLoop.preconditionInEventLoop()
-        voidToken(slot: slot)
+        cancelRequest(slot: slot)
         answers.remove(slot)
         if let seat = slots[slot].seat { budget.release(seat) }
         slots[slot].seat = nil
@@ -293,25 +293,30 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
         case .respond: break
         case .write(let proposal, _):
             slots[slot].request = .submitted(at: now)
-            service.write(proposal, for: Caller(sinks.writes, token: nextToken(slot: slot)))
+            service.write(proposal, for: Caller(sinks.writes, requestID: nextRequestID(slot: slot)))
         case .query(let query, var options, isLarge: false, _):
-            (options.token, slots[slot].request) = (token(of: slot), .submitted(at: now))
-            service.read(query, options, for: Caller(sinks.reads, token: nextToken(slot: slot)))
+            options.token = token(of: slot)
+            slots[slot].request = .submitted(at: now)
+            service.read(query, options, for: Caller(sinks.reads, requestID: nextRequestID(slot: slot)))
         case .query(let query, var options, isLarge: true, _):
             options.token = token(of: slot)
             sendInTurn(sinks.reads, slot: slot) { [self, options, now] in
                 slots[slot].request = .submitted(at: now)
-                if self.now > now, slots[slot].connection?.hasGivenUp == true { noteInputClosed(slot: slot) }
+                // The client may have left while the read was queued.
+                let hasWaited = self.now > now
+                if hasWaited, slots[slot].connection?.hasGivenUp == true { noteInputClosed(slot: slot) }
                 service.read(query, options, for: $0)
             }
         case .administer(let request, let forwards, let stamp, _):
             service.administer(
-                request, forwards: forwards, stamp: stamp, for: Caller(sinks.changes, token: nextToken(slot: slot)))
+                request, forwards: forwards, stamp: stamp,
+                for: Caller(sinks.changes, requestID: nextRequestID(slot: slot)))
         case .report(let subject, let nodeName, _):
-            service.report(subject, of: nodeName, for: Caller(sinks.reports, token: nextToken(slot: slot)))
+            service.report(subject, of: nodeName, for: Caller(sinks.reports, requestID: nextRequestID(slot: slot)))
         case .catchUp(let bytes):
-            guard bytes < GatewayOptions.countedBodyBytes || collect(bytes, slot: slot) else { throw .tooManyBodies }
-            if catchUps.add(nextToken(slot: slot)) { catchUp() }
+            guard holdBody(bytes, slot: slot) else { throw .tooManyBodies }
+            let startsRead = catchUps.add(nextRequestID(slot: slot))
+            if startsRead { catchUp() }
         case .backUp(let options, _): backUp(.begin(options), slot: slot)
         case .watch(let request, _, _):
             guard let connection = slots[slot].connection else { return }
@@ -320,18 +325,19 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
         }
     }
 
+    /// Starts the one linearizable read that the requests in the ``CatchUpQueue`` share.
     private func catchUp() {
         let sink = ReplySink<ReadOutcome> { [self, waiting = sinks.catchUps] replies in
             eventLoop.execute { [self] in
                 let outcome = replies[0].outcome
                 let isServed = if case .served = outcome { true } else { false }
                 let (requests, startsRead) = catchUps.finish(isServed: isServed)
-                waiting.deliver(requests.map { Reply(token: $0, outcome: outcome) })
+                waiting.deliver(requests.map { Reply(requestID: $0, outcome: outcome) })
                 // Once the loop has stopped, new sinks would retain it.
                 if startsRead, storedSinks != nil { catchUp() }
             }
         }
-        service.read(TypedQuery.nothing.query, .linearizable, for: Caller(sink, token: 0))
+        service.read(TypedQuery.nothing.query, .linearizable, for: Caller(sink, requestID: 0))
     }
 
     func backUp(_ step: BackupStep, slot: Int) {
@@ -342,24 +348,23 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     ///
     /// - Returns: false if there is no time left, or no room to hold the write.
     func schedule(_ retry: WriteRetries.Retry, slot: Int) -> Bool {
-        let (proposal, left) = (retry.proposal, options.commitTimeout - Self.tick * (now - retry.firstSentAt).ticks)
+        let proposal = retry.proposal
+        let left = options.commitTimeout - Self.tick * (now - retry.firstSentAt).ticks
         guard left > retry.pause else { return false }
-        guard proposal.bytes < GatewayOptions.countedBodyBytes || collect(proposal.bytes, slot: slot) else {
-            return false
-        }
-        let token = nextToken(slot: slot)
+        guard holdBody(proposal.bytes, slot: slot) else { return false }
+        let requestID = nextRequestID(slot: slot)
         eventLoop.assumeIsolated().scheduleTask(in: retry.pause) { [self] in
-            guard let slot = self.slot(of: token) else { return }
+            guard let slot = self.slot(of: requestID) else { return }
             releaseBody(slot: slot)
             if slots[slot].connection?.hasGivenUp == false {
                 slots[slot].request = .submitted(at: retry.firstSentAt)
-                service.write(proposal, for: Caller(sinks.writes, token: token))
+                service.write(proposal, for: Caller(sinks.writes, requestID: requestID))
                 eventLoop.assumeIsolated().scheduleTask(in: left - retry.pause) { [self] in
-                    connection(awaiting: token)?.complete(Reply(token: token, outcome: .unknown(.timedOut)))
+                    connection(awaiting: requestID)?.complete(Reply(requestID: requestID, outcome: .unknown(.timedOut)))
                 }
             } else {
-                connection(awaiting: token)?.complete(
-                    Reply(token: token, outcome: .notApplied(.notLeader(leader: nil))))
+                connection(awaiting: requestID)?.complete(
+                    Reply(requestID: requestID, outcome: .notApplied(.notLeader(leader: nil))))
             }
         }
         return true
@@ -368,8 +373,8 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     /// Sends a request whose reply may be large, once the ``PageQueue`` admits it.
     private func sendInTurn<Outcome>(_ sink: ReplySink<Outcome>, slot: Int, _ send: @escaping (Caller<Outcome>) -> Void)
     {
-        let caller = Caller(sink, token: nextToken(slot: slot))
-        if pages.admit(caller.token, of: source(of: slot)) {
+        let caller = Caller(sink, requestID: nextRequestID(slot: slot))
+        if pages.admit(caller.requestID, of: source(of: slot)) {
             send(caller)
         } else {
             slots[slot].sendPage = { send(caller) }
@@ -377,30 +382,35 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     }
 
     private func readWaitingPages() {
-        while let token = pages.next() {
-            if let slot = slot(of: token), let send = slots[slot].sendPage.take() { send() } else { pages.end(token) }
+        while let requestID = pages.next() {
+            if let slot = slot(of: requestID), let send = slots[slot].sendPage.take() {
+                send()
+            } else {
+                pages.end(requestID)
+            }
         }
     }
 
-    /// Returns the token for the next request on `slot`, and invalidates the slot's earlier tokens.
-    private func nextToken(slot: Int) -> UInt64 {
+    /// Returns the id for the next request on `slot`, and invalidates the slot's earlier ids.
+    private func nextRequestID(slot: Int) -> UInt64 {
         slots[slot].generation += 1
-        return currentToken(slot: slot)
+        return currentRequestID(slot: slot)
     }
 
-    private func currentToken(slot: Int) -> UInt64 { slots[slot].generation << Self.slotBits | UInt64(slot) }
+    private func currentRequestID(slot: Int) -> UInt64 { slots[slot].generation << Self.slotBits | UInt64(slot) }
 
     /// The client at `slot` has closed its side of the connection.
     func noteInputClosed(slot: Int) {
         guard case .submitted(let tick) = slots[slot].request, now >= tick + Self.halfCloseGrace else { return }
-        abandoned.insert(currentToken(slot: slot))
+        abandoned.insert(currentRequestID(slot: slot))
         slots[slot].request = .abandoned
     }
 
     /// Drops any future reply to the request in progress on `slot`, and cancels its pending retry or watch.
-    func voidToken(slot: Int) {
+    func cancelRequest(slot: Int) {
         feed.remove(slot)
-        if case .submitted = exchange(&slots[slot].request, with: .none) { abandoned.insert(currentToken(slot: slot)) }
+        if case .submitted = slots[slot].request { abandoned.insert(currentRequestID(slot: slot)) }
+        slots[slot].request = .none
         slots[slot].generation += 1
         slots[slot].sendPage = nil
         releaseBody(slot: slot)
@@ -421,6 +431,11 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
         guard let displaced = bodies.take(count, for: slot, of: source(of: slot)) else { return false }
         for slot in displaced { slots[slot].connection?.evictBody() }
         return true
+    }
+
+    /// Reserves memory for a whole body that a waiting request keeps, if it is large enough to count.
+    private func holdBody(_ count: Int, slot: Int) -> Bool {
+        count < GatewayOptions.countedBodyBytes || collect(count, slot: slot)
     }
 
     /// Releases the reservation of a body that is complete or abandoned.

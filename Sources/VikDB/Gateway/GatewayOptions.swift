@@ -9,8 +9,8 @@ package struct GatewayOptions: Sendable, Equatable {
     /// Who may change the members and transfer leadership here.
     package var adminAccess = AdminAccess.loopback
     package var browserRules = BrowserRules()
-    /// Requests that take at least this many nanoseconds are logged (`-slow-request`); nil disables this.
-    package var slowNanoseconds: UInt64?
+    /// Requests that take at least this long are logged (`-slow-request`); nil disables this.
+    package var slowThreshold: TimeAmount?
     /// The total connection limit. Beyond it, the address with the most connections loses one. ``ConnectionBudget``
     /// adds a reserve for operators and probes.
     package var maxConnections = 10_000

@@ -104,7 +104,7 @@ package final class GatewayServer: Sendable {
                     guard let loop else { throw ChannelError.operationUnsupported }
                     if let credentials {
                         try channel.pipeline.syncOperations.addHandlers(
-                            [PlainHTTPRefusal()] + credentials.current.accepting())
+                            [PlainHTTPRejection()] + credentials.current.accepting())
                     }
                     try loop.accept(channel)
                 }
@@ -198,27 +198,27 @@ package struct ReceiveBuffers: RecvByteBufferAllocator {
 /// silently.
 ///
 /// Sits in front of the TLS handler until the first bytes arrive. Bound to its event loop.
-final class PlainHTTPRefusal: ChannelInboundHandler, RemovableChannelHandler {
+final class PlainHTTPRejection: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
     /// The record type of a handshake, which is the first byte of a TLS connection.
     private static let handshake: UInt8 = 0x16
 
-    private var hasRefused = false
+    private var hasRejected = false
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         // Keep reading, or the kernel would send a reset that may overtake the response.
-        guard !hasRefused else { return }
+        guard !hasRejected else { return }
         let bytes = unwrapInboundIn(data)
         if bytes.getInteger(at: bytes.readerIndex) == Self.handshake {
             context.fireChannelRead(data)
             return context.pipeline.syncOperations.removeHandler(context: context, promise: nil)
         }
-        hasRefused = true
+        hasRejected = true
         var response = Response(.badRequest)
         response.content = .text
-        response.write("this port speaks HTTPS: use https://\n")
+        response.body.writeStaticString("this port speaks HTTPS: use https://\n")
         let answer = response.encoded(ResponseFraming(.close), CommonFields())
         context.writeAndFlush(wrapOutboundOut(answer), promise: nil)
         // The connection ends when the client closes its side, or when its first request times out.

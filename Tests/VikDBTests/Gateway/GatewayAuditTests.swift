@@ -1,6 +1,7 @@
 import Foundation
 import Glibc
 import Logging
+import NIOCore
 import Testing
 import VikDB
 import VikTestSupport
@@ -21,7 +22,7 @@ import VikWire
 
         /// The lines so far, without the braces, and without the time and the address that each begins with.
         func lines(at path: String? = nil) throws -> [String] {
-            try #require(log.drain(milliseconds: 10_000))
+            try #require(log.drain(atMost: .seconds(10)))
             let text = try String(contentsOfFile: path ?? self.path, encoding: .utf8)
             let line = /\{"time":"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z","client":"127\.0\.0\.1",(.*)\}/
             return try text.split(separator: "\n").map { text in
@@ -56,8 +57,8 @@ import VikWire
         #expect(lines[1] == #""method":"POST","route":"/cluster/members/:id/promote","member":"node4","status":200"#)
         #expect(lines[2] == #""method":"POST","route":"/cluster/leader","member":"node4","status":200"#)
         #expect(lines[3] == #""method":"POST","route":"/cluster/leader","status":200"#)
-        let refused = #""method":"DELETE","route":"/cluster/members/:id","member":"node5","status":404"#
-        #expect(lines[4] == refused + #","reason":"no member is named node5""#)
+        let rejected = #""method":"DELETE","route":"/cluster/members/:id","member":"node5","status":404"#
+        #expect(lines[4] == rejected + #","reason":"no member is named node5""#)
     }
 
     @Test func forbiddenRequestsAreAuditedWithTheirReason() async throws {
@@ -179,7 +180,7 @@ import VikWire
         try await GatewayHarness.run(auditLog: log) { gateway in
             #expect(gateway.client().request("POST", "/cluster/leader")?.status == 200)
         }
-        #expect(log.drain(milliseconds: 5_000))
+        #expect(log.drain(atMost: .seconds(5)))
         let lines = try String(contentsOfFile: path, encoding: .utf8).split(separator: "\n")
         #expect(lines.count == 2)
         #expect(lines.last?.hasPrefix("{\"time\":") == true)
@@ -250,7 +251,7 @@ import VikWire
         try await GatewayHarness.run(auditLog: log) { gateway in
             let client = gateway.client()
             for _ in 0..<3 { #expect(client.request("POST", "/cluster/leader")?.status == 200) }
-            #expect(log.drain(milliseconds: 10_000))
+            #expect(log.drain(atMost: .seconds(10)))
             let metrics = try #require(client.request("GET", "/metrics")).text
             #expect(metrics.contains("\nvikdb_audit_lines_dropped_total 3\n"))
             #expect(recorder.warnings == ["the audit log cannot be written: its lines are dropped"])

@@ -131,7 +131,7 @@ import VikWire
         var testDescription: String { "\(method) \(target.prefix(60)) \(body?.prefix(60) ?? "")" }
     }
 
-    static let refused: [Case] = [
+    static let rejected: [Case] = [
         Case("GET", "/", 404, "/kv/:key"),
         Case("GET", "/kv", 404, "/kv/:key"),
         Case("GET", "/kv/range/", 400, "Base64"),
@@ -243,13 +243,13 @@ import VikWire
     @Test func invalidRequestsAreExplainedAndWriteNothing() async throws {
         try await GatewayHarness.run { gateway in
             let client = gateway.client()
-            for refused in Self.refused {
+            for rejected in Self.rejected {
                 let answer = try #require(
-                    client.request(refused.method, refused.target, refused.body), "\(refused.testDescription)")
-                #expect(answer.status == refused.status, "\(refused.testDescription): \(answer.text)")
-                #expect(answer.json["success"] as? Bool == false, "\(refused.testDescription)")
-                #expect(answer.error.contains(refused.mention), "\(refused.testDescription): \(answer.error)")
-                if refused.status == 405 { #expect(answer.headers["allow"] == refused.mention) }
+                    client.request(rejected.method, rejected.target, rejected.body), "\(rejected.testDescription)")
+                #expect(answer.status == rejected.status, "\(rejected.testDescription): \(answer.text)")
+                #expect(answer.json["success"] as? Bool == false, "\(rejected.testDescription)")
+                #expect(answer.error.contains(rejected.mention), "\(rejected.testDescription): \(answer.error)")
+                if rejected.status == 405 { #expect(answer.headers["allow"] == rejected.mention) }
             }
             #expect(gateway.service.writes == 0)
         }

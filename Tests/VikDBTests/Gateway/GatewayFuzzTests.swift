@@ -20,7 +20,7 @@ import VikWire
         _ samples: [String], _ test: String = #function, at location: SourceLocation = #_sourceLocation,
         _ parse: (_ input: [UInt8], _ random: inout SplitMix64) throws -> Void
     ) {
-        Fuzzer.run(samples.map { Array($0.utf8) }, refusal: HTTPFailure.self, test, at: location, parse)
+        Fuzzer.run(samples.map { Array($0.utf8) }, rejection: HTTPFailure.self, test, at: location, parse)
     }
 
     // MARK: Bodies

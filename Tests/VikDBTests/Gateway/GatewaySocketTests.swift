@@ -20,7 +20,8 @@ import VikWire
     }
 
     /// It keeps sending, which resets every other timeout, but no response reaches it.
-    @Test func clientThatAcknowledgesNoPacketsIsDisconnected() async throws {
+    @Test(.enabled(if: RawPeer.canBeDeaf, "socket filters need root here"))
+    func clientThatAcknowledgesNoPacketsIsDisconnected() async throws {
         var options = GatewayOptions()
         options.maxRepetitions = 2
         options.acknowledgementInterval = .milliseconds(100)
@@ -45,7 +46,8 @@ import VikWire
     @Test func steadyReaderWithALargeReceiveBufferStaysConnected() async throws {
         var options = Self.impatient
         // Only the write timeout is under test. The others must outlast a stall of this machine.
-        (options.maxTransferPause, options.idleTimeout) = (.seconds(30), .seconds(30))
+        options.maxTransferPause = .seconds(30)
+        options.idleTimeout = .seconds(30)
         try await GatewayHarness.run(options) { gateway in
             let value = [UInt8](repeating: 9, count: 1 << 20)
             gateway.service.fill(Dictionary(uniqueKeysWithValues: (0..<3).map { ([UInt8($0)], value) }))
@@ -94,7 +96,7 @@ import VikWire
             #expect(idle.request("GET", "/health")?.status == 200)
             let busy = gateway.client()
             busy.send(GatewayFramingTests.put + GatewayFramingTests.put)
-            try await eventually(within: 5) { gateway.service.heldCount == 1 }
+            try await eventually { gateway.service.heldCount == 1 }
             let stopped = gateway.server.stop(within: .seconds(20))
             #expect(idle.seesEnd())
             gateway.service.release()
@@ -117,12 +119,12 @@ import VikWire
             let clients = (0..<3).map { _ in gateway.client() }
             for client in clients { #expect(client.request("GET", "/health")?.headers["connection"] == nil) }
             let stopped = gateway.server.stop(within: .seconds(20))
-            try await eventually(within: 5) {
+            try await eventually {
                 TestClient(host: "127.0.0.1", port: gateway.port, timeout: 1) == nil
             }
             for client in clients {
                 // Its loop learns of the stop a moment after the listener has closed.
-                try await eventually(within: 5) {
+                try await eventually {
                     let answer = client.request("PUT", "/kv/YQ", #"{"value":""}"#)
                     return answer?.status == 200 && answer?.headers["connection"] == "close"
                 }
@@ -138,7 +140,7 @@ import VikWire
             gateway.service.hold()
             let client = gateway.client()
             client.send(GatewayFramingTests.put)
-            try await eventually(within: 5) { gateway.service.heldCount == 1 }
+            try await eventually { gateway.service.heldCount == 1 }
             try await gateway.server.stop(within: .milliseconds(50)).get()
             #expect(client.seesEnd())
         }

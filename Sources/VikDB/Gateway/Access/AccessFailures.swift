@@ -23,7 +23,7 @@ extension HTTPFailure {
         denied("token \"\(token.name)\" may not \(action); it allows \(token.rights)")
     }
 
-    static func leaseForbidden(_ lease: LogIndex) -> HTTPFailure {
+    static func leaseForbidden(_ lease: LeaseID) -> HTTPFailure {
         denied("lease \(lease) does not belong to this token, so nothing was changed")
     }
 

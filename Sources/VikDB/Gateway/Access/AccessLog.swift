@@ -5,7 +5,7 @@ import VikWire
 /// Counts one event loop's denials, and logs a limited number of them and each use of the root token. Bound to that
 /// loop.
 final class AccessLog {
-    /// A 403 lists all of a token's rights.
+    /// Logged reasons are cut to this length, because a 403 lists all of a token's rights.
     static let maxReasonCharacters = 300
 
     private let service: any KeyValueService
@@ -37,11 +37,10 @@ final class AccessLog {
         _ failure: HTTPFailure, isRejected: Bool, of identity: Identity, route: String, from address: SocketAddress?,
         at now: GatewayInstant
     ) {
-        service.observe(failure.code == .unauthorized ? .unauthorized : .forbidden, isRejected: isRejected)
-        guard let omitted = warnings.admit("\(address?.ipAddress ?? "") \(identity.label) \(route)", at: now)
-        else {
-            return
-        }
+        service.gatewayMetrics.observe(
+            failure.code == .unauthorized ? .unauthorized : .forbidden, isRejected: isRejected)
+        let subject = "\(address?.ipAddress ?? "") \(identity.label) \(route)"
+        guard let omitted = warnings.admit(subject, at: now) else { return }
         var metadata = Self.metadata(identity, route, address)
         metadata["reason"] = "\(failure.message.prefix(Self.maxReasonCharacters))"
         if omitted > 0 { metadata["omitted"] = "\(omitted)" }
@@ -80,8 +79,12 @@ private struct LineQuota {
 
     /// - Returns: nil if the line must be omitted; otherwise how many were since the last one.
     mutating func admit(_ subject: String, at now: GatewayInstant) -> Int? {
-        if now >= periodEnd { (periodEnd, counts, admitted) = (now + Self.period, [:], 0) }
-        guard admitted < total, counts[subject] ?? 0 < perSubject else {
+        if now >= periodEnd {
+            periodEnd = now + Self.period
+            counts = [:]
+            admitted = 0
+        }
+        guard admitted < total, counts[subject, default: 0] < perSubject else {
             omitted += 1
             return nil
         }

@@ -32,12 +32,15 @@ final class Identity: Sendable {
         self.token = token
     }
 
-    var isRoot: Bool { token?.id == Token.rootID }
+    var isRoot: Bool { token?.id == .root }
     var isAdmin: Bool { token?.rights.isAdmin == true }
     /// The name of a token whose secret the client did not know.
     var claimedName: String? { token == nil ? name : nil }
     /// Tells clients apart in limits, so that a wrong secret does not use up the real holder's share.
-    var label: String { token.map { "\($0.id)" } ?? "?" + (name ?? "") }
+    var label: String {
+        guard let token else { return "?" + (name ?? "") }
+        return "\(token.id)"
+    }
 }
 
 /// Finds the tokens of one event loop's requests. Bound to that loop.
@@ -48,7 +51,7 @@ final class Authenticator {
         fileprivate let rootReplacements: Int
     }
 
-    /// A client can spell one token in many ways.
+    /// The caches are bounded, because a client can spell one token in many ways.
     private static let maxCached = 2 * Token.maxCount
 
     private let tokens: any TokenDirectory
@@ -71,7 +74,12 @@ final class Authenticator {
     @discardableResult
     func refresh() -> Generation {
         let generation = Generation(version: tokens.version, rootReplacements: root?.replacements ?? 0)
-        if generation != current { (current, policy, cached, cachedForEtcd) = (generation, tokens.policy, [:], [:]) }
+        if generation != current {
+            current = generation
+            policy = tokens.policy
+            cached = [:]
+            cachedForEtcd = [:]
+        }
         return generation
     }
 
@@ -82,7 +90,10 @@ final class Authenticator {
         guard let credentials = Credentials(header: header), isEtcd || !credentials.isBare else { return .malformed }
         let identity = identity(of: credentials, acceptsSessions: isEtcd)
         guard identity.kind == .valid else { return identity }
-        if cached.count + cachedForEtcd.count >= Self.maxCached { (cached, cachedForEtcd) = ([:], [:]) }
+        if cached.count + cachedForEtcd.count >= Self.maxCached {
+            cached = [:]
+            cachedForEtcd = [:]
+        }
         if isEtcd { cachedForEtcd[header] = identity } else { cached[header] = identity }
         return identity
     }
@@ -90,13 +101,15 @@ final class Authenticator {
     /// Only digests are compared, so the time that it takes reveals nothing about a secret.
     func identity(of credentials: Credentials, acceptsSessions: Bool) -> Identity {
         let digest = credentials.secret.digest
-        let named = [root?.current ?? nil, tokens.token(named: credentials.name)].compactMap(\.self).filter {
-            $0.name == credentials.name
-        }
+        // The root token and a stored one may have the same name.
+        let candidates: [Token?] = [root?.current ?? nil, tokens.token(named: credentials.name)]
+        let named = candidates.compactMap(\.self).filter { $0.name == credentials.name }
         for token in named {
-            let position = token.secrets.firstIndex { $0.secret == digest || acceptsSessions && $0.session == digest }
+            let position = token.secrets.firstIndex { hashes in
+                hashes.secret == digest || (acceptsSessions && hashes.session == digest)
+            }
             guard let position else { continue }
-            let usage = token.id == Token.rootID ? nil : tokens.usage.secret(token.secrets[position], of: token.id)
+            let usage = token.id == .root ? nil : tokens.usage.secret(token.secrets[position], of: token.id)
             return Identity(.valid, name: token.name, token: token, secretPosition: position, usage: usage)
         }
         return Identity(.invalid, name: named.first?.name)

@@ -1,7 +1,7 @@
 /// The requests of one event loop that wait for the node to catch up. They share one read at a time, so that a flood of
 /// invalid credentials takes no room from other reads.
 struct CatchUpQueue {
-    /// The reply tokens of the requests that the pending read covers, and of those that came later.
+    /// The ids of the requests that the pending read covers, and of those that came later.
     private var covered: [UInt64] = []
     private var later: [UInt64] = []
 
@@ -20,7 +20,8 @@ struct CatchUpQueue {
     /// - Returns: the requests that have its outcome, and whether another read must be started.
     mutating func finish(isServed: Bool) -> (requests: [UInt64], startsRead: Bool) {
         let requests = isServed ? covered : covered + later
-        (covered, later) = (isServed ? later : [], [])
+        covered = isServed ? later : []
+        later = []
         return (requests, !covered.isEmpty)
     }
 }

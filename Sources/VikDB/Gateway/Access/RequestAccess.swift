@@ -10,9 +10,9 @@ final class RequestAccess {
         case needsCatchUp
     }
 
-    /// For an operator's request: why it is refused by the rule that applies without tokens, and why even with an admin
-    /// token.
-    @Boxed var operatorRefusals: (byAddress: HTTPFailure?, byToken: HTTPFailure?)?
+    /// For an operator's request: why it is rejected by the rule that applies without tokens, and why even with an
+    /// admin token.
+    @Boxed var operatorRejections: (byAddress: HTTPFailure?, byToken: HTTPFailure?)?
     private(set) var identity = Identity.anonymous
     /// Who acted. A request may outlast its token, which must not make it anonymous afterwards.
     private(set) var actor = Identity.anonymous
@@ -74,27 +74,44 @@ final class RequestAccess {
         }
         if policy.mode != .off, let denial = denialByRights(step, handler) {
             if policy.mode == .enforce { return try verdict(on: denial) }
-            if !exchange(&isObserved, with: true) { note(denial, isRejected: false) }
+            if !isObserved {
+                isObserved = true
+                note(denial, isRejected: false)
+            }
         }
         // An admin token counts in every mode, or a remote admin who ends enforcement could not begin it again.
-        let needsToken = policy.mode == .enforce || operatorRefusals?.byAddress != nil
-        if policy.mode == .enforce || needsToken && (identity.isAdmin || identity.token.map(mayBackUp) == true) {
-            if let refusal = operatorRefusals?.byToken { throw refusal }
-        } else if let refusal = operatorRefusals?.byAddress {
-            guard operatorRefusals?.byToken == nil else { throw refusal }
-            return try verdict(on: refusal)
+        let needsToken = policy.mode == .enforce || operatorRejections?.byAddress != nil
+        let isJudgedByToken = policy.mode == .enforce || (needsToken && hasOperatorToken)
+        if isJudgedByToken {
+            if let rejection = operatorRejections?.byToken { throw rejection }
+        } else if let rejection = operatorRejections?.byAddress {
+            guard operatorRejections?.byToken == nil else { throw rejection }
+            return try verdict(on: rejection)
         }
         if endpoint.traits.contains(.concernsTokens) {
             if mayWait, identity.kind == .invalid { return .needsCatchUp }
-            if case .write(let proposal, _) = step, let command = try? TokenCommand(from: proposal.payload),
-                let denial = command == .setMode(.enforce)
-                    ? denialOfEnforcing() : needsToken ? denialOfLockout(by: command) : nil
-            {
+            if let denial = denialOfTokenChange(in: step, needsToken: needsToken) {
                 return try verdict(on: denial)
             }
         }
         if let step { self.step = step }
         return .allowed
+    }
+
+    /// Whether the request's token may send this operator's request.
+    private var hasOperatorToken: Bool {
+        guard let token = identity.token else { return false }
+        return token.rights.isAdmin || mayBackUp(token)
+    }
+
+    /// Returns the denial if `step` changes the tokens in a way that could lock the client out.
+    ///
+    /// - Parameter needsToken: whether the client would be rejected without its token.
+    private func denialOfTokenChange(in step: RequestStep?, needsToken: Bool) -> HTTPFailure? {
+        guard case .write(let proposal, _) = step else { return nil }
+        guard let command = try? TokenCommand(from: proposal.payload) else { return nil }
+        if command == .setMode(.enforce) { return denialOfEnforcing() }
+        return needsToken ? denialOfLockout(by: command) : nil
     }
 
     /// Keeps an admin who depends on a token from taking away the rights or the secret that it is using.
@@ -136,13 +153,16 @@ final class RequestAccess {
     private func refresh() {
         let current = authenticator.refresh()
         guard current != generation else { return }
-        (generation, policy) = (current, authenticator.policy)
-        guard policy.version > 0 || endpoint.refusalOfOthers != nil || endpoint.traits.contains(.concernsTokens) else {
-            return
-        }
+        generation = current
+        policy = authenticator.policy
+        // Before the cluster's first token entry only the root token exists, and only these routes look for it.
+        let needsIdentity =
+            policy.version > 0 || endpoint.rejectionOfOthers != nil || endpoint.traits.contains(.concernsTokens)
+        guard needsIdentity else { return }
         identity = authenticator.identity(of: context.authorization, isEtcd: context.isEtcd)
         if identity.kind == .valid || actor.kind != .valid { actor = identity }
-        guard identity.kind == .valid, !exchange(&isUseNoted, with: true) else { return }
+        guard identity.kind == .valid, !isUseNoted else { return }
+        isUseNoted = true
         context.host.accessLog.noteUse(of: identity, route: endpoint.path, from: address)
     }
 
@@ -199,8 +219,10 @@ final class RequestAccess {
     /// Counts and logs the request's failure if its token was the cause.
     func noteEnd(with failure: HTTPFailure) {
         // Another fault of the request must not hide that its token would have been denied.
-        let cause = 400..<500 ~= failure.status.rawValue ? openDenial ?? failure : failure
-        guard cause.code == .unauthorized || cause.code == .forbidden && policy.mode == .enforce else { return }
+        let isClientError = (400..<500).contains(failure.status.rawValue)
+        let cause = isClientError ? (openDenial ?? failure) : failure
+        let lacksRight = cause.code == .forbidden && policy.mode == .enforce
+        guard cause.code == .unauthorized || lacksRight else { return }
         denial = cause
         note(cause, isRejected: true)
     }
@@ -213,6 +235,7 @@ final class RequestAccess {
 }
 
 extension Proposal {
+    /// Whether applying the entry depends on who sent it: leases and idempotency keys belong to tokens.
     fileprivate var dependsOnPrincipal: Bool {
         guard kind == .transaction else { return kind == .lease }
         guard level >= .lifetimes else { return false }

@@ -19,10 +19,18 @@ extension Rights {
 
     /// Both branches count, so that the response does not depend on the data.
     func missing(for transaction: Transaction, _ reads: TransactionReads?) -> String? {
-        transaction.conditions.firstResult { missing(toRead: $0.key, to: $0.end) }
-            ?? reads?.then.firstResult { missing(toRead: $0.key, to: $0.end) }
-            ?? reads?.otherwise.firstResult { missing(toRead: $0.key, to: $0.end) }
-            ?? transaction.then.firstResult(missing(for:)) ?? transaction.otherwise.firstResult(missing(for:))
+        for condition in transaction.conditions {
+            if let action = missing(toRead: condition.key, to: condition.end) { return action }
+        }
+        if let reads {
+            if let action = reads.then.firstResult(missing(for:)) { return action }
+            if let action = reads.otherwise.firstResult(missing(for:)) { return action }
+        }
+        return transaction.then.firstResult(missing(for:)) ?? transaction.otherwise.firstResult(missing(for:))
+    }
+
+    private func missing(for read: TransactionReads.Read) -> String? {
+        missing(toRead: read.key, to: read.end)
     }
 
     private func missing(for proposal: Proposal) -> String? {
@@ -98,7 +106,8 @@ extension Rights {
     }
 
     private static func quoted(_ key: some Collection<UInt8>) -> String {
-        "\"" + Right.text(of: key.prefix(quotedKeyBytes)) + (key.count > quotedKeyBytes ? "…\"" : "\"")
+        let start = Right.text(of: key.prefix(quotedKeyBytes))
+        return key.count > quotedKeyBytes ? "\"\(start)…\"" : "\"\(start)\""
     }
 }
 

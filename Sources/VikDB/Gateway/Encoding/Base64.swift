@@ -4,7 +4,7 @@ import NIOCore
 ///
 /// It works on the bytes of the request in place. Foundation's needs a String or Data for each text, and supports
 /// neither the URL-safe alphabet nor optional padding.
-enum Base64 {
+package enum Base64 {
     enum Alphabet {
         /// `+` and `/`, padding required: keys and values in JSON.
         case standard
@@ -73,12 +73,16 @@ enum Base64 {
         return bytes
     }
 
+    /// - Parameters:
+    ///   - digits: the length of `text` without its padding.
+    ///   - values: maps each character to its six bits, or to ``notADigit``.
     private static func decode(
         _ text: Span<UInt8>, _ digits: Int, _ values: Span<Int8>, into output: inout OutputSpan<UInt8>
     ) throws(Failure) {
         let offset = decodeGroups(text.extracting(first: digits), values, into: &output)
         guard offset + 4 > digits else { throw firstInvalidCharacter(text, from: offset, values) }
         guard offset < digits else { return }
+        // Two or three digits remain, which encode one or two bytes. Their unused bits must be zero.
         let a = values[Int(text[offset])]
         let b = values[Int(text[offset + 1])]
         let c = offset + 2 < digits ? values[Int(text[offset + 2])] : 0
@@ -103,7 +107,8 @@ enum Base64 {
         precondition(values.count == 256 && output.freeCapacity >= groups * 3)
         return output.withUnsafeMutableBufferPointer { target, count in
             guard let target = UnsafeMutableRawPointer(target.baseAddress) else { return 0 }
-            var (from, to) = (0, count)
+            var from = 0
+            var to = count
             for _ in 0..<groups {
                 let a = Int32(values[unchecked: Int(text[unchecked: from])])
                 let b = Int32(values[unchecked: Int(text[unchecked: from &+ 1])])
@@ -115,7 +120,8 @@ enum Base64 {
                 target.storeBytes(of: UInt8(truncatingIfNeeded: bits >> 16), toByteOffset: to, as: UInt8.self)
                 target.storeBytes(
                     of: UInt16(truncatingIfNeeded: bits).bigEndian, toByteOffset: to &+ 1, as: UInt16.self)
-                (from, to) = (from &+ 4, to &+ 3)
+                from &+= 4
+                to &+= 3
             }
             count = to
             return from
@@ -142,12 +148,12 @@ enum Base64 {
     }
 
     /// Appends the standard, padded encoding of `bytes`.
-    static func encode(_ bytes: Span<UInt8>, into buffer: inout ByteBuffer) {
+    package static func encode(_ bytes: Span<UInt8>, into buffer: inout ByteBuffer) {
         encode(bytes, standardPairs.span, isPadded: true, into: &buffer)
     }
 
     /// Appends the URL-safe, unpadded encoding of `bytes`, which needs no percent-encoding anywhere in a target.
-    static func encodeForURL(_ bytes: Span<UInt8>, into buffer: inout ByteBuffer) {
+    package static func encodeForURL(_ bytes: Span<UInt8>, into buffer: inout ByteBuffer) {
         encode(bytes, urlSafePairs.span, isPadded: false, into: &buffer)
     }
 
@@ -157,7 +163,8 @@ enum Base64 {
         precondition(pairs.count == 1 << 12)
         let (groups, left) = bytes.count.quotientAndRemainder(dividingBy: 3)
         buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: encodedCount(bytes.count)) { target in
-            let (bytes, pairs) = (bytes, pairs)
+            let bytes = bytes
+            let pairs = pairs
             @inline(__always) func write(_ bits: Int, asGroup group: Int) {
                 target.storeBytes(of: pairs[unchecked: bits >> 12], toByteOffset: 4 &* group, as: UInt16.self)
                 target.storeBytes(of: pairs[unchecked: bits & 0xFFF], toByteOffset: 4 &* group &+ 2, as: UInt16.self)
@@ -167,8 +174,12 @@ enum Base64 {
                 write(Int(first.bigEndian) << 8 | Int(bytes[unchecked: 3 &* group &+ 2]), asGroup: group)
             }
             guard left > 0 else { return 4 * groups }
-            write(Int(bytes[3 * groups]) << 16 | (left == 2 ? Int(bytes[3 * groups + 1]) << 8 : 0), asGroup: groups)
-            let (end, paddedEnd) = (4 * groups + left + 1, 4 * groups + 4)
+            // One or two bytes remain. They are filled up with zeros, and the digits of those become padding.
+            let high = Int(bytes[3 * groups])
+            let middle = left == 2 ? Int(bytes[3 * groups + 1]) : 0
+            write(high << 16 | middle << 8, asGroup: groups)
+            let end = 4 * groups + left + 1
+            let paddedEnd = 4 * groups + 4
             for offset in end..<paddedEnd { target[offset] = padding }
             return isPadded ? paddedEnd : end
         }

@@ -13,7 +13,12 @@ struct FieldSet<Field: JSONField> {
 
     var isEmpty: Bool { seen == 0 }
 
-    func contains(_ field: Field) -> Bool { allowed.firstIndex(of: field).map { seen & 1 << $0 != 0 } ?? false }
+    func contains(_ field: Field) -> Bool {
+        guard let position = allowed.firstIndex(of: field) else { return false }
+        return isSeen(position)
+    }
+
+    private func isSeen(_ position: Int) -> Bool { seen & (1 << position) != 0 }
 
     /// The first field that was read although it is not one of `expected`.
     func first(notIn expected: [Field]) -> Field? { allowed.first { contains($0) && !expected.contains($0) } }
@@ -28,12 +33,11 @@ struct FieldSet<Field: JSONField> {
     mutating func insert(named name: Span<UInt8>) throws(HTTPFailure) -> Field {
         for position in allowed.indices {
             var known = allowed[position].rawValue
-            guard
-                known.withUTF8({ known in
-                    known.count == name.count && known.indices.allSatisfy { known[$0] == name[$0] }
-                })
-            else { continue }
-            guard seen & 1 << position == 0 else { throw .malformed("field \"\(known)\" is given twice") }
+            let isMatch = known.withUTF8 { known in
+                known.count == name.count && known.indices.allSatisfy { known[$0] == name[$0] }
+            }
+            guard isMatch else { continue }
+            guard !isSeen(position) else { throw .malformed("field \"\(known)\" is given twice") }
             seen |= 1 << position
             return allowed[position]
         }

@@ -12,12 +12,12 @@ import VikWire
 /// us, including encoding the command.
 struct JSONReader {
     /// The raw contents of a string, between its quotes.
-    struct Token: Equatable {
+    struct StringLiteral: Equatable {
         var range: Range<Int>
         var hasEscapes: Bool
     }
 
-    /// Far above every limit.
+    /// Larger numbers are clamped to this, which is far above every limit.
     private static let largestNumber = 1_000_000_000
 
     private var offset = 0
@@ -36,9 +36,9 @@ struct JSONReader {
             return nil
         }
         if !fields.isEmpty, try endsList(UInt8(ascii: "}"), in: bytes) { return nil }
-        let token = try readString(bytes)
+        let literal = try readString(bytes)
         try expect(UInt8(ascii: ":"), in: bytes)
-        return try withText(of: token, in: bytes) { name throws(HTTPFailure) in try fields.insert(named: name) }
+        return try withText(of: literal, in: bytes) { name throws(HTTPFailure) in try fields.insert(named: name) }
     }
 
     mutating func beginArray(_ bytes: Span<UInt8>) throws(HTTPFailure) {
@@ -55,7 +55,7 @@ struct JSONReader {
         return try !endsList(UInt8(ascii: "]"), in: bytes)
     }
 
-    mutating func readString(_ bytes: Span<UInt8>) throws(HTTPFailure) -> Token {
+    mutating func readString(_ bytes: Span<UInt8>) throws(HTTPFailure) -> StringLiteral {
         guard peek(bytes) == UInt8(ascii: "\"") else { throw unexpected("a string", in: bytes) }
         offset += 1
         let start = offset
@@ -65,7 +65,7 @@ struct JSONReader {
             switch bytes[offset] {
             case UInt8(ascii: "\""):
                 offset += 1
-                return Token(range: start..<offset - 1, hasEscapes: hasEscapes)
+                return StringLiteral(range: start..<offset - 1, hasEscapes: hasEscapes)
             case UInt8(ascii: "\\"):
                 hasEscapes = true
                 offset += 2
@@ -89,6 +89,7 @@ struct JSONReader {
         var digits = 0
         _ = peek(bytes)
         while offset < bytes.count, (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(bytes[offset]) {
+            // JSON allows no digit after a leading zero.
             guard digits == 0 || number > 0 else { break }
             number = min(number * 10 + Int(bytes[offset] - UInt8(ascii: "0")), Self.largestNumber)
             digits += 1
@@ -115,7 +116,7 @@ struct JSONReader {
 
     /// A string, a whole number or a boolean.
     enum Scalar {
-        case string(Token)
+        case string(StringLiteral)
         case number(UInt64)
         case boolean(Bool)
     }
@@ -137,13 +138,14 @@ struct JSONReader {
         return .number(number)
     }
 
-    /// Some programs write whole numbers as `812.0`.
+    /// Consumes a fraction that has only zeros, because some programs write whole numbers as `812.0`.
     private mutating func skipZeros(_ bytes: Span<UInt8>) {
         guard offset < bytes.count, bytes[offset] == UInt8(ascii: ".") else { return }
         var end = offset + 1
         while end < bytes.count, bytes[end] == UInt8(ascii: "0") { end += 1 }
-        let goesOn = end < bytes.count && (UInt8(ascii: "1")...UInt8(ascii: "9")).contains(bytes[end])
-        if end > offset + 1, !goesOn { offset = end }
+        let hasZeros = end > offset + 1
+        let hasOtherDigits = end < bytes.count && (UInt8(ascii: "1")...UInt8(ascii: "9")).contains(bytes[end])
+        if hasZeros, !hasOtherDigits { offset = end }
     }
 
     /// Reads a string and resolves its escapes.
@@ -178,19 +180,19 @@ struct JSONReader {
     ///
     /// - Throws: a 400 for an invalid JSON escape, or any error from `body`.
     func withText<Result>(
-        of token: Token, in bytes: Span<UInt8>, _ body: (Span<UInt8>) throws(HTTPFailure) -> Result
+        of literal: StringLiteral, in bytes: Span<UInt8>, _ body: (Span<UInt8>) throws(HTTPFailure) -> Result
     ) throws(HTTPFailure) -> Result {
-        guard token.hasEscapes else { return try body(bytes.extracting(token.range)) }
-        let text = try unescaped(token, bytes)
+        guard literal.hasEscapes else { return try body(bytes.extracting(literal.range)) }
+        let text = try unescaped(literal, bytes)
         return try body(text.span)
     }
 
     /// The bytes of a string with its escapes resolved. Non-ASCII escapes become UTF-8.
-    private func unescaped(_ token: Token, _ bytes: Span<UInt8>) throws(HTTPFailure) -> [UInt8] {
+    private func unescaped(_ literal: StringLiteral, _ bytes: Span<UInt8>) throws(HTTPFailure) -> [UInt8] {
         var text: [UInt8] = []
-        text.reserveCapacity(token.range.count)
-        var offset = token.range.lowerBound
-        while offset < token.range.upperBound {
+        text.reserveCapacity(literal.range.count)
+        var offset = literal.range.lowerBound
+        while offset < literal.range.upperBound {
             guard bytes[offset] == UInt8(ascii: "\\") else {
                 text.append(bytes[offset])
                 offset += 1
@@ -206,7 +208,7 @@ struct JSONReader {
             case UInt8(ascii: "r"): text.append(0x0D)
             case UInt8(ascii: "t"): text.append(0x09)
             case UInt8(ascii: "u"):
-                let scalar = try unicodeEscape(at: &offset, before: token.range.upperBound, bytes)
+                let scalar = try unicodeEscape(at: &offset, before: literal.range.upperBound, bytes)
                 text.append(contentsOf: UTF8.encode(scalar)!)
             default:
                 throw .malformed("unknown escape at offset \(offset - 2)")
@@ -247,7 +249,7 @@ struct JSONReader {
         return unit
     }
 
-    /// After an element: true at `closing`, false at a comma.
+    /// Consumes what follows an element. Returns true if that is `closing`, and false if it is a comma.
     mutating func endsList(_ closing: UInt8, in bytes: Span<UInt8>) throws(HTTPFailure) -> Bool {
         switch peek(bytes) {
         case closing:
@@ -266,7 +268,7 @@ struct JSONReader {
         offset += 1
     }
 
-    /// The next byte that is not a space.
+    /// Skips white space, and returns the next byte without consuming it.
     mutating func peek(_ bytes: Span<UInt8>) -> UInt8? {
         while offset < bytes.count {
             switch bytes[offset] {
@@ -278,23 +280,8 @@ struct JSONReader {
     }
 
     private func unexpected(_ expected: String, in bytes: Span<UInt8>) -> HTTPFailure {
-        let place = offset < bytes.count ? "at offset \(offset)" : "where the body ends"
-        return .malformed("the JSON body is invalid: expected \(expected) \(place)")
-    }
-}
-
-extension ByteBuffer {
-    /// Writes a JSON string. Deceptive characters are escaped, because people read responses and logs in terminals.
-    package mutating func writeQuoted(_ text: String) {
-        writeInteger(UInt8(ascii: "\""))
-        for scalar in text.unicodeScalars {
-            switch scalar {
-            case "\"", "\\": writeMultipleIntegers(UInt8(ascii: "\\"), UInt8(ascii: scalar))
-            case _ where scalar.isDeceptive: writeString("\\u" + String(scalar.value, radix: 16, width: 4))
-            default: writeBytes(scalar.utf8)
-            }
-        }
-        writeInteger(UInt8(ascii: "\""))
+        let position = offset < bytes.count ? "at offset \(offset)" : "where the body ends"
+        return .malformed("the JSON body is invalid: expected \(expected) \(position)")
     }
 }
 
@@ -306,7 +293,8 @@ struct ByteStrings {
     var count: Int { ends.count }
 
     subscript(position: Int) -> ArraySlice<UInt8> {
-        bytes[(position == 0 ? 0 : ends[position - 1])..<ends[position]]
+        let start = position == 0 ? 0 : ends[position - 1]
+        return bytes[start..<ends[position]]
     }
 
     mutating func append(_ string: [UInt8]) {
@@ -318,10 +306,10 @@ struct ByteStrings {
     ///
     /// - Throws: a 400 if it is not Base64, a 413 if it has more bytes than `limit`.
     mutating func append(
-        _ token: JSONReader.Token, _ reader: JSONReader, _ body: Span<UInt8>, _ limit: GatewayLimits.Limit,
+        _ literal: JSONReader.StringLiteral, _ reader: JSONReader, _ body: Span<UInt8>, _ limit: GatewayLimits.Limit,
         name: @autoclosure () -> String
     ) throws(HTTPFailure) {
-        try reader.withBase64(token, in: body, limit, name: name()) { text, count throws(Base64.Failure) in
+        try reader.withBase64(literal, in: body, limit, name: name()) { text, count throws(Base64.Failure) in
             // Otherwise it would write to the storage that all empty arrays of the process share.
             guard count > 0 else { return }
             try bytes.append(addingCapacity: count) { output throws(Base64.Failure) in
@@ -336,12 +324,12 @@ extension JSONReader {
     /// Calls `decode` with a standard Base64 string and its decoded length, `count`.
     ///
     /// - Throws: a 400 if it is not Base64, a 413 if it has more bytes than `limit`. Strings that are far too long are
-    ///   refused before anything is allocated for them.
+    ///   rejected before anything is allocated for them.
     func withBase64(
-        _ token: Token, in bytes: Span<UInt8>, _ limit: GatewayLimits.Limit, name: @autoclosure () -> String,
+        _ literal: StringLiteral, in bytes: Span<UInt8>, _ limit: GatewayLimits.Limit, name: @autoclosure () -> String,
         decode: (_ text: Span<UInt8>, _ count: Int) throws(Base64.Failure) -> Void
     ) throws(HTTPFailure) {
-        try withText(of: token, in: bytes) { text throws(HTTPFailure) in
+        try withText(of: literal, in: bytes) { text throws(HTTPFailure) in
             // Four characters encode three bytes, and padding subtracts at most two.
             let estimate = text.count / 4 * 3
             guard estimate <= limit.value + 2 else { throw .tooLarge("\(name()) is about \(estimate) bytes", limit) }
@@ -360,7 +348,7 @@ extension JSONReader {
 /// Converts request bodies into input for the node. Each feature adds its own functions, which throw a 400 for a body
 /// that is malformed, and a 413 for one that exceeds a limit.
 package enum RequestBody {
-    static func refuseEmpty(_ body: Span<UInt8>, expected: String) throws(HTTPFailure) {
+    static func rejectEmpty(_ body: Span<UInt8>, expected: String) throws(HTTPFailure) {
         guard body.isEmpty else { return }
         throw .malformed("the body is empty, expected \(expected)")
     }

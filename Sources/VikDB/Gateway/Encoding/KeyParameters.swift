@@ -4,6 +4,7 @@ import VikWire
 struct KeyParameters {
     private var values: [String: [UInt8]] = [:]
     private var isBase64 = false
+    /// The last parameter with a bare `+`, which may stand for a space or for itself.
     private var ambiguous: String?
 
     mutating func add(_ parameter: QueryParameters.Parameter) {
@@ -29,20 +30,24 @@ struct KeyParameters {
         }
         var keys: [String: [UInt8]] = [:]
         for (name, value) in values.sorted(by: { $0.key < $1.key }) {
-            let key = isBase64 ? try Self.decode(name, value) : value
-            guard key.count <= GatewayLimits.readKey.value else {
-                throw .tooLarge("parameter \"\(name)\" is \(key.count) bytes", GatewayLimits.readKey)
-            }
-            keys[name] = key
+            keys[name] = try Self.key(from: value, named: name, isBase64: isBase64)
         }
         return keys
     }
 
-    private static func decode(_ name: String, _ text: [UInt8]) throws(HTTPFailure) -> [UInt8] {
-        do {
-            return try Base64.decode(text.span, .either)
-        } catch {
-            throw .malformed("parameter \"\(name)\" is not Base64, as encoding=base64 says: \(error.sentence)")
+    /// The key in the value of one parameter.
+    ///
+    /// - Throws: a 400 if it should be Base64 and is not, a 413 if it is too long.
+    static func key(from value: [UInt8], named name: String, isBase64: Bool) throws(HTTPFailure) -> [UInt8] {
+        var key = value
+        if isBase64 {
+            key = try ClientBase64.decode(value.span) { reason in
+                .malformed("parameter \"\(name)\" is not Base64, as encoding=base64 says: \(reason)")
+            }
         }
+        guard key.count <= GatewayLimits.readKey.value else {
+            throw .tooLarge("parameter \"\(name)\" is \(key.count) bytes", GatewayLimits.readKey)
+        }
+        return key
     }
 }

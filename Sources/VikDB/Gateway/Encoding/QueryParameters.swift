@@ -22,9 +22,10 @@ struct QueryParameters {
         var hasBarePlus: Bool
 
         func flag() throws(HTTPFailure) -> Bool {
-            if value.span.isEqual(to: "true") { return true }
-            if value.span.isEqual(to: "false") { return false }
-            throw .malformed("parameter \"\(name)\" is neither true nor false")
+            guard let flag = QueryParameters.boolean(value.span) else {
+                throw .malformed("parameter \"\(name)\" is neither true nor false")
+            }
+            return flag
         }
 
         func index() throws(HTTPFailure) -> LogIndex {
@@ -35,6 +36,32 @@ struct QueryParameters {
             }
             return index
         }
+    }
+
+    /// Nil unless `text` spells a Boolean. Python's HTTP libraries capitalize them.
+    static func boolean(_ text: Span<UInt8>) -> Bool? {
+        if text.isEqual(to: "true") || text.isEqual(to: "True") { return true }
+        if text.isEqual(to: "false") || text.isEqual(to: "False") { return false }
+        return nil
+    }
+
+    /// The first parameter that begins with `name`, for routes that do not read all of theirs here.
+    ///
+    /// - Throws: a 400 unless it has exactly this name and a Boolean value.
+    static func flag(_ name: StaticString, in query: Span<UInt8>) throws(HTTPFailure) -> Bool? {
+        var offset = 0
+        while offset < query.count {
+            let end = query.firstOffset(of: UInt8(ascii: "&"), from: offset) ?? query.count
+            let parameter = PercentDecoding.decode(query.extracting(offset..<end)) ?? []
+            offset = end + 1
+            guard parameter.span.hasPrefix(name) else { continue }
+            let equals = name.utf8CodeUnitCount
+            guard parameter.span.firstOffset(of: UInt8(ascii: "=")) == equals,
+                let flag = boolean(parameter.span.extracting(equals + 1..<parameter.count))
+            else { throw .malformed("parameter \"\(name)\" is neither true nor false") }
+            return flag
+        }
+        return nil
     }
 
     /// The next parameter, percent-decoded; one without `=` has an empty value. Nil: there are no more.
@@ -57,7 +84,8 @@ struct QueryParameters {
                 let expected = names.isEmpty ? "none here" : names.joined(separator: ", ")
                 throw .malformed("unknown parameter \"\(name.prefix(64))\", expected \(expected)")
             }
-            guard seen.insert(name).inserted || repeatable.contains(name) else {
+            let isNew = seen.insert(name).inserted
+            guard isNew || repeatable.contains(name) else {
                 throw .malformed("parameter \"\(name)\" is given twice")
             }
             let value = parameter.extracting(min(equals + 1, parameter.count)..<parameter.count)

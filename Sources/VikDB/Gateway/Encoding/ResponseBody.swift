@@ -1,8 +1,25 @@
 import NIOCore
 import VikWire
 
-/// The parts that JSON bodies share. They are written straight into the response buffer.
+/// The responses that all routes share.
 extension Response {
+    /// A response whose body is one object with the fields that `fields` writes.
+    ///
+    /// - Parameter capacity: the expected size of the body in bytes.
+    static func json(_ status: HTTPStatus = .ok, capacity: Int = 128, _ fields: (inout JSONWriter) -> Void) -> Response
+    {
+        var json = JSONWriter(capacity: capacity)
+        json.object(fields)
+        return Response(status, json: json)
+    }
+
+    /// A 200 whose object has `"success":true` before the fields that `fields` writes.
+    static func success(capacity: Int = 128, _ fields: (inout JSONWriter) -> Void) -> Response {
+        Response.json(capacity: capacity) { json in
+            json.field("success", true)
+            fields(&json)
+        }
+    }
     static func lines(_ text: String, isGood: Bool = true) -> Response {
         var response = Response(isGood ? .ok : .serviceUnavailable, bodyCapacity: text.utf8.count)
         response.content = .text
@@ -18,103 +35,70 @@ extension Response {
     }
 
     static func failed(_ failure: HTTPFailure) -> Response {
-        var response = Response(failure.status, bodyCapacity: 256, location: failure.location)
+        var response = Response.json(failure.status, capacity: 256) { $0.writeFields(of: failure) }
+        response.location = failure.location
         response.allow = failure.allow
         response.retriesSoon = failure.retriesSoon
-        response.write(#"{"success":false,"error":"#)
-        response.writeQuoted(failure.message)
-        response.write(#","code":"#)
-        response.writeQuoted(failure.code.rawValue)
-        response.writeHint(failure.hint)
-        if let version = failure.version {
-            response.write(#","version":"#)
-            if version == 0 { response.write("null") } else { response.write(version) }
-            response.version = version == 0 ? nil : version
-        }
-        if let lease = failure.lease {
-            response.write(#","lease":"#)
-            response.write(lease)
-        }
-        if let extent = failure.history {
-            response.write(",")
-            response.write(extent)
-        }
-        if !failure.candidates.isEmpty {
-            let list = failure.candidates.map { "\($0)" }.joined(separator: ",")
-            response.body.writeString(#","candidates":[\#(list)]"#)
-        }
-        if let outcome = failure.outcome {
-            response.write(#","outcome":"#)
-            response.writeQuoted(outcome.rawValue)
-        }
-        response.write("}")
+        // Version 0 stands for a missing key, which has no entity tag.
+        if failure.version != 0 { response.version = failure.version }
         if failure.isReplay { response.markAsReplay() }
         return response
     }
 
-    /// Marks the response as a replay of an earlier request's result. The body must be a complete JSON object.
+    /// Marks the response as a replay of an earlier request's result. The body must be a JSON object with fields.
     mutating func markAsReplay() {
+        // Removing the closing brace reopens the object.
         body.moveWriterIndex(to: body.writerIndex - 1)
-        write(#","replayed":true}"#)
-    }
-
-    mutating func write(_ extent: HistoryExtent) {
-        write(#""oldest":"#)
-        write(extent.oldest)
-        guard let time = extent.time else { return }
-        write(#","oldest_time":"#)
-        writeQuoted(WallClock.text(of: time))
-    }
-
-    mutating func writeHint(_ hint: String?) {
-        guard let hint else { return }
-        write(#","hint":"#)
-        writeQuoted(hint)
-    }
-
-    mutating func write(_ text: StaticString) {
-        body.writeText(atMost: text.utf8CodeUnitCount) { $0.write(text) }
-    }
-
-    mutating func write(_ label: StaticString, _ index: LogIndex) {
-        body.writeText(atMost: label.utf8CodeUnitCount + TextWriter.maxDigits) { text in
-            text.write(label)
-            text.write(decimal: index.rawValue)
-        }
-    }
-
-    mutating func write(_ number: some WireInteger<UInt64>) { write(number.rawValue) }
-
-    mutating func write(_ number: UInt64) {
-        body.writeDecimal(number)
-    }
-
-    mutating func writeQuoted(_ text: String?) {
-        guard let text else { return write("null") }
-        body.writeQuoted(text)
+        var json = JSONWriter(appendingTo: exchange(&body, with: ByteBuffer()))
+        json.resume(afterValue: true)
+        json.field("replayed", true)
+        json.endObject()
+        body = json.bytes
     }
 }
 
-/// JSON fields that describe a key, each with a leading comma.
-extension ByteBuffer {
-    mutating func writeMetadata(_ metadata: KeyMetadata) {
-        writeStaticString(#","created":"#)
-        writeDecimal(metadata.created.rawValue)
-        writeStaticString(#","writes":"#)
-        writeDecimal(metadata.writes)
-        writeExpiration(metadata.expiration)
+/// The groups of fields that several responses share.
+extension JSONWriter {
+    fileprivate mutating func writeFields(of failure: HTTPFailure) {
+        field("success", false)
+        field("error", failure.message)
+        field("code", failure.code.rawValue)
+        field("hint", ifPresent: failure.hint)
+        if let version = failure.version {
+            if version == 0 { nullField("version") } else { field("version", version) }
+        }
+        if let lease = failure.lease { field("lease", lease) }
+        if let extent = failure.history { writeFields(of: extent) }
+        if !failure.candidates.isEmpty { field("candidates", numbers: failure.candidates) }
+        field("outcome", ifPresent: failure.outcome?.rawValue)
     }
 
-    mutating func writeExpiration(_ expiration: Expiration?) {
+    mutating func writeFields(of extent: HistoryExtent) {
+        field("oldest", extent.oldest)
+        if let time = extent.time { field("oldest_time", WallClock.text(of: time)) }
+    }
+
+    mutating func writeMetadata(_ metadata: KeyMetadata) {
+        field("created", metadata.created)
+        field("writes", metadata.writes)
+        if let expiration = metadata.expiration { writeExpiration(expiration) }
+    }
+
+    /// `expiration` must not be a time of the cluster's clock, which means nothing to clients.
+    mutating func writeExpiration(_ expiration: Expiration) {
         switch expiration {
-        case .after(let milliseconds):
-            writeStaticString(#","expires_in":"#)
-            writeString(String(Seconds.roundedUp(milliseconds: milliseconds)))
-        case .withLease(let etcdID):
-            writeStaticString(#","lease":"#)
-            writeString(String(LeaseID.from(etcdID: etcdID)))
+        case .after(let left): field("expires_in", left.secondsRoundedUp)
+        case .withLease(let etcdID): field("lease", LeaseID(etcdID: etcdID))
         case .at: preconditionFailure("clients do not know the clock")
-        case nil: break
         }
+    }
+
+    /// Names the token that wrote a version or owns a lease.
+    ///
+    /// - Parameter tokenName: nil if the token has been deleted.
+    mutating func field(_ name: StaticString, token: TokenID, named tokenName: @autoclosure () -> String?) {
+        // No token's name has parentheses, so these two cannot be mistaken for one.
+        guard token != .root else { return field(name, "(root)") }
+        field(name, tokenName() ?? "(deleted)")
     }
 }

@@ -2,27 +2,34 @@ import VikWire
 
 /// Durations as clients write and read them: seconds, with up to three decimal places.
 package enum Seconds {
+    private static let decimalPlaces: Int = 3
+    /// These are far beyond every limit, yet safe from overflow.
+    private static let maxSeconds: UInt64 = 1 << 40
+    private static let maxMilliseconds: Double = 1e15
+
     /// Returns nil if `text` is not such a number. Extra decimal places are truncated.
-    static func milliseconds(_ text: Span<UInt8>) -> UInt64? {
-        if text.indices.contains(where: { text[$0] | 0x20 == UInt8(ascii: "e") }) { return milliseconds(ofPower: text) }
+    static func duration(_ text: Span<UInt8>) -> ClusterDuration? {
+        let hasExponent = text.indices.contains { text[$0] == UInt8(ascii: "e") || text[$0] == UInt8(ascii: "E") }
+        if hasExponent { return duration(ofPower: text) }
         let point = text.firstOffset(of: UInt8(ascii: ".")) ?? text.count
         let fraction = text.extracting(min(point + 1, text.count)..<text.count)
-        guard point > 0, point == text.count || !fraction.isEmpty, let whole = number(text.extracting(..<point)),
-            number(fraction) != nil, let digits = number(fraction.extracting(first: 3))
-        else { return nil }
-        let scale: [UInt64] = [0, 100, 10, 1]
-        guard whole < 1 << 40 else { return .max }
-        let milliseconds = 1_000 * whole + digits * scale[min(fraction.count, 3)]
+        let endsWithPoint = point < text.count && fraction.isEmpty
+        guard point > 0, !endsWithPoint, number(fraction) != nil else { return nil }
+        guard let whole = number(text.extracting(..<point)) else { return nil }
+        guard var milliseconds = number(fraction.extracting(first: decimalPlaces)) else { return nil }
+        guard whole < maxSeconds else { return .max }
+        for _ in min(fraction.count, decimalPlaces)..<decimalPlaces { milliseconds *= 10 }
+        let total = ClusterDuration.seconds(whole) + .milliseconds(milliseconds)
         // The truncated digits may put the duration over the limit.
-        let isMore = fraction.indices.contains { $0 >= 3 && fraction[$0] != UInt8(ascii: "0") }
-        return isMore && milliseconds == WireLimits.lifetimes.upperBound ? .max : milliseconds
+        let isTruncated = fraction.indices.contains { $0 >= decimalPlaces && fraction[$0] != UInt8(ascii: "0") }
+        return isTruncated && total == WireLimits.lifetimes.upperBound ? .max : total
     }
 
     /// Some programs write large numbers as `1.0E7`.
-    private static func milliseconds(ofPower text: Span<UInt8>) -> UInt64? {
+    private static func duration(ofPower text: Span<UInt8>) -> ClusterDuration? {
         let seconds = Double(text.withUnsafeBytes { String(decoding: $0, as: UTF8.self) })
         guard let seconds, seconds >= 0 else { return nil }
-        return UInt64(min(seconds * 1_000, 1e15))
+        return .milliseconds(UInt64(min(seconds * 1_000, maxMilliseconds)))
     }
 
     private static func number(_ digits: Span<UInt8>) -> UInt64? {
@@ -36,14 +43,12 @@ package enum Seconds {
     }
 
     /// As short as possible: `1.5`, `30`.
-    package static func text(ofMilliseconds milliseconds: UInt64) -> String {
-        var text = "\(milliseconds / 1_000)"
-        guard milliseconds % 1_000 > 0 else { return text }
-        text += "." + String(milliseconds % 1_000, width: 3)
+    package static func text(of duration: ClusterDuration) -> String {
+        var text = "\(duration.seconds)"
+        let fraction = duration.milliseconds % 1_000
+        guard fraction > 0 else { return text }
+        text += "." + String(fraction, width: 3)
         while text.last == "0" { text.removeLast() }
         return text
     }
-
-    /// The remaining time in whole seconds, rounded up so that 0 means no time is left.
-    static func roundedUp(milliseconds: UInt64) -> UInt64 { (milliseconds + 999) / 1_000 }
 }

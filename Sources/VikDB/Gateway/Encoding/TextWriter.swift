@@ -3,6 +3,7 @@ import NIOCore
 /// Appends short pieces of text to memory of a fixed size, and traps rather than overflow it. `ByteBuffer` checks its
 /// capacity and ownership for every piece, which takes ten times as long as copying it.
 struct TextWriter: ~Copyable {
+    /// The length of the largest `UInt64` in decimal.
     static let maxDigits: Int = 20
 
     private let memory: UnsafeMutableRawBufferPointer
@@ -38,8 +39,12 @@ struct TextWriter: ~Copyable {
     }
 
     mutating func write(decimal number: UInt64) {
-        var (digits, rest) = (1, number / 10)
-        while rest > 0 { (digits, rest) = (digits + 1, rest / 10) }
+        var digits = 1
+        var rest = number / 10
+        while rest > 0 {
+            digits += 1
+            rest /= 10
+        }
         let start = claim(digits)
         rest = number
         for offset in (0..<digits).reversed() {
@@ -50,6 +55,7 @@ struct TextWriter: ~Copyable {
 }
 
 extension ByteBuffer {
+    /// Appends what `body` writes, which must be no more than `bytes`.
     @inline(__always)
     mutating func writeText(atMost bytes: Int, _ body: (inout TextWriter) -> Void) {
         writeWithUnsafeMutableBytes(minimumWritableBytes: bytes) { memory in
@@ -57,9 +63,5 @@ extension ByteBuffer {
             body(&text)
             return text.written.count
         }
-    }
-
-    mutating func writeDecimal(_ number: UInt64) {
-        writeText(atMost: TextWriter.maxDigits) { $0.write(decimal: number) }
     }
 }

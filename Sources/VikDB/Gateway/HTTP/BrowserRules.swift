@@ -23,7 +23,7 @@ package struct BrowserRules: Equatable, Sendable {
         case localAdmin
     }
 
-    /// Why a request is refused.
+    /// Why a request is rejected.
     package enum Objection: String, Sendable {
         case forwarded = "a proxy forwarded this request, so its sender may be elsewhere: use the node's -admin-addr"
         case unknownHost = "unknown host name: use localhost or an IP address, or add the name to -allowed-hosts"

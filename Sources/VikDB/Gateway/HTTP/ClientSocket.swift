@@ -11,14 +11,14 @@ import NIOPosix
 enum ClientSocket {
     /// Longer than the gateway's own detection takes, and short enough for the kernel, which may count microseconds in
     /// 31 bits.
-    private static let kernelPatience = TimeAmount.minutes(30)
+    private static let kernelTimeout = TimeAmount.minutes(30)
     /// The timeout for a closed connection, whose errors are no longer reported.
-    private static let closedPatience = TimeAmount.seconds(30)
+    private static let closedTimeout = TimeAmount.seconds(30)
     /// Linux's TCP_USER_TIMEOUT, for which NIO has no constant.
     private static let userTimeout = NIOBSDSocket.Option(rawValue: 18)
 
     static func configure(_ bootstrap: ServerBootstrap) -> ServerBootstrap {
-        bootstrap.childChannelOption(.tcpOption(userTimeout), value: milliseconds(kernelPatience))
+        bootstrap.childChannelOption(.tcpOption(userTimeout), value: Int(kernelTimeout.wholeMilliseconds))
     }
 
     /// Calls `body` on the channel's loop if the kernel has retransmitted a response `limit` times without an
@@ -33,9 +33,10 @@ enum ClientSocket {
     }
 
     /// How long a request on a half-closed connection may remain unread, in milliseconds.
-    private static let halfClosedPatience: UInt32 = 200
+    private static let halfClosedTimeout: UInt32 = 200
     /// The kernel's numbers for the TCP states ESTABLISHED and CLOSE.
-    private static let (established, closed): (UInt8, UInt8) = (1, 7)
+    private static let established: UInt8 = 1
+    private static let closed: UInt8 = 7
 
     /// Whether the client has abandoned the request that was just read. Call this on the channel's loop.
     ///
@@ -44,22 +45,22 @@ enum ClientSocket {
     /// half-close right after a request and still wait for the response, so a half-close counts only if the request has
     /// been unread for a while.
     static func hasGivenUp(_ descriptor: NIOBSDSocket.Handle) -> Bool {
-        var (info, length) = (tcp_info(), socklen_t(MemoryLayout<tcp_info>.size))
+        var info = tcp_info()
+        var length = socklen_t(MemoryLayout<tcp_info>.size)
         guard getsockopt(descriptor, Int32(IPPROTO_TCP), TCP_INFO, &info, &length) == 0 else { return false }
-        return info.tcpi_state == closed
-            || info.tcpi_state != established && info.tcpi_last_data_recv > halfClosedPatience
+        if info.tcpi_state == closed { return true }
+        let isHalfClosed = info.tcpi_state != established
+        return isHalfClosed && info.tcpi_last_data_recv > halfClosedTimeout
     }
 
-    /// For ``hasGivenUp(_:)``, which would take 10,000 instructions through NIO's futures. Valid while the channel is
-    /// active.
+    /// The socket for ``hasGivenUp(_:)``, whose query would take 10,000 instructions through NIO's futures. It is valid
+    /// only while the channel is active.
     static func descriptor(of channel: any Channel) -> NIOBSDSocket.Handle? {
         try? channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) { $0 }
     }
 
     /// Call this before closing, so that the kernel soon discards unacknowledged data.
     static func letKernelGiveUp(_ channel: any Channel) {
-        try? channel.syncOptions?.setOption(.tcpOption(userTimeout), value: milliseconds(closedPatience))
+        try? channel.syncOptions?.setOption(.tcpOption(userTimeout), value: Int(closedTimeout.wholeMilliseconds))
     }
-
-    private static func milliseconds(_ amount: TimeAmount) -> Int { Int(amount.nanoseconds / 1_000_000) }
 }

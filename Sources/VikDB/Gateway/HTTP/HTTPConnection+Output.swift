@@ -57,7 +57,7 @@ extension HTTPConnection {
             } else {
                 send(part.bytes, isLast: part.isLast, from: .backup(part.id), at: index, slot: slot)
             }
-        case .notServed(let refusal): answer(request.failure(ofRead: refusal))
+        case .notServed(let rejection): answer(request.failure(ofRead: rejection))
         }
         resume()
     }
@@ -87,7 +87,8 @@ extension HTTPConnection {
 
     func answer(_ failure: HTTPFailure) {
         var failure = failure
-        if failure.outcome == nil, request?.endpoint.isWrite ?? isRefusedWrite { failure.outcome = .notApplied }
+        let isWrite = request?.endpoint.isWrite ?? isRejectedWrite
+        if isWrite, failure.outcome == nil { failure.outcome = .notApplied }
         if request?.hasOpenAttempt == true { failure.outcome = .unknown }
         if isEtcd, request?.endpoint.traits.contains(.isEtcdKeepAlive) == true { failure.markAsUnavailable() }
         request?.noteEnd(with: failure)
@@ -106,19 +107,23 @@ extension HTTPConnection {
     ) {
         stopCheckingToken()
         if isEtcd { request?.cleanUp() }
-        guard source == nil, case .respond(let framing) = report(.answer(closes: closes)) else { return close() }
+        // A stream that has begun cannot be followed by another response.
+        guard source == nil else { return close() }
+        guard case .respond(let framing) = report(.answer(closes: closes)) else { return close() }
         if let client { request?.audit(by: client, response.status, because: reason) }
         if let timer, let request { loop.note(timer, request.method, request.endpoint, response.status) }
         var bytes = response.encoded(framing, loop.commonFields, allowing: allowedOrigin)
         guard let slot else { return close() }
-        if !hold(bytes, slot: slot) {
+        let isHeld = hold(bytes, slot: slot)
+        if !isHeld {
             let shorter = withoutValues?() ?? self.response(to: .tooManyAnswers)
             bytes = shorter.encoded(framing, loop.commonFields, allowing: allowedOrigin)
         }
         write(bytes)
         if framing.connection == .close { return linger() }
         request = nil
-        (isRefusedWrite, isEtcd) = (false, false)
+        isRejectedWrite = false
+        isEtcd = false
         allowedOrigin = nil
         dropBody()
     }

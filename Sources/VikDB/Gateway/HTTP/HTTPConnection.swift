@@ -8,6 +8,8 @@ import VikWire
 /// The node handles one request of a connection at a time. Parts of later requests wait in a queue, and nothing more is
 /// read or parsed until it is empty. Each request starts in its own turn, so that a pipelining client does not delay
 /// others. A response is written as one buffer, so the pipeline has no encoder.
+///
+/// Exclusivity checks are off for the state that every request changes: no access to it calls back into the connection.
 final class HTTPConnection: ChannelDuplexHandler {
     typealias InboundIn = HTTPServerRequestPart
     typealias OutboundIn = ByteBuffer
@@ -17,33 +19,33 @@ final class HTTPConnection: ChannelDuplexHandler {
 
     let loop: GatewayLoop
     let decoder: RequestDecoder
-    var context: ChannelHandlerContext?
+    @exclusivity(unchecked) var context: ChannelHandlerContext?
     /// Nil in a simulation.
     private var descriptor: NIOBSDSocket.Handle?
     /// Nil: the connection was not admitted, or is closed.
-    var slot: Int?
+    @exclusivity(unchecked) var slot: Int?
     /// The connection is in the reserve, which is for probes and operators.
     private var isReserved = false
     /// The client's identity in the audit log; nil if there is no audit log.
     var client: AuditRecord.Client?
 
-    var exchange: HTTPExchange
+    @exclusivity(unchecked) var exchange: HTTPExchange
     /// The request in progress. Nil until its method and target are known to be valid.
-    var request: ClientRequest?
+    @exclusivity(unchecked) var request: ClientRequest?
     /// The id of its valid token, or 0, under which the loop counts what the connection holds.
     var tokenID: TokenID = 0
     /// Whether the node is catching up to check the request's token while the body arrives.
     var isCheckingToken = false
     /// Its body so far, counted by ``GatewayLoop/collect(_:slot:)`` once it is large.
-    private var body: ByteBuffer?
+    @exclusivity(unchecked) private var body: ByteBuffer?
     /// The number of pieces in the body, less one per read, and their total size.
-    private var pieces = (count: 0, bytes: 0)
+    @exclusivity(unchecked) private var pieces = (count: 0, bytes: 0)
     /// The request's origin, if that origin may read the response.
     var allowedOrigin: String?
     /// See ``RequestSource/mayShowDialog``.
     var mayShowDialog = false
     /// The request in progress is a write whose header fields were rejected.
-    var isRefusedWrite = false
+    var isRejectedWrite = false
     var isHTTP10 = false
     /// The request in progress is for one of etcd's routes, so errors have etcd's shape.
     var isEtcd = false
@@ -72,19 +74,19 @@ final class HTTPConnection: ChannelDuplexHandler {
     private var etcdRequestTime: NIODeadline = .distantPast
 
     /// Starts small, because few clients pipeline requests.
-    var queue = CircularBuffer<HTTPServerRequestPart>(initialCapacity: 1)
+    @exclusivity(unchecked) var queue = CircularBuffer<HTTPServerRequestPart>(initialCapacity: 1)
     /// Why the parser rejected the remaining input.
     private var malformation: HTTPFailure?
     /// How the incoming request's `Upgrade` field affects the parser.
-    private var upgrade = UpgradeEffect.none
+    @exclusivity(unchecked) private var upgrade = UpgradeEffect.none
     private var readIsHeld = false
     /// A request has begun in this turn, so the next one waits for another.
-    var hasHadTurn = false
+    @exclusivity(unchecked) var hasHadTurn = false
     /// The loop will call ``takeTurn()``.
     private var awaitsTurn = false
-    var needsFlush = false
+    @exclusivity(unchecked) var needsFlush = false
     /// The total size of all responses.
-    var writtenBytes = 0
+    @exclusivity(unchecked) var writtenBytes = 0
 
     init(loop: GatewayLoop, decoder: RequestDecoder) {
         self.loop = loop
@@ -106,7 +108,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         guard action != .none else { return }
         if action == .close, untakenBytes > 0, !loop.isStopping {
             loop.warn(ofSlowReaderAt: context?.remoteAddress)
-            if let slot, loop.feed.has(slot) { loop.service.observeLostWatcher() }
+            if let slot, loop.feed.has(slot) { loop.service.gatewayMetrics.observeLostWatcher() }
         }
         perform(action)
         resume()
@@ -125,8 +127,8 @@ final class HTTPConnection: ChannelDuplexHandler {
     /// Drops this request's body to make room for another client's.
     func evictBody() {
         // The request may be waiting to be forwarded again.
-        if let slot { loop.voidToken(slot: slot) }
-        refuseBody()
+        if let slot { loop.cancelRequest(slot: slot) }
+        rejectBody()
         // Continue in a later turn: the next request may need room too, and the other client's is still being handled.
         guard !awaitsTurn else { return }
         awaitsTurn = true
@@ -278,7 +280,7 @@ final class HTTPConnection: ChannelDuplexHandler {
             case .backup(let id): loop.backUp(.next(id), slot: slot)
             case .feed: loop.feed.partWasSent(slot)
             }
-        case .refuse(let reason): refuse(reason)
+        case .reject(let reason): reject(reason)
         case .linger: linger()
         case .closeOutput: context?.close(mode: .output, promise: nil)
         case .close: close()
@@ -293,6 +295,7 @@ final class HTTPConnection: ChannelDuplexHandler {
             handle(part)
         }
         if queue.isEmpty { decoder.resume() }
+        // The decoder may just have queued more parts.
         if queue.isEmpty { perform(report(.drained)) }
         flush()
         endTurn()
@@ -341,25 +344,34 @@ final class HTTPConnection: ChannelDuplexHandler {
     private func begin(_ head: HTTPRequestHead) {
         isHTTP10 = head.version.minor == 0
         isEtcd = loop.options.servesEtcdRoutes && EtcdRoutes.contains(head.uri)
-        pieces = (0, 0)
+        pieces = (count: 0, bytes: 0)
         stopCheckingToken()
         var framing = ResponseFraming(omitsBody: RequestMethod(head.method) == .head)
-        framing.connection = head.isKeepAlive ? (isHTTP10 ? .keepAlive : .keep) : .close
+        if !head.isKeepAlive {
+            framing.connection = .close
+        } else if isHTTP10 {
+            framing.connection = .keepAlive
+        }
         if isReserved, let slot {
             // The connection may stay if there is room again.
             isReserved = !loop.settle(slot: slot)
             if isReserved { framing.connection = .close }
         }
-        if loop.options.slowNanoseconds != nil {
+        if loop.options.slowThreshold != nil {
             timer = RequestTimer(traceparent: head.headers.first(name: "traceparent"))
         }
         do throws(HTTPFailure) {
             route(head, try RequestFields(head.headers, isHTTP10: isHTTP10), framing)
         } catch {
-            let target = try? RequestTarget.originForm(head.uri).target
-            isRefusedWrite = target.map { EndpointTable.isWrite(RequestMethod(head.method), $0) } ?? false
+            isRejectedWrite = Self.isWrite(head)
             if reportHead(framing, awaitsContinue: false) { answer(error) }
         }
+    }
+
+    /// Whether a request that was rejected before it was routed would have written.
+    private static func isWrite(_ head: HTTPRequestHead) -> Bool {
+        guard let target = try? RequestTarget.originForm(head.uri).target else { return false }
+        return EndpointTable.isWrite(RequestMethod(head.method), target)
     }
 
     /// - Returns: whether the request gets a response.
@@ -386,10 +398,10 @@ final class HTTPConnection: ChannelDuplexHandler {
             let requestLimits = try request.requestLimits(fields, isReserved: isReserved, isLocal: isLocal)
             tokenID = request.tokenID
             perform(report(.accepted(requestLimits)))
-            // Otherwise anybody could hold memory for a body by making up a token.
-            if let slot, request.needsCatchUp, requestLimits.keepsBody,
-                fields.contentLength ?? .max >= GatewayOptions.countedBodyBytes, fields.hasBody
-            {
+            // A doubtful token is checked while a large body arrives. Otherwise anybody could hold memory for a body
+            // by making up a token.
+            let mayBeLarge = fields.hasBody && (fields.contentLength ?? .max) >= GatewayOptions.countedBodyBytes
+            if let slot, request.needsCatchUp, requestLimits.keepsBody, mayBeLarge {
                 isCheckingToken = true
                 try loop.submit(.catchUp(heldBytes: 0), slot: slot)
             }
@@ -402,7 +414,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     func stopCheckingToken() {
         guard isCheckingToken, let slot else { return }
         isCheckingToken = false
-        loop.voidToken(slot: slot)
+        loop.cancelRequest(slot: slot)
     }
 
     private func keep(_ bytes: ByteBuffer) {
@@ -410,7 +422,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         let count = before + bytes.readableBytes
         if count >= GatewayOptions.countedBodyBytes {
             let uncounted = before < GatewayOptions.countedBodyBytes ? count : bytes.readableBytes
-            guard let slot, loop.collect(uncounted, slot: slot) else { return refuseBody() }
+            guard let slot, loop.collect(uncounted, slot: slot) else { return rejectBody() }
         }
         if body == nil {
             body = bytes
@@ -425,14 +437,14 @@ final class HTTPConnection: ChannelDuplexHandler {
         if let slot, count >= GatewayOptions.countedBodyBytes { loop.releaseBody(slot: slot) }
     }
 
-    private func refuseBody() {
+    private func rejectBody() {
         answer(.tooManyBodies)
     }
 
     /// Responds to a complete request, or hands it to the node.
     private func serve() {
         guard slot != nil else { return close() }
-        timer?.start = MonotonicClock.nanoseconds
+        timer?.start = MonotonicClock.now
         if isEtcd { etcdRequestTime = loop.eventLoop.now }
         do throws(HTTPFailure) {
             if request?.isForLeader == true, hasGivenUp { throw .givenUp }
@@ -445,7 +457,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         }
     }
 
-    private func refuse(_ reason: HTTPExchange.Reason) {
+    private func reject(_ reason: HTTPExchange.Reason) {
         switch reason {
         case .malformed:
             guard let malformation else { return close() }
@@ -454,7 +466,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         case .bodyTooSlow: answer(.bodyTooSlow)
         case .noReply:
             guard let slot, let request else { return close() }
-            loop.voidToken(slot: slot)
+            loop.cancelRequest(slot: slot)
             answer(.unanswered(request.endpoint))
         case .noRequest: answer(.tooManyConnections(loop.budget.maxConnections))
         }
@@ -463,8 +475,10 @@ final class HTTPConnection: ChannelDuplexHandler {
     /// Whether the client has stopped waiting for the response.
     var hasGivenUp: Bool {
         guard let context else { return true }
+        guard let descriptor else { return false }
         // Once the channel is closed, its descriptor may be another's.
-        return descriptor.map { !context.channel.isActive || ClientSocket.hasGivenUp($0) } ?? false
+        guard context.channel.isActive else { return true }
+        return ClientSocket.hasGivenUp(descriptor)
     }
 
     /// Like ``hasGivenUp``, for a request that is under way. The kernel may know before the loop does.

@@ -133,7 +133,7 @@ package struct HTTPExchange: Sendable {
         /// Send the reported response with this framing. If it closes the connection, continue as for ``linger``.
         case respond(ResponseFraming)
         /// Send an error response, and report it as ``Event/answer(closes:)``.
-        case refuse(Reason)
+        case reject(Reason)
         /// Flush all responses, drop unhandled input, and report ``Event/flushed``.
         case linger
         /// Close only the output side of the connection.
@@ -274,7 +274,7 @@ package struct HTTPExchange: Sendable {
         receivedBytes += bytes
         switch state {
         case .receiving(var receiving):
-            guard receiving.bytes + bytes <= receiving.requestLimits.maxBody else { return .refuse(.bodyTooLarge) }
+            guard receiving.bytes + bytes <= receiving.requestLimits.maxBody else { return .reject(.bodyTooLarge) }
             receiving.bytes += bytes
             state = .receiving(receiving)
             return receiving.requestLimits.keepsBody ? .keepBody : .none
@@ -315,7 +315,7 @@ package struct HTTPExchange: Sendable {
         case .waiting, .sending: return .none
         case .lingering(let lingering): return isInputClosed && lingering.isFlushed ? .close : .none
         case .idle, .receiving:
-            if isMalformed { return .refuse(.malformed) }
+            if isMalformed { return .reject(.malformed) }
             guard isInputClosed else { return .none }
         case .discarding:
             guard isMalformed || isInputClosed else { return .none }
@@ -413,10 +413,10 @@ package struct HTTPExchange: Sendable {
         case .receiving(var receiving):
             receiving.isRestCertain = false
             state = .receiving(receiving)
-            return .refuse(.bodyTooSlow)
-        case .waiting: return .refuse(.noReply)
+            return .reject(.bodyTooSlow)
+        case .waiting: return .reject(.noReply)
         case .idle where isStopping: return linger(isRestDue: false, now, taken())
-        case .idle where isReserved: return .refuse(.noRequest)
+        case .idle where isReserved: return .reject(.noRequest)
         case .idle, .sending, .discarding, .lingering: return .close
         }
     }

@@ -27,7 +27,7 @@ package struct HTTPFailure: Error, Equatable, Sendable {
     /// For a failed precondition: the key's version, or 0 if the key does not exist.
     var version: LogIndex?
     /// The lease attached to that key, if any.
-    var lease: LogIndex?
+    var lease: LeaseID?
     /// For a point that is too old: how far back this node's history reaches.
     var history: HistoryExtent?
     /// For a time that a wrong clock has made ambiguous: the states that it may stand for.

@@ -37,14 +37,18 @@ extension HTTPExchange {
         /// The shortest timeout that can begin on an open connection before shutdown. `transfer` only limits
         /// extensions.
         var shortestWhileRunning: GatewayDuration {
-            min(min(min(idle, body), min(answer, longAnswer)), min(min(write, linger), rate.maxPause))
+            let ofInput = min(idle, body)
+            let ofNode = min(answer, longAnswer)
+            let ofOutput = min(write, linger, rate.maxPause)
+            return min(ofInput, ofNode, ofOutput)
         }
     }
 }
 
 extension HTTPExchange.Timeouts {
     init(_ options: GatewayOptions) {
-        /// The time after which `time` is certain to have elapsed.
+        /// The ticks after which `time` is certain to have elapsed: one more for rounding, and one because the current
+        /// tick may be nearly over.
         func ticks(_ time: TimeAmount) -> GatewayDuration {
             .milliseconds(Int(max(0, time.nanoseconds) / 1_000_000)) + .ticks(2)
         }

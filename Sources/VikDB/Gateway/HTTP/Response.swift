@@ -71,6 +71,7 @@ struct Response {
 
     /// More than the longest head needs, excluding `Location` and the fields for other origins.
     private static let maxHeadBytes: Int = 768
+    private static let locationFieldBytes: Int = 16
     private static let maxCrossOriginBytes: Int = 480
     /// The page needs its own files and this node's API, and nothing else.
     private static let pagePolicy =
@@ -83,14 +84,19 @@ struct Response {
         body = ByteBufferAllocator().buffer(capacity: bodyCapacity)
     }
 
+    init(_ status: HTTPStatus, json: JSONWriter) {
+        self.status = status
+        body = json.bytes
+    }
+
     /// Head and body, ready to be sent.
     ///
     /// - Parameter origin: the origin that may read the response.
     func encoded(_ framing: ResponseFraming, _ common: CommonFields, allowing origin: String? = nil) -> ByteBuffer {
-        let room =
-            Self.maxHeadBytes + (location.map { $0.utf8.count + 16 } ?? 0)
-            + (origin.map { $0.utf8.count + Self.maxCrossOriginBytes } ?? 0)
-        return withUnsafeTemporaryAllocation(byteCount: room, alignment: 1) { memory in
+        var headBytes = Self.maxHeadBytes
+        if let location { headBytes += location.utf8.count + Self.locationFieldBytes }
+        if let origin { headBytes += origin.utf8.count + Self.maxCrossOriginBytes }
+        return withUnsafeTemporaryAllocation(byteCount: headBytes, alignment: 1) { memory in
             var head = TextWriter(memory)
             writeHead(to: &head, framing, common, allowing: origin)
             let count = head.written.count + (framing.omitsBody ? 0 : body.readableBytes)
@@ -176,8 +182,8 @@ struct Response {
 
     private func writeExpiration(to head: inout TextWriter) {
         switch expiration {
-        case .after(let milliseconds): head.writeField("Vik-Expires-In", Seconds.roundedUp(milliseconds: milliseconds))
-        case .withLease(let etcdID): head.writeField("Vik-Lease", LeaseID.from(etcdID: etcdID).rawValue)
+        case .after(let left): head.writeField("Vik-Expires-In", left.secondsRoundedUp)
+        case .withLease(let etcdID): head.writeField("Vik-Lease", LeaseID(etcdID: etcdID).rawValue)
         case .at, nil: break
         }
     }

@@ -98,7 +98,9 @@ package final class ConnectionBudget: Sendable {
     /// To be called once the connection is closed.
     package func release(_ seat: Seat) {
         state.withLock { state in
-            guard !state.general.remove(seat), state.reserved.remove(seat) == nil else { return }
+            if state.general.remove(seat) { return }
+            if state.reserved.remove(seat) != nil { return }
+            // A connection that is in neither pool was evicted.
             state.leaving -= 1
             precondition(state.leaving >= 0, "a connection released its place twice")
         }

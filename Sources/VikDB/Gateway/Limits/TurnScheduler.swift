@@ -9,7 +9,7 @@ final class TurnScheduler {
     private static let maxTurns: Int = 64
     /// How long the loop may spend on responses and turns before it polls its sockets again. A large response takes
     /// milliseconds, and more may arrive before it is done.
-    private static let maxBusyNanoseconds: UInt64 = 5_000_000
+    private static let maxBusyTime: TimeAmount = .milliseconds(5)
 
     private let eventLoop: any EventLoop
     private let service: any KeyValueService
@@ -18,26 +18,27 @@ final class TurnScheduler {
     private var deferred: [() -> Void] = []
     private var isRoundDue: Bool = false
     /// Spent since the last round.
-    private var busyNanoseconds: UInt64 = 0
+    private var busyTime: TimeAmount = .zero
 
     init(eventLoop: any EventLoop, service: any KeyValueService) {
         self.eventLoop = eventLoop
         self.service = service
     }
 
-    private var nanoseconds: UInt64 { eventLoop.now.uptimeNanoseconds }
-
     /// Handles items in order until the time is used up, and returns the others.
     ///
     /// - Parameter handle: returns whether the item was too cheap to be worth reading the clock.
     func run<Item>(_ items: ArraySlice<Item>, _ handle: (Item) -> Bool) -> ArraySlice<Item> {
-        let (start, before) = (nanoseconds, busyNanoseconds)
-        var (position, busy) = (items.startIndex, before)
-        while position < items.endIndex, busy < Self.maxBusyNanoseconds {
-            if !handle(items[position]) { busy = before + nanoseconds - start }
+        let start = eventLoop.now
+        let before = busyTime
+        var position = items.startIndex
+        var busy = before
+        while position < items.endIndex, busy < Self.maxBusyTime {
+            let wasCheap = handle(items[position])
+            if !wasCheap { busy = before + (eventLoop.now - start) }
             position += 1
         }
-        busyNanoseconds = before + nanoseconds - start
+        busyTime = before + (eventLoop.now - start)
         return items[position...]
     }
 
@@ -58,13 +59,13 @@ final class TurnScheduler {
     }
 
     private func runRound() {
-        busyNanoseconds = 0
+        busyTime = .zero
         for work in exchange(&deferred, with: []) { work() }
-        let start = nanoseconds
+        let start = eventLoop.now
         for _ in 0..<min(turns.count, Self.maxTurns) {
             let turn = turns.removeFirst()
             turn()
-            if nanoseconds - start >= Self.maxBusyNanoseconds { break }
+            if eventLoop.now - start >= Self.maxBusyTime { break }
         }
         service.flush()
         isRoundDue = false

@@ -2,7 +2,7 @@ import NIOCore
 import VikWire
 
 /// A client request, from its head to its response. Decides whether this node serves it and translates the node's
-/// refusals; its ``RequestHandler`` does the rest. Bound to its connection's loop.
+/// rejections; its ``RequestHandler`` does the rest. Bound to its connection's loop.
 ///
 /// A class, like its context, because copying either would retain a dozen references at every step.
 final class ClientRequest {
@@ -51,7 +51,7 @@ final class ClientRequest {
             endpoint = EndpointTable.preflight
             handler = try endpoint.parse(Span(), Span(), host.options.limits)
         } else if isEtcd {
-            host.service.observeEtcdRequest()
+            host.service.gatewayMetrics.observeEtcdRequest()
             endpoint = try EtcdRoutes.find(method, target)
             handler = try endpoint.parse(Span(), Span(), host.options.limits)
         } else {
@@ -62,13 +62,15 @@ final class ClientRequest {
         isStream = fields.isChunked
         authenticator = host.authenticator
         let hasToken = fields.authorization != nil && host.authenticator.isInUse
+        // Clients drop their credentials at a redirect, and may be unable to send a raw value again.
+        let hasRawBody = endpoint.body?(host.options.limits).isJSON == false
+        let isNeverRedirected = hasToken || hasRawBody || endpoint.traits.contains(.isNeverRedirected)
+        let forwardsByDefault = hasToken || host.options.forwardsWrites
         context = RequestContext(
             LeaderRedirect.Request(target: target, host: authority ?? fields.host), fields, isEtcd: isEtcd,
-            mayBeForwarded: try Self.mayBeForwarded(
-                endpoint, target, byDefault: hasToken || host.options.forwardsWrites),
-            isNeverRedirected: hasToken || endpoint.traits.contains(.isNeverRedirected)
-                || endpoint.body?(host.options.limits).isJSON == false, host: host)
-        if fields.authorization != nil || authenticator.isInUse || endpoint.refusalOfOthers != nil {
+            mayBeForwarded: try Self.mayBeForwarded(endpoint, target, byDefault: forwardsByDefault),
+            isNeverRedirected: isNeverRedirected, host: host)
+        if fields.authorization != nil || authenticator.isInUse || endpoint.rejectionOfOthers != nil {
             access = RequestAccess(endpoint, context, from: address())
         }
     }
@@ -79,8 +81,8 @@ final class ClientRequest {
         guard endpoint.mayBeForwarded else { return false }
         if endpoint.traits.contains(.isNeverRedirected) { return true }
         do throws(HTTPFailure) {
-            return try RequestTarget.asksToForward(target)
-                ?? (endpoint.traits.contains(.isForwarded) || byDefault)
+            if let isAsked = try RequestTarget.asksToForward(target) { return isAsked }
+            return byDefault || endpoint.traits.contains(.isForwarded)
         } catch {
             throw error.ofWrite(unless: !endpoint.isWrite)
         }
@@ -99,18 +101,23 @@ final class ClientRequest {
         guard !isReserved || options.adminAccess == .everyone || endpoint.isProbe else {
             throw .tooManyConnections(options.maxConnections)
         }
-        if let access, let refusal = endpoint.refusalOfOthers {
-            access.operatorRefusals = operatorRefusals(refusal, fields.source, isLocal: isLocal())
+        if let access, let rejection = endpoint.rejectionOfOthers {
+            access.operatorRejections = operatorRejections(rejection, fields.source, isLocal: isLocal())
         } else if let objection = objection(to: fields.source, for: ordinaryPurpose) {
             throw objection
         }
-        // See `needsCatchUp` for a verdict that is still open.
+        // This throws a final denial. One that a catch-up could overturn is reported by `needsCatchUp` instead.
         _ = try access?.check()
         if endpoint.isWrite { try context.redirectIfFollower(mayOnlyRead: endpoint.traits.contains(.mayOnlyRead)) }
-        if let failure = handler.refusal(options.limits) { throw failure }
+        if let failure = handler.rejection(options.limits) { throw failure }
         if let pin = handler.pin { try context.redirect(to: pin) }
         try checkPreconditions()
-        let limit = endpoint.body?(options.limits)
+        return try bodyLimits(fields)
+    }
+
+    /// - Throws: an error response if the head announces a body that the endpoint does not accept.
+    private func bodyLimits(_ fields: RequestFields) throws(HTTPFailure) -> HTTPExchange.RequestLimits {
+        let limit = endpoint.body?(context.limits)
         // Pages can send text and forms cross-origin without a preflight. Operator requests must therefore be JSON,
         // even if the body is ignored.
         let mustBeJSON = limit?.isJSON ?? (endpoint.isForOperators && fields.hasBody)
@@ -122,20 +129,20 @@ final class ClientRequest {
         guard limit == nil || !fields.isPartial else {
             throw .malformed("the header says that the body is partial, expected no \"Content-Range\"")
         }
-        guard !mustBeJSON || !fields.isNotJSON || endpoint.traits.contains(.ignoresContentType) else {
+        if mustBeJSON, fields.isNotJSON, !endpoint.traits.contains(.ignoresContentType) {
             throw HTTPFailure(
                 .unsupportedMediaType,
                 "the header does not say that the body is plain JSON, expected \"Content-Type: application/json\"")
         }
+        let length = fields.contentLength ?? 0
+        let takesLong = endpoint.traits.contains(.readsEverything)
         guard let limit else {
-            guard fields.contentLength ?? 0 <= GatewayOptions.maxDiscardedBytes else { throw .bodyWithoutUse }
+            guard length <= GatewayOptions.maxDiscardedBytes else { throw .bodyWithoutUse }
             return HTTPExchange.RequestLimits(
-                maxBody: GatewayOptions.maxDiscardedBytes, keepsBody: rejectsFields,
-                takesLong: endpoint.traits.contains(.readsEverything))
+                maxBody: GatewayOptions.maxDiscardedBytes, keepsBody: rejectsFields, takesLong: takesLong)
         }
-        guard fields.contentLength ?? 0 <= limit.bytes else { throw limit.failure }
-        return HTTPExchange.RequestLimits(
-            maxBody: limit.bytes, keepsBody: true, takesLong: endpoint.traits.contains(.readsEverything))
+        guard length <= limit.bytes else { throw limit.failure }
+        return HTTPExchange.RequestLimits(maxBody: limit.bytes, keepsBody: true, takesLong: takesLong)
     }
 
     /// - Throws: a 400 if the preconditions are malformed, or if the request is not for a single key.
@@ -146,7 +153,8 @@ final class ClientRequest {
         case .ofOneKey:
             if let malformation = preconditions.malformation { throw .malformed(malformation) }
             if endpoint.isWrite { _ = try preconditions.conditions(on: []) }
-        case .refused: throw .malformed("\"If-Match\" and \"If-None-Match\" are for single keys, expected neither here")
+        case .rejected:
+            throw .malformed("\"If-Match\" and \"If-None-Match\" are for single keys, expected neither here")
         case .ignored: break
         }
     }
@@ -161,13 +169,12 @@ final class ClientRequest {
 
     /// An admin token replaces the loopback rule, but not `-admin-addr`. No browser sends it unasked, so it needs no
     /// more protection from web pages than any other request.
-    private func operatorRefusals(
-        _ refusal: Endpoint.Refusal, _ source: RequestSource, isLocal: Bool
+    private func operatorRejections(
+        _ rejection: Endpoint.Rejection, _ source: RequestSource, isLocal: Bool
     ) -> (byAddress: HTTPFailure?, byToken: HTTPFailure?) {
         let listener = context.host.options.adminAccess
-        let (elsewhere, ordinary) = (
-            refusal(listener, context.host.status.leaderID != nil), objection(to: source, for: ordinaryPurpose)
-        )
+        let elsewhere = rejection(listener, context.host.status.leaderID != nil)
+        let ordinary = objection(to: source, for: ordinaryPurpose)
         return switch listener {
         case .everyone: (objection(to: source, for: .admin), ordinary)
         case .loopback: (isLocal ? objection(to: source, for: .localAdmin) : elsewhere, ordinary)
@@ -182,7 +189,7 @@ final class ClientRequest {
     /// Whether the write was sent again although an earlier attempt may still take effect.
     var hasOpenAttempt: Bool { retries?.lost != nil }
 
-    /// The response to a body that is larger than ``terms(_:isReserved:isLocal:)`` allows.
+    /// The response to a body that is larger than ``requestLimits(_:isReserved:isLocal:)`` allows.
     var bodyFailure: HTTPFailure { endpoint.body?(context.limits).failure ?? .bodyWithoutUse }
 
     /// The first step, once the request is complete.
@@ -195,6 +202,7 @@ final class ClientRequest {
                     + "send; add forward=true, which avoids the redirect")
         }
         if try currentAccess()?.check() == .needsCatchUp { return catchUp(body: body, nil) }
+        // A quote indicates a field of JSON, and an equals sign one of a form.
         if body.readableBytes > 0, rejectsFields, body.readableBytesView.contains(where: "\"=".utf8.contains) {
             throw .malformed("this request takes no fields, expected an empty body")
         }
@@ -202,7 +210,8 @@ final class ClientRequest {
         return try begin(step)
     }
 
-    /// An operator must not believe that a field, such as a chosen secret, has had an effect.
+    /// Whether a body with fields is rejected rather than ignored. An operator must not believe that a field, such as a
+    /// chosen secret, has had an effect.
     private var rejectsFields: Bool {
         guard case .admin = endpoint.access else { return false }
         return endpoint.body == nil && method != .get && method != .head
@@ -217,7 +226,8 @@ final class ClientRequest {
         guard try access.check(step, of: handler) == .allowed else { return catchUp(body: nil, step) }
         switch step {
         case .write(let proposal, let then):
-            let (earlier, sealed) = (isRepeat ? retries : nil, try access.seal(proposal))
+            let earlier = isRepeat ? retries : nil
+            let sealed = try access.seal(proposal)
             let step = start(.write(sealed, then: then))
             if let earlier {
                 earlier.proposal = sealed
@@ -234,15 +244,20 @@ final class ClientRequest {
         switch step {
         case .respond: pending = nil
         case .write(let proposal, let then):
-            (pending, hasActed) = (.write(then), true)
+            pending = .write(then)
+            hasActed = true
             if context.mayBeForwarded || context.isIdempotent { retries = WriteRetries(proposal, at: context.host.now) }
         case .query(_, let options, _, let then):
             pending = .read(then)
             isStaleRead = options.consistency == .stale
-        case .administer(_, _, _, let then): (pending, hasActed) = (.change(then), true)
+        case .administer(_, _, _, let then):
+            pending = .change(then)
+            hasActed = true
         case .report(_, _, let then): pending = .report(then)
         case .watch(_, let head, let then): pending = .watch(head: head, then)
-        case .backUp(_, let head): (pending, hasActed) = (.backup(head: head), true)
+        case .backUp(_, let head):
+            pending = .backup(head: head)
+            hasActed = true
         case .catchUp: break
         }
         return step
@@ -271,7 +286,7 @@ final class ClientRequest {
     private func submitUnattended(_ transaction: Transaction) {
         var proposal = context.forwarding(Proposal(transaction))
         proposal.stamp = access?.stamp ?? .none
-        context.host.service.write(proposal, for: Caller(ReplySink { _ in }, token: 0))
+        context.host.service.write(proposal, for: Caller(ReplySink { _ in }, requestID: 0))
     }
 
     // MARK: Tokens
@@ -280,7 +295,10 @@ final class ClientRequest {
     var tokenID: TokenID { access?.identity.token?.id ?? 0 }
 
     /// Whether the route would be denied, unless this node is behind.
-    var needsCatchUp: Bool { access.map { (try? $0.check()) == .needsCatchUp } ?? false }
+    var needsCatchUp: Bool {
+        guard let access, let verdict = try? access.check() else { return false }
+        return verdict == .needsCatchUp
+    }
 
     /// - Throws: the denial, or the response if the node could not catch up.
     func checkRoute(afterCatchingUp outcome: ReadOutcome) throws(HTTPFailure) {
@@ -290,8 +308,8 @@ final class ClientRequest {
     }
 
     private func requireCaughtUp(_ outcome: ReadOutcome) throws(HTTPFailure) {
-        guard case .notServed(let refusal) = outcome else { return }
-        throw refusal == .noQuorum || refusal == .behind ? .tokensUnconfirmed : failure(ofRead: refusal)
+        guard case .notServed(let rejection) = outcome else { return }
+        throw rejection == .noQuorum || rejection == .behind ? .tokensUnconfirmed : failure(ofRead: rejection)
     }
 
     /// The cluster may get its first token while a request runs.
@@ -329,14 +347,14 @@ final class ClientRequest {
         after outcome: WriteOutcome, retry schedule: (WriteRetries.Retry) -> Bool
     ) throws(HTTPFailure) -> RequestStep? {
         guard case .write(let then) = pending else { throw .unexpectedResult }
-        if retries?.retry(after: outcome, schedule) == true {
-            return nil
-        }
+        let isRetried = retries?.retry(after: outcome, schedule) ?? false
+        if isRetried { return nil }
         switch outcome {
-        case .notApplied(.tokensChanged) where access?.catchUps ?? 0 < Self.maxCatchUps:
+        case .notApplied(.tokensChanged) where (access?.catchUps ?? 0) < Self.maxCatchUps:
             return catchUp(body: nil, access?.step)
-        case .notApplied(let refusal):
-            let failure = HTTPFailure.write(refused: refusal, redirect: context.redirection)
+        case .notApplied(let rejection):
+            let failure = HTTPFailure.write(rejected: rejection, redirect: context.redirection)
+            // An earlier attempt may still take effect, so this rejection does not mean that nothing was applied.
             guard let lost = retries?.lost, failure.location == nil else { throw failure }
             throw .write(unknown: lost)
         case .unknown(let reason): throw .write(unknown: reason)
@@ -351,6 +369,7 @@ final class ClientRequest {
         }
     }
 
+    /// Responds as to the original request with the same idempotency key, and marks the response as a replay.
     private func replay(_ original: Written, _ then: RequestStep.Continuation<Written>) throws(HTTPFailure)
         -> RequestStep
     {
@@ -373,8 +392,9 @@ final class ClientRequest {
             if try currentAccess()?.confirm(isRepeatable: true) == .needsCatchUp {
                 return catchUp(body: nil, access?.step)
             }
-            return try begin(then(Served(value: try access?.filter(result) ?? result, index: index), context))
-        case .notServed(let refusal): throw failure(ofRead: refusal)
+            let visible = try access?.filter(result) ?? result
+            return try begin(then(Served(value: visible, index: index), context))
+        case .notServed(let rejection): throw failure(ofRead: rejection)
         }
     }
 
@@ -394,9 +414,9 @@ final class ClientRequest {
         return try begin(then(changes, context))
     }
 
-    func failure(ofRead refusal: Refusal) -> HTTPFailure {
-        if isStaleRead, refusal == .noQuorum { return .timeNotReached }
-        return .read(refused: refusal, mayBeStale: endpoint.traits.contains(.takesConsistency))
+    func failure(ofRead rejection: Rejection) -> HTTPFailure {
+        if isStaleRead, rejection == .noQuorum { return .timeNotReached }
+        return .read(rejected: rejection, mayBeStale: endpoint.traits.contains(.takesConsistency))
     }
 
     /// The head of a streamed response for the state at `index`.
@@ -411,26 +431,27 @@ final class ClientRequest {
     /// Records the request's outcome in the audit log, if it is subject to auditing.
     func audit(by client: AuditRecord.Client, _ status: HTTPStatus?, because reason: String?) {
         guard let log = context.host.auditLog else { return }
-        let isIncluded =
-            status == .forbidden || endpoint.isForOperators || endpoint.traits.contains(.isAudited)
-            || log.includesWrites && endpoint.isWrite && (hasActed || status != .ok)
-        guard isIncluded || access?.denial != nil else { return }
+        let isAlwaysAudited = endpoint.isForOperators || endpoint.traits.contains(.isAudited)
+        let isDenied = status == .forbidden || access?.denial != nil
+        // A transaction that only reads succeeds without acting, and is no write.
+        let isAuditedWrite = log.includesWrites && endpoint.isWrite && (hasActed || status != .ok)
+        guard isAlwaysAudited || isDenied || isAuditedWrite else { return }
         var record = AuditRecord(
             client: client, identity: access?.actor ?? .anonymous, method: method, path: endpoint.path,
             subject: handler.subject,
             status: status, reason: reason)
         // A stream may be denied after its head was sent.
         if let denial = access?.denial, status == .ok || status == nil {
-            (record.status, record.reason) = (denial.status, denial.message)
+            record.status = denial.status
+            record.reason = denial.message
         }
-        // Anybody can send a request that is rejected before it acts.
+        // Anybody can send a request that is rejected before it acts, so the lines for those are limited.
         if !hasActed || access?.denial != nil {
             let host = context.host
             guard let omitted = host.accessLog.admitAuditLine(of: record.identity, from: client.address, at: host.now)
             else { return }
-            (record.omitted, record.reason) = (
-                omitted, record.reason.map { String($0.prefix(AccessLog.maxReasonCharacters)) }
-            )
+            record.omitted = omitted
+            record.reason = record.reason.map { String($0.prefix(AccessLog.maxReasonCharacters)) }
         }
         log.write(record)
     }

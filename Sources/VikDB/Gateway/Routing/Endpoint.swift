@@ -22,7 +22,7 @@ final class Endpoint: Sendable {
         case token
         case metrics
         /// Until tokens are enforced, the client's address decides instead, and others get this response.
-        case admin(Refusal)
+        case admin(Rejection)
     }
 
     struct Traits: OptionSet {
@@ -58,12 +58,12 @@ final class Endpoint: Sendable {
         /// The response has no entity tag, but browsers and proxies may send the headers anyway.
         case ignored
         case ofOneKey
-        case refused
+        case rejected
     }
 
     typealias BodyRule = @Sendable (GatewayLimits) -> BodyLimit
     /// The response for clients that are not operators.
-    typealias Refusal = @Sendable (AdminAccess, _ knowsLeader: Bool) -> HTTPFailure
+    typealias Rejection = @Sendable (AdminAccess, _ knowsLeader: Bool) -> HTTPFailure
     /// Parses the target. `name` is the part of the path that matches `:key` or `:id`.
     ///
     /// - Throws: a 400 or 413 for a name or a parameter that is malformed, unknown or too large.
@@ -97,7 +97,7 @@ final class Endpoint: Sendable {
     }
 
     /// Nil unless the request is for admins.
-    var refusalOfOthers: Refusal? { if case .admin(let refusal) = access { refusal } else { nil } }
+    var rejectionOfOthers: Rejection? { if case .admin(let rejection) = access { rejection } else { nil } }
     var isWrite: Bool { kind == .write }
     var isProbe: Bool { kind == .probe }
     var isForOperators: Bool { kind == .administration || kind == .maintenance }

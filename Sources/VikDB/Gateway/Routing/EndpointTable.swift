@@ -6,25 +6,25 @@ enum EndpointTable {
 
     /// Literal paths come first, because `:key` matches anything.
     private static let keys = [
-        Endpoint("/kv/range", reading, .token, .read, .takesConsistency, preconditions: .refused) {
+        Endpoint("/kv/range", reading, .token, .read, .takesConsistency, preconditions: .rejected) {
             _, query, limits throws(HTTPFailure) in RangeHandler(try RangeRequest(query: query, limits))
         },
         Endpoint(
-            "/kv/range", [.post], .token, .read, .takesConsistency, preconditions: .refused,
+            "/kv/range", [.post], .token, .read, .takesConsistency, preconditions: .rejected,
             body: { BodyLimit(bytes: $0.maxRangeBodyBytes, cause: GatewayLimits.readKey) }
         ) { _, query, _ throws(HTTPFailure) in RangeHandler(inBody: try ReadParameters(query)) },
-        Endpoint("/kv/range", [.delete], .token, .write, .hasParameters, preconditions: .refused) {
+        Endpoint("/kv/range", [.delete], .token, .write, .hasParameters, preconditions: .rejected) {
             _, query, limits throws(HTTPFailure) in RangeDeletionHandler(try RangeRequest(ofDeletion: query, limits))
         },
-        Endpoint("/kv/watch", reading, .token, .read, preconditions: .refused) { _, query, _ throws(HTTPFailure) in
+        Endpoint("/kv/watch", reading, .token, .read, preconditions: .rejected) { _, query, _ throws(HTTPFailure) in
             WatchHandler(try WatchRequest(query: query))
         },
         Endpoint(
-            "/kv/batch", [.post], .token, .write, preconditions: .refused,
+            "/kv/batch", [.post], .token, .write, preconditions: .rejected,
             body: { BodyLimit(bytes: $0.maxBatchBodyBytes, cause: $0.batch) }
         ) { _, _, _ in BatchHandler() },
         Endpoint(
-            "/kv/txn", [.post], .token, .write, .mayOnlyRead, preconditions: .refused,
+            "/kv/txn", [.post], .token, .write, .mayOnlyRead, preconditions: .rejected,
             body: { BodyLimit(bytes: $0.maxTransactionBodyBytes, cause: $0.batch) }
         ) { _, _, _ in TransactionHandler() },
         Endpoint(
@@ -65,7 +65,7 @@ enum EndpointTable {
         },
         Endpoint(
             "/history", [.delete], .admin(HTTPFailure.forgettingForbidden), .write,
-            [.isNeverRedirected, .isAudited, .hasParameters], preconditions: .refused
+            [.isNeverRedirected, .isAudited, .hasParameters], preconditions: .rejected
         ) { _, query, _ throws(HTTPFailure) in try ForgetHandler(query: query) },
         Endpoint("/history/diff", reading, .token, .read, .takesConsistency) { _, query, limits throws(HTTPFailure) in
             HistoryHandler(request: try HistoryRequest(query: query, isDiff: true, limits))
@@ -101,9 +101,7 @@ enum EndpointTable {
             Endpoint("/livez", reading, .open, .probe) { _, _, _ in StatusHandler { .live($0.service.status) } },
             Endpoint("/readyz", reading, .open, .probe) { _, query, _ in
                 // Probes have always ignored parameters that they do not know.
-                let allowsFullDisk = query.withUnsafeBufferPointer { query in
-                    query.split(separator: UInt8(ascii: "&")).contains { $0.elementsEqual("allow_full_disk=true".utf8) }
-                }
+                let allowsFullDisk = (try? QueryParameters.flag("allow_full_disk", in: query)) == true
                 return StatusHandler { .ready($0.status, allowsFullDisk: allowsFullDisk) }
             },
             Endpoint("/metrics", reading, .metrics, .probe) { _, _, _ in StatusHandler { .metrics(of: $0) } },
@@ -155,11 +153,11 @@ enum EndpointTable {
         Endpoint("/cluster/archive", reading, .token) { _, _, _ in ArchiveStatusHandler() },
         Endpoint(
             "/cluster/archive", [.put], .admin(HTTPFailure.archiveForbidden), .write,
-            [.isNeverRedirected, .hasParameters, .isForBackups], preconditions: .refused
+            [.isNeverRedirected, .hasParameters, .isForBackups], preconditions: .rejected
         ) { _, query, _ throws(HTTPFailure) in try ArchiveReportHandler(query: query) },
         Endpoint(
             "/cluster/archive", [.delete], .admin(HTTPFailure.archiveForbidden), .write,
-            [.isNeverRedirected, .isAudited], preconditions: .refused
+            [.isNeverRedirected, .isAudited], preconditions: .rejected
         ) { _, _, _ in StopMonitoringHandler() },
     ]
 
@@ -187,7 +185,7 @@ enum EndpointTable {
         return Endpoint(
             path, [method], .admin(HTTPFailure.tokensForbidden), .write,
             [.isNeverRedirected, .isAudited, .concernsTokens],
-            preconditions: .refused, body: hasBody ? body : nil
+            preconditions: .rejected, body: hasBody ? body : nil
         ) { name, _, _ throws(HTTPFailure) in
             TokenChangeHandler(action(path.contains(":") ? try TokenBody.name(name) : ""))
         }
@@ -204,7 +202,8 @@ enum EndpointTable {
 
     /// Each path with its endpoints. The first match wins.
     private static let resources: [Resource] = {
-        let paths = all.map(\.path).reduce(into: [String]()) { if !$0.contains($1) { $0.append($1) } }
+        var paths: [String] = []
+        for endpoint in all where !paths.contains(endpoint.path) { paths.append(endpoint.path) }
         return paths.map { path in Resource(path, all.filter { $0.path == path }) }
     }()
 
@@ -221,7 +220,7 @@ enum EndpointTable {
         for resource in resources {
             guard let name = resource.match(path) else { continue }
             guard let endpoint = resource.endpoints.first(where: { $0.methods.contains(method) }) else {
-                throw resource.refusal(of: method)
+                throw resource.rejection(of: method)
             }
             do throws(HTTPFailure) {
                 let query = bytes.extracting(min(mark + 1, bytes.count)..<bytes.count)
@@ -248,8 +247,9 @@ enum EndpointTable {
 
     /// Whether such a request would write, whatever else is wrong with it.
     static func isWrite(_ method: RequestMethod, _ target: String) -> Bool {
-        let path = target.utf8.span.extracting(
-            ..<(target.utf8.span.firstOffset(of: UInt8(ascii: "?")) ?? target.utf8.count))
+        let bytes = target.utf8.span
+        let mark = bytes.firstOffset(of: UInt8(ascii: "?")) ?? bytes.count
+        let path = bytes.extracting(..<mark)
         let resource = resources.first { $0.match(path) != nil }
         return resource?.endpoints.first { $0.methods.contains(method) }?.isWrite ?? false
     }
@@ -294,10 +294,11 @@ private final class Resource: Sendable {
         guard isVariable ? path.count >= length : path.count == length, path.hasPrefix(start) else { return nil }
         let name = start.count..<path.count - end.count
         guard path.extracting(name.upperBound..<path.count).hasPrefix(end) else { return nil }
-        return isPart && path.extracting(name).firstOffset(of: UInt8(ascii: "/")) != nil ? nil : name
+        if isPart, path.extracting(name).firstOffset(of: UInt8(ascii: "/")) != nil { return nil }
+        return name
     }
 
-    func refusal(of method: RequestMethod) -> HTTPFailure {
+    func rejection(of method: RequestMethod) -> HTTPFailure {
         let allowed = RequestMethod.allCases.filter { known in endpoints.contains { $0.methods.contains(known) } }
         let isRead = method == .get || method == .head || !endpoints.contains(where: \.isWrite)
         return .methodNotAllowed(allowed).ofWrite(unless: isRead)

@@ -52,7 +52,8 @@ struct IdempotencyFields: Equatable {
         guard let bytes = key else { return proposal }
         var marked = proposal
         if proposal.kind == .command {
-            (marked.kind, marked.payload) = (.transaction, Transaction.encoded(proposal.payload))
+            marked.kind = .transaction
+            marked.payload = Transaction.encoded(proposal.payload)
         }
         // No lease command is also a valid transaction, so their digests differ too.
         let request = whole?.request.encoded() ?? marked.payload

@@ -7,17 +7,19 @@ struct Written {
     let result: CommandResult
 
     /// The id of the lease, if the write was a grant without an idempotency key and succeeded.
-    var grantedLease: LogIndex? { if case .leased(.granted(let id)) = result { id ?? version } else { nil } }
+    var grantedLease: LeaseID? {
+        if case .leased(.granted(let id)) = result { id ?? LeaseID(grantedAt: version) } else { nil }
+    }
 
     /// The result of a write that was proposed as a transaction.
     ///
     /// - Throws: the response if it was rejected as a whole.
     func transaction() throws(HTTPFailure) -> (decision: Decision, reads: [TransactionReadResult]) {
         guard case .decided(let decision, let reads) = result else { throw .unexpectedResult }
-        if var refusal = HTTPFailure.refusal(decision) {
+        if var rejection = HTTPFailure.rejection(decision) {
             // The state is too large, not the request.
-            if refusal.code == .tooLarge { refusal.etcdError = EtcdError(.resourceExhausted, refusal.message) }
-            throw refusal
+            if rejection.code == .tooLarge { rejection.etcdError = EtcdError(.resourceExhausted, rejection.message) }
+            throw rejection
         }
         return (decision, reads)
     }
@@ -81,13 +83,13 @@ extension TypedQuery<(decision: Decision, reads: [TransactionReadResult])> {
 }
 
 extension TypedQuery<LeaseState?> {
-    static func lease(_ id: LogIndex) -> Self {
+    static func lease(_ id: LeaseID) -> Self {
         Self(query: .lease(id)) { if case .lease(let state) = $0 { .some(state) } else { nil } }
     }
 }
 
-extension TypedQuery<(leases: [LeaseState], next: LogIndex?)> {
-    static func leases(from first: LogIndex, limit: Int) -> Self {
+extension TypedQuery<(leases: [LeaseState], next: LeaseID?)> {
+    static func leases(from first: LeaseID, limit: Int) -> Self {
         Self(query: .leases(from: first, limit: limit)) {
             if case .leases(let leases, let next) = $0 { (leases, next) } else { nil }
         }

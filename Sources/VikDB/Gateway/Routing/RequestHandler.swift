@@ -8,7 +8,7 @@ protocol RequestHandler {
     /// The request's subject in the audit log.
     var subject: AuditRecord.Subject? { get }
     /// Identifies the node that holds the pinned state to read; nil if any node can serve the request.
-    var pin: PinToken? { get }
+    var pin: PinHandle? { get }
     /// Everything that the request could do, if its steps show only a part. Set once the body has been read.
     var allBranches: (transaction: Transaction, reads: TransactionReads)? { get }
     /// Whether its later writes are made even if the client has left.
@@ -16,7 +16,7 @@ protocol RequestHandler {
 
     /// Returns an error if the request exceeds this node's limits. Not called before a redirect, because the leader may
     /// have different limits.
-    func refusal(_ limits: GatewayLimits) -> HTTPFailure?
+    func rejection(_ limits: GatewayLimits) -> HTTPFailure?
 
     /// - Throws: an error response if the body is invalid for the endpoint.
     mutating func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep
@@ -29,11 +29,11 @@ protocol RequestHandler {
 
 extension RequestHandler {
     var subject: AuditRecord.Subject? { nil }
-    var pin: PinToken? { nil }
+    var pin: PinHandle? { nil }
     var allBranches: (transaction: Transaction, reads: TransactionReads)? { nil }
     var finishesWithoutClient: Bool { false }
 
-    func refusal(_ limits: GatewayLimits) -> HTTPFailure? { nil }
+    func rejection(_ limits: GatewayLimits) -> HTTPFailure? { nil }
     func takeCleanup() -> Transaction? { nil }
     func takeUndo() -> [Transaction] { [] }
 }
@@ -153,10 +153,11 @@ final class RequestContext {
         let status = host.service.status
         guard status.level < level else { return status }
         // Until it has caught up with a leader, a node does not know the level.
-        throw .read(refused: status.leaderID == nil || status.isCatchingUp ? .noQuorum : .notEnabled, mayBeStale: false)
+        let knowsLevel = status.leaderID != nil && !status.isCatchingUp
+        throw .read(rejected: knowsLevel ? .notEnabled : .noQuorum, mayBeStale: false)
     }
 
-    /// The client's wishes, with the node's default consistency.
+    /// The options that the client gave, with the node's default consistency if it gave none.
     func readOptions(_ parameters: ReadParameters) -> ReadOptions {
         ReadOptions(parameters.consistency ?? host.options.readConsistency, minIndex: parameters.minIndex)
     }
@@ -193,7 +194,7 @@ final class RequestContext {
     }
 
     /// - Throws: a redirect if another node holds the pinned state, or an error response if none does.
-    func redirect(to pin: PinToken) throws(HTTPFailure) {
+    func redirect(to pin: PinHandle) throws(HTTPFailure) {
         let status = host.service.status
         guard pin.member != status.memberID else { return }
         guard let node = status.members.first(where: { $0.id == pin.member })?.apiAddress,

@@ -71,11 +71,7 @@ package enum RequestTarget {
     }
 
     private static func decoded(_ text: Span<UInt8>) throws(HTTPFailure) -> [UInt8] {
-        do {
-            return try Base64.decode(text, .either)
-        } catch {
-            throw notBase64(error.sentence)
-        }
+        try ClientBase64.decode(text, or: notBase64)
     }
 
     private static func notBase64(_ why: String) -> HTTPFailure {
@@ -88,14 +84,15 @@ package enum RequestTarget {
     /// different, six-byte key. Returns nil if the `/kv/` or `/raw/` target does not suggest this mistake.
     static func hint(on target: String) -> String? {
         let bytes = target.utf8.span
-        let name = bytes.extracting(droppingFirst: bytes.hasPrefix("/raw/") ? 5 : 4)
+        let route: StaticString = bytes.hasPrefix("/raw/") ? "/raw/" : "/kv/"
+        let name = bytes.extracting(droppingFirst: route.utf8CodeUnitCount)
         // Intentional Base64 has capitals or digits within a few characters, and usually decodes to text.
         var end = 0
         while end < name.count, isPartOfWord(name[end]) { end += 1 }
-        guard end == name.count || name[end] == UInt8(ascii: "?"),
-            let key = try? Base64.decode(name.extracting(..<end), .either),
-            String(validating: key, as: UTF8.self) == nil
-        else { return nil }
+        let isOneWord = end == name.count || name[end] == UInt8(ascii: "?")
+        guard isOneWord, let key = try? Base64.decode(name.extracting(..<end), .either) else { return nil }
+        let decodesToText = String(validating: key, as: UTF8.self) != nil
+        guard !decodesToText else { return nil }
         let word = String(copying: name.extracting(..<end))
         return "/kv/\(word) and /raw/\(word) are two keys: /kv/ takes key and value in Base64, /raw/ as they are"
     }
@@ -106,9 +103,9 @@ package enum RequestTarget {
 
     // MARK: Leases
 
-    static func lease(_ name: Span<UInt8>) throws(HTTPFailure) -> LogIndex {
+    static func lease(_ name: Span<UInt8>) throws(HTTPFailure) -> LeaseID {
         let digits = String(copying: name)
-        guard let lease = LogIndex(digits), String(lease) == digits, 1...WireLimits.maxIndex ~= lease else {
+        guard let lease = LeaseID(digits), String(lease) == digits, lease.isValid else {
             throw .malformed("the lease in the path is not a valid lease \"id\"")
         }
         return lease
@@ -139,17 +136,6 @@ package enum RequestTarget {
     static func asksToForward(_ target: String) throws(HTTPFailure) -> Bool? {
         let bytes = target.utf8.span
         guard let mark = bytes.firstOffset(of: UInt8(ascii: "?")) else { return nil }
-        let query = bytes.extracting(mark + 1..<bytes.count)
-        var offset = 0
-        while offset < query.count {
-            let end = query.firstOffset(of: UInt8(ascii: "&"), from: offset) ?? query.count
-            let parameter = PercentDecoding.decode(query.extracting(offset..<end)) ?? []
-            offset = end + 1
-            guard parameter.span.hasPrefix("forward") else { continue }
-            if parameter.span.isEqual(to: "forward=true") { return true }
-            if parameter.span.isEqual(to: "forward=false") { return false }
-            throw .malformed("parameter \"forward\" is neither true nor false")
-        }
-        return nil
+        return try QueryParameters.flag("forward", in: bytes.extracting(mark + 1..<bytes.count))
     }
 }

@@ -1,17 +1,17 @@
 import VikWire
 
-/// The node's refusals, as clients see them.
+/// The node's rejections, as clients see them.
 extension HTTPFailure {
     /// The response to a write that was certainly not applied.
     ///
     /// - Parameter redirect: builds the response from the leader's API address if this node is not the leader.
-    static func write(refused refusal: Refusal, redirect: (_ leader: APIAddress?) -> HTTPFailure) -> HTTPFailure {
+    static func write(rejected rejection: Rejection, redirect: (_ leader: APIAddress?) -> HTTPFailure) -> HTTPFailure {
         var failure =
-            switch refusal {
+            switch rejection {
             case .notLeader(let leader): redirect(leader)
             case .noQuorum:
                 tryAgain(.noLeader, "a majority of the cluster is unreachable, so nothing can be written now")
-            default: common(refusal)
+            default: common(rejection)
             }
         failure.outcome = .notApplied
         return failure
@@ -45,9 +45,9 @@ extension HTTPFailure {
     }
 
     /// - Parameter mayBeStale: whether the client could request a stale read instead.
-    static func read(refused refusal: Refusal, mayBeStale: Bool) -> HTTPFailure {
+    static func read(rejected rejection: Rejection, mayBeStale: Bool) -> HTTPFailure {
         let advice = mayBeStale ? "; consistency=stale reads what this node has" : ""
-        return switch refusal {
+        return switch rejection {
         case .notLeader, .noQuorum:
             .tryAgain(
                 .noLeader,
@@ -58,7 +58,7 @@ extension HTTPFailure {
                 "this node is behind: it has not yet applied what this read must see, and the read "
                     + "timed out"
                     + (mayBeStale ? "; without min_index, consistency=stale reads what this node has" : ""))
-        default: .common(refusal)
+        default: .common(rejection)
         }
     }
 
@@ -87,7 +87,7 @@ extension HTTPFailure {
             outcome: .notApplied)
     }
 
-    static func leaseNotFound(_ lease: LogIndex) -> HTTPFailure {
+    static func leaseNotFound(_ lease: LeaseID) -> HTTPFailure {
         HTTPFailure(
             .leaseNotFound, "there is no lease \(lease), or it has ended, so nothing was changed", outcome: .notApplied)
     }
@@ -100,10 +100,10 @@ extension HTTPFailure {
     }
 
     /// The response to a transaction that was rejected as a whole, or nil if it was not rejected.
-    static func refusal(_ decision: Decision) -> HTTPFailure? {
+    static func rejection(_ decision: Decision) -> HTTPFailure? {
         switch decision.outcome {
         case .then, .otherwise: nil
-        case .refused: tooManyDeletedKeys
+        case .rejected: tooManyDeletedKeys
         case .leaseOver: leaseNotFound(decision.lease)
         case .leaseForbidden: leaseForbidden(decision.lease).ofWrite(unless: false)
         case .leaseFull:
@@ -185,8 +185,8 @@ extension HTTPFailure {
         return .malformed("version \(index) is in the future, since the newest is \(newest)" + advice)
     }
 
-    private static func common(_ refusal: Refusal) -> HTTPFailure {
-        switch refusal {
+    private static func common(_ rejection: Rejection) -> HTTPFailure {
+        switch rejection {
         case .overloaded: .tryAgain(.overloaded, "the node has too many pending requests, try again")
         case .engineBehind:
             .tryAgain(.overloaded, "flushes and merges are behind, so the write would wait too long, try again")

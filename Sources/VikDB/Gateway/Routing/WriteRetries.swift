@@ -40,9 +40,11 @@ final class WriteRetries {
             case .notApplied, .unknown, .written: false
             }
         guard isWorthwhile, retries < Self.maxRetries else { return false }
-        defer { retries += 1 }
-        guard schedule(Retry(proposal: proposal, pause: Self.firstPause * (1 << retries), firstSentAt: firstSentAt))
-        else { return false }
+        // The pause doubles with each retry.
+        let pause = Self.firstPause * (1 << retries)
+        retries += 1
+        let isScheduled = schedule(Retry(proposal: proposal, pause: pause, firstSentAt: firstSentAt))
+        guard isScheduled else { return false }
         if case .unknown(let reason) = outcome { lost = reason }
         return true
     }

@@ -17,7 +17,8 @@ import VikTestSupport
     @Test func deleteOfAnEmptyRangeNeedsARightToWrite() throws {
         try TokenNode.run { node throws in
             let body = #"{"success":[{"request_delete_range":{"key":"Yg==","range_end":"YQ=="}}]}"#
-            let (reader, writer) = (try node.create("one", "read:"), try node.create("two", "read:", "write:c"))
+            let reader = try node.create("one", "read:")
+            let writer = try node.create("two", "read:", "write:c")
             #expect(try node.status("DELETE", "/kv/range?start=b&end=a", as: reader) == 403)
             #expect(try node.status("POST", "/v3/kv/txn", body, as: writer) == 200)
         }

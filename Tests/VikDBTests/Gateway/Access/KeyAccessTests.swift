@@ -29,7 +29,9 @@ import VikWire
         }
     }
 
-    private static let (own, blind, foreign) = (base64("app/k"), base64("log/k"), base64("other/k"))
+    private static let own = base64("app/k")
+    private static let blind = base64("log/k")
+    private static let foreign = base64("other/k")
 
     @Test(arguments: [
         (
@@ -109,10 +111,10 @@ import VikWire
 
     @Test func onlyTheOwnerAndAdminsMayUseALease() throws {
         try TokenNode.run { node in
-            let (owner, other) = (
-                try node.create("owner", "read:a/", "write:a/"), try node.create("other", "read:", "write:")
-            )
-            let (lease, own) = (try node.grant(as: owner), try node.grant(as: other))
+            let owner = try node.create("owner", "read:a/", "write:a/")
+            let other = try node.create("other", "read:", "write:")
+            let lease = try node.grant(as: owner)
+            let own = try node.grant(as: other)
             #expect(try node.status("PUT", "/raw/a/k?lease=\(lease)", "", as: owner) == 200)
             #expect(try node.status("PUT", "/raw/hidden?lease=\(lease)", "", as: node.admin) == 200)
             func expectDenied(_ token: String) throws {
@@ -139,7 +141,8 @@ import VikWire
 
     @Test func aLeaseWithoutAnOwnerCanBeKeptAliveButNotEnded() throws {
         try TokenNode.run(mode: "off") { node in
-            let (lease, token) = (try node.grant(as: nil), try node.create("app", "write:"))
+            let lease = try node.grant(as: nil)
+            let token = try node.create("app", "write:")
             try node.setMode("enforce")
             #expect(try node.status("POST", "/lease/renew", #"{"ids":[\#(lease)]}"#, as: token) == 200)
             #expect(try node.status("PUT", "/raw/k?lease=\(lease)", "", as: token) == 200)
@@ -177,9 +180,8 @@ import VikWire
         var limits = GatewayLimits()
         limits.idempotencyMemory.maxKeys = 6
         try TokenNode.run(limits: limits) { node in
-            let (greedy, modest) = (
-                try node.create("greedy", "read:", "write:"), try node.create("modest", "read:", "write:")
-            )
+            let greedy = try node.create("greedy", "read:", "write:")
+            let modest = try node.create("modest", "read:", "write:")
             let statuses = try (0..<7).map { try Self.increment(node, key: "\($0)", as: greedy).status }
             #expect(statuses == [200, 200, 200, 200, 200, 200, 429])
             #expect(try (0..<3).map { try Self.increment(node, key: "\($0)", as: modest).status } == [200, 200, 429])

@@ -6,9 +6,11 @@ import VikTestSupport
 @Suite(.ownThreads) struct TokenIsolationTests {
     @Test func pagesOfLeasesShowNoIDOfAnotherToken() throws {
         try TokenNode.run { node throws in
-            let (one, other) = (try node.create("one"), try node.create("other"))
+            let one = try node.create("one")
+            let other = try node.create("other")
             let ids = try [other, one, other, other, one, other].map { try node.grant(as: $0) }
-            var (texts, next) = ([String](), Optional("/lease?limit=1"))
+            var texts = [String]()
+            var next = Optional("/lease?limit=1")
             while let path = next {
                 let page = try node.send("GET", path, as: one)
                 texts.append(page.text)
@@ -36,7 +38,8 @@ import VikTestSupport
     @Test func aTokenCannotUseOrReleaseAnothersPinnedState() throws {
         try TokenNode.run { node throws in
             for key in ["a", "b"] { try node.send("PUT", "/raw/" + key, "", as: node.admin) }
-            let (one, other) = (try node.create("one", "read:"), try node.create("other", "read:"))
+            let one = try node.create("one", "read:")
+            let other = try node.create("other", "read:")
             let first = try node.send("GET", "/kv/range?snapshot=true&limit=1", as: one)
             let path = try #require(first.json["next_path"] as? String)
             #expect(try [other, one].map { try node.status("GET", path, as: $0) } == [410, 200])

@@ -55,9 +55,8 @@ import VikWire
         try EmbeddedGateway.run { gateway in
             _ = gateway.service.registry.apply(
                 .create(name: "a", TokenSecret(text: "s".utf8).hashes, Rights([.admin])), at: 2)
-            (gateway.service.status.peerSecurity, gateway.service.status.acceptsPlainPeers) = (
-                security, acceptsPlainPeers
-            )
+            gateway.service.status.peerSecurity = security
+            gateway.service.status.acceptsPlainPeers = acceptsPlainPeers
             let answer = try gateway.client().request(
                 "PUT", "/auth/mode", #"{"mode":"enforce"}"#, headers: ["Authorization: Bearer a.s"])
             // The scripted node rejects any token command that reaches it.
@@ -67,9 +66,11 @@ import VikWire
 
     @Test func enforcingFailsIfItsAdminIsDeletedOnTheWay() throws {
         try EmbeddedGateway.run { gateway in
-            let (service, client) = (gateway.service, try gateway.client())
+            let service = gateway.service
+            let client = try gateway.client()
             _ = service.registry.apply(.create(name: "a", TokenSecret(text: "s".utf8).hashes, Rights([.admin])), at: 2)
-            (service.status.peerSecurity, service.dictated) = (.secret, .notApplied(.tokensChanged))
+            service.status.peerSecurity = .secret
+            service.dictated = .notApplied(.tokensChanged)
             service.hold()
             client.send(
                 "PUT /auth/mode HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer a.s\r\nContent-Length: 18\r\n\r\n"
@@ -84,7 +85,8 @@ import VikWire
     /// A node that replays its log begins to enforce tokens during a read, before it has applied the client's token.
     @Test(arguments: [true, false]) func readIsDeniedOnlyAfterTheNodeHasCaughtUp(tokenExists: Bool) throws {
         try EmbeddedGateway.run { gateway in
-            let (service, client) = (gateway.service, try gateway.client())
+            let service = gateway.service
+            let client = try gateway.client()
             let hashes = TokenSecret(text: "s".utf8).hashes
             _ = service.registry.apply(.create(name: "a", hashes, Rights([.admin])), at: 2)
             service.hold()
@@ -104,7 +106,8 @@ import VikWire
 
     @Test func watchIsNotDeniedWhileTheNodeCatchesUpForIt() throws {
         try EmbeddedGateway.run { gateway in
-            let (service, client) = (gateway.service, try gateway.client())
+            let service = gateway.service
+            let client = try gateway.client()
             let hashes = TokenSecret(text: "s".utf8).hashes
             _ = service.registry.apply(.create(name: "a", hashes, Rights([.admin])), at: 2)
             service.dictated = .served(.changes(nil), index: 3)
@@ -169,7 +172,8 @@ import VikWire
 
     @Test func creatingATokenWithAGivenSecretCanBeRepeated() throws {
         try TokenNode.run { node in
-            let (secret, other) = ("k3J9xQ2mVb7Lr0ZtWc5Hn8Ye1UaP4sGd", "Zt0rL7bVm2Qx9J3kdGs4PaU1eY8nH5cW")
+            let secret = "k3J9xQ2mVb7Lr0ZtWc5Hn8Ye1UaP4sGd"
+            let other = "Zt0rL7bVm2Qx9J3kdGs4PaU1eY8nH5cW"
             func create(_ secret: String, _ right: String = "read:") throws -> HTTPAnswer {
                 let body = #"{"name":"app","allow":["\#(right)"],"secret":"\#(secret)"}"#
                 return try node.send("POST", "/auth/tokens", body, as: node.admin)
@@ -218,7 +222,8 @@ import VikWire
 
     @Test func malformedAdminRequestsWithoutTheRightAreCountedAndFloodNoLog() throws {
         try TokenNode.run { node in
-            let (client, headers) = (node.node.client(), ["Authorization: Bearer " + (try node.create("app"))])
+            let client = node.node.client()
+            let headers = ["Authorization: Bearer " + (try node.create("app"))]
             for _ in 0..<100 {
                 _ = client.request("POST", "/cluster/members", "{}", headers: headers, contentType: "text/plain")
             }
@@ -242,7 +247,8 @@ import VikWire
 
     @Test func bearerAndBasicCredentialsAreAcceptedAndNothingElse() throws {
         try TokenNode.run { node throws in
-            let (token, basic) = (node.admin, base64("admin:" + Self.secret(of: node.admin)))
+            let token = node.admin
+            let basic = base64("admin:" + Self.secret(of: node.admin))
             func status(_ values: String...) throws -> Int {
                 try node.send("GET", "/auth/self", as: nil, headers: values.map { "Authorization: " + $0 }).status
             }

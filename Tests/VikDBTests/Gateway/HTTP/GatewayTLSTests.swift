@@ -73,7 +73,8 @@ import VikTestSupport
     }
 
     @Test func mismatchedCertificateFilesAreRejected() throws {
-        let (certificate, key) = try (Certificates.bytes("node.pem"), Certificates.bytes("node.key"))
+        let certificate = try Certificates.bytes("node.pem")
+        let key = try Certificates.bytes("node.key")
         #expect(throws: CredentialsError.noCertificate) { try APICredentials(certificate: key, key: key) }
         #expect(throws: CredentialsError.noKey) { try APICredentials(certificate: certificate, key: certificate) }
         #expect(throws: CredentialsError.otherKey) {

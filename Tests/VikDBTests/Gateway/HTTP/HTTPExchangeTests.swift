@@ -87,7 +87,8 @@ import VikWire
     }
 
     @Test func everyEventInEveryStateMakesTheExpectedTransition() {
-        let (keep, last) = (Action.respond(Self.keep), Action.respond(Self.last))
+        let keep = Action.respond(Self.keep)
+        let last = Action.respond(Self.last)
         // While idle, receiving, waiting, sending, discarding, lingering, and lingering with all responses flushed.
         check(
             .head(Self.keep, awaitsContinue: false),
@@ -160,7 +161,7 @@ import VikWire
         check(
             .drained, after: [.malformed],
             [
-                (.refuse(.malformed), .idle), (.refuse(.malformed), .receiving), (.none, .waiting), (.none, .sending),
+                (.reject(.malformed), .idle), (.reject(.malformed), .receiving), (.none, .waiting), (.none, .sending),
                 (.linger, .lingering), (.none, .lingering), (.none, .flushed),
             ])
         check(
@@ -185,7 +186,7 @@ import VikWire
 
     @Test func everyStateTimesOutAtItsOwnDeadline() {
         let expected: [(Int, Action)] = [
-            (10, .close), (20, .refuse(.bodyTooSlow)), (50, .refuse(.noReply)), (30, .close), (20, .close),
+            (10, .close), (20, .reject(.bodyTooSlow)), (50, .reject(.noReply)), (30, .close), (20, .close),
             (30, .close),
             (12, .close),
         ]
@@ -195,7 +196,7 @@ import VikWire
             #expect(script.now == tick, "\(start)")
         }
         var reserved = Script(isReserved: true)
-        #expect(reserved.expire() == .refuse(.noRequest))
+        #expect(reserved.expire() == .reject(.noRequest))
         #expect(reserved.now == 2)
         #expect(reserved.report(.answer(closes: true)) == .respond(Self.last))
         // Once it has sent a request, it is an ordinary connection.
@@ -206,7 +207,7 @@ import VikWire
             .head(Self.keep, awaitsContinue: false),
             .accepted(HTTPExchange.RequestLimits(maxBody: 0, keepsBody: false, takesLong: true)), .end,
         ])
-        #expect(long.expire() == .refuse(.noReply))
+        #expect(long.expire() == .reject(.noReply))
         #expect(long.now == 500)
     }
 
@@ -233,18 +234,18 @@ import VikWire
         #expect(accepted.report(.accepted(Self.put)) == .sendContinue)
         #expect(accepted.report(.answer(closes: false)) == .respond(Self.keep))
         #expect(accepted.name == .discarding)
-        var refused = Script([.head(Self.keep, awaitsContinue: true)])
-        #expect(refused.report(.answer(closes: false)) == .respond(Self.last))
-        #expect(refused.report(.flushed) == .closeOutput)
-        #expect(refused.expire() == .close)
-        #expect(refused.now == 3)
+        var rejected = Script([.head(Self.keep, awaitsContinue: true)])
+        #expect(rejected.report(.answer(closes: false)) == .respond(Self.last))
+        #expect(rejected.report(.flushed) == .closeOutput)
+        #expect(rejected.expire() == .close)
+        #expect(rejected.now == 3)
     }
 
     @Test func keptAndDiscardedBodiesAreBothLimitedInSize() {
         var script = Script(Name.receiving.path)
         #expect(script.report(.body(600)) == .keepBody)
         #expect(script.report(.body(400)) == .keepBody)
-        #expect(script.report(.body(1)) == .refuse(.bodyTooLarge))
+        #expect(script.report(.body(1)) == .reject(.bodyTooLarge))
         #expect(script.report(.answer(closes: true)) == .respond(Self.last))
         // Input that follows a response is discarded, up to 32 MiB.
         for start in [Name.discarding, .lingering, .flushed] {
@@ -265,7 +266,7 @@ import VikWire
         #expect(script.expire() == .none)
         #expect(script.now == 30)
         _ = script.report(.body(9))
-        #expect(script.expire() == .refuse(.bodyTooSlow))
+        #expect(script.expire() == .reject(.bodyTooSlow))
         #expect(script.now == 40)
         // The server does not wait for the rest of it.
         #expect(script.report(.answer(closes: true)) == .respond(Self.last))
@@ -347,7 +348,7 @@ import VikWire
         var prompt = Script(Name.waiting.path + [.displaced])
         #expect(prompt.report(.answer(closes: false)) == .respond(Self.last))
         var slow = Script(Name.waiting.path + [.displaced, .longWait])
-        #expect(slow.expire() == .refuse(.noReply))
+        #expect(slow.expire() == .reject(.noReply))
         #expect(slow.now == 3)
     }
 

@@ -156,7 +156,8 @@ import VikWire
     /// Fifty pipelined requests are served one at a time, and other clients get their turns in between.
     @Test func pipelinedRequestsDoNotStarveOtherClients() throws {
         try EmbeddedGateway.run { gateway in
-            let (many, one) = try (gateway.client(), gateway.client())
+            let many = try gateway.client()
+            let one = try gateway.client()
             for client in [many, one] { #expect(client.request("GET", "/health")?.status == 200) }
             let health = String(repeating: "GET /health HTTP/1.1\r\nHost:x\r\n\r\n", count: 50)
             many.send(health + "GET /kv/a2V5?consistency=stale HTTP/1.1\r\nHost:x\r\n\r\n")

@@ -184,9 +184,9 @@ import VikWire
             let client = gateway.client()
             #expect(client.request("PUT", "/kv/a2V5", large)?.status == 200)
             // The older half was evicted. Its client is told so, and may continue.
-            let refusal = try #require(halves[0].response())
-            #expect(refusal.status == 429)
-            #expect(refusal.outcome == "not_applied")
+            let rejection = try #require(halves[0].response())
+            #expect(rejection.status == 429)
+            #expect(rejection.outcome == "not_applied")
             halves[0].send(" ")
             #expect(halves[0].request("GET", "/health")?.status == 200)
             halves[1].send(" ")
@@ -219,7 +219,7 @@ import VikWire
         let sources = try (1...3).map { SourceAddress(try SocketAddress(ipAddress: "10.0.0.\($0)", port: 1)) }
         var pages = PageQueue(limit: 2)
         #expect(pages.admit(1, of: sources[0]) && pages.admit(2, of: sources[0]))
-        for token in UInt64(3)...5 { #expect(pages.admit(token, of: sources[0]) == false) }
+        for requestID in UInt64(3)...5 { #expect(pages.admit(requestID, of: sources[0]) == false) }
         #expect(!pages.admit(6, of: sources[1]) && !pages.admit(7, of: sources[2]))
         #expect(pages.next() == nil)
         pages.end(9)
@@ -227,9 +227,9 @@ import VikWire
         pages.end(1)
         #expect(pages.admit(8, of: sources[0]) == false, "nobody overtakes those that wait")
         var order: [UInt64] = []
-        while let token = pages.next() {
-            order.append(token)
-            pages.end(token)
+        while let requestID = pages.next() {
+            order.append(requestID)
+            pages.end(requestID)
         }
         #expect(order == [3, 6, 7, 4, 5, 8])
         #expect(pages.admit(9, of: sources[1]) == true)
@@ -247,9 +247,9 @@ import VikWire
             #expect(client.request("PUT", "/kv/a2V5", #"{"value":"\#(escaped)"}"#)?.status == 200)
             #expect(client.request("GET", "/kv/a2V5")?.json["value"] as? String == text)
             let tooLong = base64([UInt8](repeating: 0xFF, count: 1 << 20 + 1))
-            let refused = try #require(client.request("PUT", "/kv/a2V5", #"{"value":"\#(tooLong)"}"#))
-            #expect(refused.status == 413)
-            #expect(refused.error.contains("1048576 (-max-value-bytes)"))
+            let rejected = try #require(client.request("PUT", "/kv/a2V5", #"{"value":"\#(tooLong)"}"#))
+            #expect(rejected.status == 413)
+            #expect(rejected.error.contains("1048576 (-max-value-bytes)"))
             // 8 MiB of keys and values in 1,000 pairs.
             let part = base64([UInt8](repeating: 0xFF, count: (8 << 20) / 1_000 - 3))
             let keys = (0..<1_000).map { "\"" + base64([UInt8($0 >> 8), UInt8($0 & 255), 0]) + "\"" }

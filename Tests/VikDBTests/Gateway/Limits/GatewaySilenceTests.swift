@@ -8,7 +8,7 @@ import VikWire
 @Suite struct GatewaySilenceTests {
     private static func aged(_ status: NodeStatus, milliseconds: UInt64) -> NodeStatus {
         var status = status
-        status.tickedAt = MonotonicClock.nanoseconds - milliseconds * 1_000_000
+        status.tickedAt = MonotonicInstant(nanoseconds: MonotonicClock.now.nanoseconds - milliseconds * 1_000_000)
         status.members = [
             MemberStatus(
                 id: MemberID(rawValue: 1), nodeName: "node1", address: "a:1", apiAddress: APIAddress("a:2"),

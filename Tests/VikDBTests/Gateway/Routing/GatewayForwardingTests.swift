@@ -51,12 +51,12 @@ import VikWire
         try await Self.atFollower { gateway in
             let client = gateway.client()
             gateway.service.dictated = .notApplied(.notLeader(leader: APIAddress("10.0.0.2:8080")))
-            let refused = try #require(client.request("PUT", "/raw/a", "x"))
-            #expect(refused.status == 503, "\(refused.text)")
-            #expect(refused.headers["retry-after"] == "1", "\(refused.text)")
-            #expect(refused.outcome == "not_applied")
-            #expect(refused.headers["location"] == nil)
-            #expect(refused.error.contains("forward=false"))
+            let rejected = try #require(client.request("PUT", "/raw/a", "x"))
+            #expect(rejected.status == 503, "\(rejected.text)")
+            #expect(rejected.headers["retry-after"] == "1", "\(rejected.text)")
+            #expect(rejected.outcome == "not_applied")
+            #expect(rejected.headers["location"] == nil)
+            #expect(rejected.error.contains("forward=false"))
             #expect(client.request("DELETE", "/raw/a")?.status == 307)
         }
     }

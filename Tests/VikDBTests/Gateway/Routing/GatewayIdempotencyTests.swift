@@ -27,7 +27,8 @@ import VikWire
             #expect(first.status == 200, "\(first.text)")
             #expect(first.json["replayed"] == nil, "\(first.text)")
             #expect(client.request("PUT", "/kv/YQ==", #"{"value":"eQ=="}"#)?.status == 200)
-            let (contents, writes) = (gateway.service.contents, gateway.service.writes)
+            let contents = gateway.service.contents
+            let writes = gateway.service.writes
             // Quotes are not part of the key.
             for key in ["order-7", "\"order-7\""] {
                 let repeated = try send(key)

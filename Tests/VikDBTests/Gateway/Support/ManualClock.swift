@@ -1,4 +1,5 @@
 import Synchronization
+import VikDB
 import VikTestSupport
 
 /// A node's expiry clock, which stands still until a test advances it.
@@ -8,10 +9,10 @@ final class ManualClock: Sendable {
 
     private let nanoseconds = Mutex((now: UInt64(0), target: UInt64(0)))
 
-    func read() -> UInt64 {
+    func read() -> MonotonicInstant {
         nanoseconds.withLock {
             $0.now = min($0.now + Self.maxStep, $0.target)
-            return $0.now
+            return MonotonicInstant(nanoseconds: $0.now)
         }
     }
 

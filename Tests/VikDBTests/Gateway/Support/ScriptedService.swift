@@ -46,6 +46,7 @@ final class ScriptedService: KeyValueService {
     let registry = TokenRegistry()
     var tokens: any TokenDirectory { registry }
     let cutoffs: any HistoryCutoffSource = HistoryCutoffRegistry()
+    let gatewayMetrics: GatewayMetrics = GatewayMetrics()
 
     init() {
         state = Mutex(State(status: Self.leader))
@@ -53,17 +54,24 @@ final class ScriptedService: KeyValueService {
 
     static let leader = {
         var status = NodeStatus(isReplicated: true, nodeID: "node1")
-        (status.role, status.term) = (.leader, 3)
-        (status.leaderID, status.leaderAPIAddress) = ("node1", APIAddress("10.0.0.1:8080"))
-        (status.commitIndex, status.appliedIndex, status.lastIndex) = (9, 8, 10)
-        (status.memtableBytes, status.logBytes, status.tableCount) = (11, 12, 13)
+        status.role = .leader
+        status.term = 3
+        status.leaderID = "node1"
+        status.leaderAPIAddress = APIAddress("10.0.0.1:8080")
+        status.commitIndex = 9
+        status.appliedIndex = 8
+        status.lastIndex = 10
+        status.memtableBytes = 11
+        status.logBytes = 12
+        status.tableCount = 13
         return status
     }()
 
     static func follower(of address: String?) -> NodeStatus {
         var status = NodeStatus(isReplicated: true, nodeID: "node2")
         status.term = 3
-        (status.leaderID, status.leaderAPIAddress) = (address.map { _ in "node1" }, address.map { APIAddress($0) })
+        status.leaderID = address.map { _ in "node1" }
+        status.leaderAPIAddress = address.map { APIAddress($0) }
         return status
     }
 
@@ -111,7 +119,11 @@ final class ScriptedService: KeyValueService {
     /// Delivers the held replies, those to writes in one batch per sink.
     func release() {
         let (writes, others) = state.withLock { state in
-            defer { (state.heldWrites, state.heldOthers, state.isHolding) = ([], [], false) }
+            defer {
+                state.heldWrites = []
+                state.heldOthers = []
+                state.isHolding = false
+            }
             return (state.heldWrites, state.heldOthers)
         }
         for held in Dictionary(grouping: writes, by: { ObjectIdentifier($0.sink) }).values {
@@ -128,7 +140,7 @@ final class ScriptedService: KeyValueService {
         reply(caller) { state in
             switch state.dictated {
             case .written(let version, let result): return .written(version: version, result: result)
-            case .notApplied(let refusal): return .notApplied(refusal)
+            case .notApplied(let rejection): return .notApplied(rejection)
             case .unknown(let reason): return .unknown(reason)
             default: break
             }
@@ -159,7 +171,7 @@ final class ScriptedService: KeyValueService {
     func read(_ query: Query, _ options: ReadOptions, for caller: Caller<ReadOutcome>) {
         reply(caller) { state in
             if case .served(let result, let index) = state.dictated { return .served(result, index: index) }
-            if case .notServed(let refusal) = state.dictated { return .notServed(refusal) }
+            if case .notServed(let rejection) = state.dictated { return .notServed(rejection) }
             state.consistencies.append(options.consistency)
             switch query {
             case .pinned(_, let range):
@@ -176,7 +188,10 @@ final class ScriptedService: KeyValueService {
                 let decision = model.apply(transaction, at: state.index)
                 return .served(.decided(decision, state.read(along, decision)), index: state.index)
             case .range(let range):
-                let (start, end, limit, maxBytes) = (range.start, range.end, range.limit, range.maxBytes)
+                let start = range.start
+                let end = range.end
+                let limit = range.limit
+                let maxBytes = range.maxBytes
                 let keys = state.values.keys.filter {
                     !$0.lexicographicallyPrecedes(start) && (end.isEmpty || $0.lexicographicallyPrecedes(end))
                 }.sorted { $0.lexicographicallyPrecedes($1) }
@@ -208,7 +223,7 @@ final class ScriptedService: KeyValueService {
         _ request: AdminRequest, forwards: Bool, stamp: AuthorizationStamp, for caller: Caller<AdminOutcome>
     ) {
         reply(caller) { state in
-            if case .notChanged(let refusal) = state.dictated { return .notChanged(refusal) }
+            if case .notChanged(let rejection) = state.dictated { return .notChanged(rejection) }
             if case .unknown(let reason) = state.dictated { return .unknown(reason) }
             state.wishes.append(request)
             state.index += 1
@@ -219,14 +234,14 @@ final class ScriptedService: KeyValueService {
     /// Each member responds with its name.
     func report(_ subject: PeerRequest.Subject, of nodeName: String, for caller: Caller<ReportOutcome>) {
         reply(caller) { state in
-            if case .notChanged(let refusal) = state.dictated { return .noReport(refusal) }
+            if case .notChanged(let rejection) = state.dictated { return .noReport(rejection) }
             return .report(ByteBuffer(string: nodeName))
         }
     }
 
     func backUp(_ step: BackupStep, for caller: Caller<BackupOutcome>) {
         reply(caller) { state in
-            if case .notServed(let refusal) = state.dictated { return .notServed(refusal) }
+            if case .notServed(let rejection) = state.dictated { return .notServed(rejection) }
             switch step {
             case .begin(let options): state.backupSteps.append(.begin(isStale: options.consistency == .stale))
             case .next(let id): state.backupSteps.append(.next(id))
@@ -239,8 +254,6 @@ final class ScriptedService: KeyValueService {
 
     func abandonBackup(_ id: UInt64) { state.withLock { $0.backupSteps.append(.abandon(id)) } }
 
-    func observeAnswers(_ count: Int, nanoseconds: UInt64) {}
-
     var counters: NodeCounters { NodeCounters() }
     /// The operator requests received.
     var wishes: [AdminRequest] { state.withLock { $0.wishes } }
@@ -250,7 +263,7 @@ final class ScriptedService: KeyValueService {
             let outcome = work(&state)
             guard state.isHolding else { return outcome }
             if let outcome = outcome as? WriteOutcome, let sink = caller.sink as? ReplySink<WriteOutcome> {
-                state.heldWrites.append((Reply(token: caller.token, outcome: outcome), sink))
+                state.heldWrites.append((Reply(requestID: caller.requestID, outcome: outcome), sink))
             } else {
                 state.heldOthers.append { caller.deliver(outcome) }
             }

@@ -19,11 +19,14 @@ struct TokenNode {
     static func run(
         mode: String = "enforce", limits: GatewayLimits = GatewayLimits(), _ body: (TokenNode) throws -> Void
     ) throws {
-        let (recorder, rootToken) = (LineRecorder(), Rotating<Token?>(try TokenFile.rootToken(Array(root.utf8))))
+        let recorder = LineRecorder()
+        let rootToken = Rotating<Token?>(try TokenFile.rootToken(Array(root.utf8)))
         var directory = ""
         try withNode(limits: limits, logger: Logger(label: "node") { _ in recorder }) { settings in
             directory = String(settings.logDirectory.dropLast("/wal".count))
-            (settings.auditLog, settings.auditsWrites, settings.rootToken) = (directory + "/audit", true, rootToken)
+            settings.auditLog = directory + "/audit"
+            settings.auditsWrites = true
+            settings.rootToken = rootToken
         } _: { node in
             let created = node.client().request("POST", "/auth/tokens", #"{"name":"admin","allow":["admin"]}"#)
             let admin = try #require(created?.json["token"] as? String)

@@ -32,22 +32,15 @@ struct LogPageHandler: RequestHandler {
 struct ArchiveStatusHandler: RequestHandler {
     func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
         let archive = try context.require(.archive).archive
-        var response = Response(.ok)
-        response.write(#"{"success":true,"archive":"#)
-        if let archive {
-            response.write(#"{"index":"#)
-            response.write(archive.index)
-            response.write(#","lag_seconds":"#)
-            response.write(archive.lagSeconds)
-            if let backup = archive.fullBackup {
-                response.write(#","full_backup_age_seconds":"#)
-                response.write(backup.ageSeconds)
-                response.write(#","full_backup_overdue_seconds":"#)
-                response.write(backup.overdueSeconds)
+        let response = Response.success { json in
+            guard let archive else { return json.nullField("archive") }
+            json.object("archive") { json in
+                json.field("index", archive.index)
+                json.field("lag_seconds", archive.lag.wholeSeconds)
+                guard let backup = archive.fullBackup else { return }
+                json.field("full_backup_age_seconds", backup.age.wholeSeconds)
+                json.field("full_backup_overdue_seconds", backup.overdue.wholeSeconds)
             }
-            response.write("}}")
-        } else {
-            response.write("null}")
         }
         return .respond(response)
     }
@@ -84,7 +77,8 @@ struct ArchiveReportHandler: RequestHandler {
             }
             backup = FullBackupReport(index: index, time: time, nextDue: times["backup_due"])
         }
-        guard !isLost || through == 0 && backup == nil else {
+        let reportsProgress = through != 0 || backup != nil
+        if isLost, reportsProgress {
             throw .malformed("lost=true needs through=0, and no backup")
         }
         self.cluster = cluster
@@ -106,7 +100,8 @@ struct ArchiveReportHandler: RequestHandler {
         try context.require(Proposal(command).level)
         return .read(.nothing, .linearizable) { [cluster, through, command] read, context throws(HTTPFailure) in
             // A wrong report would silence the alert for writes that no archive has.
-            guard NodeStatus.token(of: cluster) == context.host.status.clusterToken, through <= read.index else {
+            let isThisCluster = NodeStatus.fingerprint(of: cluster) == context.host.status.clusterFingerprint
+            guard isThisCluster, through <= read.index else {
                 throw HTTPFailure(.conflict, "that archive is of another cluster, or has entries that this one lacks")
             }
             return .write(command, context)

@@ -25,8 +25,11 @@ package enum AdminBody {
 
     private static func setMember(_ bytes: Span<UInt8>) throws(HTTPFailure) -> AdminRequest {
         guard !bytes.isEmpty else { throw .malformed("the body is empty, expected \(memberShape)") }
-        var (reader, fields) = (JSONReader(), FieldSet<Field>())
-        var (nodeName, address, becomesVoter) = ("", "", true)
+        var reader = JSONReader()
+        var fields = FieldSet<Field>()
+        var nodeName = ""
+        var address = ""
+        var becomesVoter = true
         try reader.beginObject(bytes)
         while let field = try reader.nextField(&fields, in: bytes) {
             switch field {
@@ -52,7 +55,8 @@ package enum AdminBody {
 
     private static func target(_ bytes: Span<UInt8>) throws(HTTPFailure) -> String? {
         guard !bytes.isEmpty else { return nil }
-        var (reader, fields) = (JSONReader(), FieldSet<Field>(allowing: [.nodeID]))
+        var reader = JSONReader()
+        var fields = FieldSet<Field>(allowing: [.nodeID])
         var nodeName: String?
         try reader.beginObject(bytes)
         while try reader.nextField(&fields, in: bytes) != nil {
@@ -74,8 +78,8 @@ package enum AdminBody {
     }
 
     private static func text(_ reader: inout JSONReader, _ bytes: Span<UInt8>) throws(HTTPFailure) -> String {
-        let token = try reader.readString(bytes)
-        let text = try reader.withText(of: token, in: bytes) { text throws(HTTPFailure) in
+        let literal = try reader.readString(bytes)
+        let text = try reader.withText(of: literal, in: bytes) { text throws(HTTPFailure) in
             text.withUnsafeBufferPointer { String(validating: $0, as: UTF8.self) }
         }
         guard let text else { throw .malformed("a string in the body is not UTF-8") }

@@ -51,18 +51,18 @@ extension HTTPFailure {
     }
 
     static func adminForbidden(_ access: AdminAccess, knowsLeader: Bool) -> HTTPFailure {
-        HTTPFailure(
-            .forbidden,
-            (access == .nobody
-                ? "members and leader are changed at a node's -admin-addr, not here"
-                : "members and leader are changed by a caller on a node's own machine, or at its -admin-addr")
-                + (knowsLeader ? "" : "; this node knows no leader at the moment, and without one nothing is changed"))
+        var message =
+            access == .nobody
+            ? "members and leader are changed at a node's -admin-addr, not here"
+            : "members and leader are changed by a caller on a node's own machine, or at its -admin-addr"
+        if !knowsLeader { message += "; this node knows no leader at the moment, and without one nothing is changed" }
+        return HTTPFailure(.forbidden, message)
     }
 
     static func admin(
-        refused refusal: AdminRefusal, at access: AdminAccess, redirect: (_ leader: APIAddress?) -> HTTPFailure
+        rejected rejection: AdminRejection, at access: AdminAccess, redirect: (_ leader: APIAddress?) -> HTTPFailure
     ) -> HTTPFailure {
-        switch refusal {
+        switch rejection {
         case .notLeader(let leader?) where access == .everyone:
             // Nodes announce where they serve clients, not their -admin-addr.
             return HTTPFailure(
@@ -80,8 +80,8 @@ extension HTTPFailure {
     }
 
     /// The response when another member did not report its status or metrics.
-    static func silentMember(_ refusal: AdminRefusal) -> HTTPFailure {
-        switch refusal {
+    static func silentMember(_ rejection: AdminRejection) -> HTTPFailure {
+        switch rejection {
         case .noSuchMember(let nodeName): HTTPFailure(.memberNotFound, "no member is named \(nodeName)")
         case .notReady(let why), .busy(let why), .impossible(let why): HTTPFailure(.notReady, why)
         case .notLeader: HTTPFailure(.notReady, "the member is not responding")

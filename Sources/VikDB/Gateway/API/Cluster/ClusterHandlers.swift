@@ -14,7 +14,7 @@ struct MemberReportHandler: RequestHandler {
         return .report(topic, of: nodeName) { outcome, _ throws(HTTPFailure) in
             switch outcome {
             case .report(let text): return .respond(.text(of: text, isJSON: topic == .status))
-            case .noReport(let refusal): throw .silentMember(refusal)
+            case .noReport(let rejection): throw .silentMember(rejection)
             }
         }
     }
@@ -50,8 +50,8 @@ extension AdminOutcome {
     func index(_ context: RequestContext) throws(HTTPFailure) -> LogIndex {
         switch self {
         case .changed(let index): return index
-        case .notChanged(let refusal):
-            throw .admin(refused: refusal, at: context.host.options.adminAccess, redirect: context.redirection)
+        case .notChanged(let rejection):
+            throw .admin(rejected: rejection, at: context.host.options.adminAccess, redirect: context.redirection)
         case .unknown(let reason): throw .admin(unknown: reason)
         }
     }

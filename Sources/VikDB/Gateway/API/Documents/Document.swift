@@ -9,7 +9,13 @@ package struct Document: Equatable, Sendable {
     var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: file.bytes, count: file.length) }
     var mediaType: String { String(cString: file.type) }
     /// The path that clients ask for.
-    var path: String { name == "openapi.yaml" ? "/openapi.yaml" : name == "index.html" ? "/ui" : "/ui/\(name)" }
+    var path: String {
+        switch name {
+        case "openapi.yaml": "/openapi.yaml"
+        case "index.html": "/ui"
+        default: "/ui/\(name)"
+        }
+    }
     private var name: String { String(cString: file.name) }
 
     private init(position: Int) {

@@ -4,7 +4,8 @@ import VikWire
 /// `POST /v3/auth/authenticate`, which exchanges a name and secret for a value that is valid on etcd's routes only.
 struct EtcdAuthenticationHandler: RequestHandler {
     func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
-        var (name, password) = ("", "")
+        var name = ""
+        var password = ""
         try ProtoJSONReader.read(body) { reader throws(HTTPFailure) in
             try reader.object { field, reader throws(HTTPFailure) in
                 switch field {
@@ -31,9 +32,8 @@ struct EtcdAuthenticationHandler: RequestHandler {
         let identity = context.host.authenticator.identity(of: credentials, acceptsSessions: false)
         guard identity.kind == .valid else { return nil }
         context.host.accessLog.noteUse(of: identity, route: "/v3/auth/authenticate", from: nil)
-        var response = try Response.etcd(at: context.host.status.appliedIndex, context) { bytes in
-            bytes.writeProtoName("token")
-            bytes.writeQuoted(credentials.secret.session.revealed(for: credentials.name))
+        var response = try Response.etcd(at: context.host.status.appliedIndex, context) { json in
+            json.field("token", credentials.secret.session.revealed(for: credentials.name))
         }
         response.content = .secret
         return response

@@ -15,45 +15,46 @@ enum EtcdClusterHandler: RequestHandler {
         let node = context.host.status
         switch self {
         case .version:
-            var response = Response(.ok)
-            response.body.writeString(#"{"etcdserver":"\#(Self.release)","etcdcluster":"\#(Self.release)"}"#)
+            let response = Response.json { json in
+                json.field("etcdserver", Self.release)
+                json.field("etcdcluster", Self.release)
+            }
             return .respond(response)
         case .members:
             // A client would forget the addresses that it has.
             guard node.members.contains(where: { $0.apiAddress != nil }) else {
                 throw .tryAgain(.notReady, "the node does not know the members yet")
             }
-            return .respond(try .etcd(at: 0, context) { $0.writeProtoList("members", node.members, Self.write) })
+            return .respond(try .etcd(at: 0, context) { $0.objects("members", node.members, Self.writeMember) })
         case .status:
-            return .respond(
-                try .etcd(at: node.appliedIndex, context) { bytes in
-                    bytes.writeString(#","version":"\#(Self.release)""#)
-                    bytes.writeProtoField(
-                        "dbSize", context.host.service.metrics.tableBytes.reduce(UInt64(node.memtableBytes), +))
-                    bytes.writeProtoField("leader", node.members.first(where: \.isLeader)?.id.rawValue ?? 0)
-                    bytes.writeProtoField("raftIndex", node.commitIndex)
-                    bytes.writeProtoField("raftTerm", node.term)
-                    bytes.writeProtoField("raftAppliedIndex", node.appliedIndex)
-                })
+            let storedBytes = context.host.service.metrics.tableBytes.reduce(UInt64(node.memtableBytes), +)
+            let leader = node.members.first(where: \.isLeader)
+            let response = try Response.etcd(at: node.appliedIndex, context) { json in
+                json.field("version", Self.release)
+                json.protoField("dbSize", storedBytes)
+                if let leader { json.protoField("leader", leader.id.rawValue) }
+                json.protoField("raftIndex", node.commitIndex)
+                json.protoField("raftTerm", node.term)
+                json.protoField("raftAppliedIndex", node.appliedIndex)
+            }
+            return .respond(response)
         case .authenticationStatus:
             let policy = context.host.service.tokens.policy
-            return .respond(
-                try .etcd(at: node.appliedIndex, context) { bytes in
-                    bytes.writeProtoField("enabled", policy.mode == .enforce)
-                    bytes.writeProtoField("authRevision", max(1, policy.version))
-                })
+            let response = try Response.etcd(at: node.appliedIndex, context) { json in
+                json.protoField("enabled", policy.mode == .enforce)
+                json.protoField("authRevision", max(1, policy.version.rawValue))
+            }
+            return .respond(response)
         }
     }
 
-    /// Patroni uses only the `clientURLs` from then on. Like etcd, this lists none for a member not yet seen.
-    private static func write(_ member: MemberStatus, into bytes: inout ByteBuffer) {
-        bytes.writeString(#"{"ID":"\#(member.id.rawValue)","name":"#)
-        bytes.writeQuoted(member.nodeName)
-        bytes.writeProtoList("peerURLs", member.address.isEmpty ? [] : ["tcp://" + member.address]) {
-            $1.writeQuoted($0)
-        }
-        bytes.writeProtoList("clientURLs", member.apiAddress.map { [$0.url] } ?? []) { $1.writeQuoted($0) }
-        bytes.writeProtoField("isLearner", member.role != .voter)
-        bytes.writeStaticString("}")
+    /// Once it has the list, Patroni connects only to its `clientURLs`. Like etcd, this lists none for a member that
+    /// has not been seen yet.
+    private static func writeMember(_ json: inout JSONWriter, _ member: MemberStatus) {
+        json.field("ID", quoted: member.id.rawValue)
+        json.field("name", member.nodeName)
+        if !member.address.isEmpty { json.field("peerURLs", strings: ["tcp://" + member.address]) }
+        if let address = member.apiAddress { json.field("clientURLs", strings: [address.url]) }
+        json.protoField("isLearner", member.role != .voter)
     }
 }

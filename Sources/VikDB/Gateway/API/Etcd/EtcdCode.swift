@@ -11,7 +11,7 @@ enum EtcdCode: UInt8, Sendable {
     case unauthenticated = 16
 }
 
-/// An error as etcd's clients see it. A class, because every failure has room for one.
+/// An error as etcd's clients see it. A class, so that it takes only one word in every ``HTTPFailure``.
 final class EtcdError: Equatable, Sendable {
     let code: EtcdCode
     let message: String

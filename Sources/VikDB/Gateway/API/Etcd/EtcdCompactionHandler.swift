@@ -18,12 +18,12 @@ struct EtcdCompactionHandler: RequestHandler {
         let index = LogIndex(rawValue: UInt64(revision))
         return .read(.nothing, .linearizable) { read, context throws(HTTPFailure) in
             guard index <= read.index else { throw .etcdFutureRevision }
-            guard case let compacted = context.host.service.cutoffs.compacted, index > compacted || compacted == 0
-            else {
-                throw .etcdCompacted
-            }
-            return .write(context.forwarding(Proposal(HistoryCommand.compact(through: index)))) {
-                written, context throws(HTTPFailure) in .respond(try .etcd(at: written.version, context))
+            // etcd rejects a revision that is compacted already. 0 means that nothing is.
+            let compacted = context.host.service.cutoffs.compacted
+            guard index > compacted || compacted == 0 else { throw .etcdCompacted }
+            let proposal = context.forwarding(Proposal(HistoryCommand.compact(through: index)))
+            return .write(proposal) { written, context throws(HTTPFailure) in
+                .respond(try .etcd(at: written.version, context))
             }
         }
     }

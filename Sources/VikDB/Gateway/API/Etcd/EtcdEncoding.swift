@@ -1,4 +1,3 @@
-import NIOCore
 import VikWire
 
 /// The `header` of every response.
@@ -11,95 +10,67 @@ struct EtcdHeader {
     init() {}
 
     init(_ status: NodeStatus, revision: LogIndex) {
-        (cluster, member, term) = (status.clusterToken, status.memberID.rawValue, status.term)
+        cluster = status.clusterFingerprint
+        member = status.memberID.rawValue
+        term = status.term
         self.revision = revision
     }
 
-    /// Begins a message with this header.
-    func open(_ bytes: inout ByteBuffer) {
-        bytes.writeStaticString(#"{"header":{"cluster_id":""#)
-        bytes.writeDigits(cluster)
-        bytes.writeStaticString("\"")
-        bytes.writeProtoField("member_id", member)
-        bytes.writeProtoField("revision", revision)
-        bytes.writeProtoField("raft_term", term)
-        bytes.writeStaticString("}")
+    /// Writes the `header` field of a message.
+    func write(to json: inout JSONWriter) {
+        json.object("header") { json in
+            json.field("cluster_id", quoted: cluster)
+            json.protoField("member_id", member)
+            json.protoField("revision", revision)
+            json.protoField("raft_term", term)
+        }
     }
 }
 
-/// The JSON form of protocol buffers leaves out zero, false and empty fields, and clients test for their presence.
-/// Each field is written with a leading comma.
-extension ByteBuffer {
-    mutating func writeProtoField(_ name: StaticString, _ number: UInt64) {
-        guard number != 0 else { return }
-        writeProtoName(name)
-        writeStaticString("\"")
-        writeDigits(number)
-        writeStaticString("\"")
+/// The JSON form of protocol buffers writes numbers of 64 bits as strings. It omits fields that are zero, false or
+/// empty, and clients test for their presence.
+extension JSONWriter {
+    mutating func protoField(_ name: StaticString, _ number: some BinaryInteger) {
+        if number != 0 { field(name, quoted: number) }
     }
 
-    mutating func writeProtoField(_ name: StaticString, _ number: some WireInteger<UInt64>) {
-        writeProtoField(name, number.rawValue)
+    mutating func protoField(_ name: StaticString, _ number: some WireInteger<UInt64>) {
+        protoField(name, number.rawValue)
     }
 
-    mutating func writeProtoField(_ name: StaticString, _ flag: Bool) {
-        guard flag else { return }
-        writeProtoName(name)
-        writeStaticString("true")
+    mutating func protoField(_ name: StaticString, _ flag: Bool) {
+        if flag { field(name, true) }
     }
 
-    mutating func writeProtoName(_ name: StaticString) {
-        writeStaticString(",\"")
-        writeStaticString(name)
-        writeStaticString("\":")
+    /// Writes a list of etcd's `KeyValue`.
+    mutating func protoField(_ name: StaticString, keyValues items: [RangePage.Item]) {
+        guard !items.isEmpty else { return }
+        array(name, items) { json, item in json.writeKeyValue(item) }
     }
 
-    /// Writes nothing if there are no elements.
-    mutating func writeProtoList<Element, Failure>(
-        _ name: StaticString, _ elements: [Element], _ write: (Element, inout ByteBuffer) throws(Failure) -> Void
-    ) throws(Failure) {
-        guard !elements.isEmpty else { return }
-        writeProtoName(name)
-        for (position, element) in elements.enumerated() {
-            writeStaticString(position == 0 ? "[" : ",")
-            try write(element, &self)
-        }
-        writeStaticString("]")
-    }
-
-    /// etcd's `KeyValue`.
+    /// Writes etcd's `KeyValue`.
     mutating func writeKeyValue(_ item: RangePage.Item) {
-        beginKeyValue(item.key.span, version: item.version, item.metadata, hasValue: !item.value.isEmpty)
-        Base64.encode(item.value.span, into: &self)
-        writeStaticString(item.value.isEmpty ? "}" : "\"}")
+        let hasValue = !item.value.isEmpty
+        beginKeyValue(item.key.span, version: item.version, item.metadata, hasValue: hasValue)
+        if hasValue { appendBase64(item.value.span) }
+        endKeyValue(hasValue: hasValue)
     }
 
-    /// Writes a `KeyValue` up to the Base64 of its value.
+    /// Writes a `KeyValue` up to the Base64 of its value, which the caller appends before ``endKeyValue(hasValue:)``.
     ///
     /// - Parameter metadata: nil for a deleted key.
     mutating func beginKeyValue(_ key: Span<UInt8>, version: LogIndex, _ metadata: KeyMetadata?, hasValue: Bool) {
-        writeStaticString(#"{"key":""#)
-        Base64.encode(key, into: &self)
-        writeStaticString("\"")
-        writeProtoField("create_revision", metadata?.created ?? 0)
-        writeProtoField("mod_revision", version)
-        writeProtoField("version", metadata?.writes ?? 0)
-        if case .withLease(let lease) = metadata?.expiration {
-            writeString(#","lease":"\#(Int64(bitPattern: lease))""#)
-        }
-        if hasValue { writeStaticString(#","value":""#) }
+        beginObject()
+        field("key", base64: key)
+        if let metadata { protoField("create_revision", metadata.created) }
+        protoField("mod_revision", version)
+        if let metadata { protoField("version", metadata.writes) }
+        if case .withLease(let etcdID) = metadata?.expiration { field("lease", quoted: Int64(bitPattern: etcdID)) }
+        if hasValue { beginString("value") }
     }
 
-    /// Unlike `String(number)`, this allocates nothing for ids of more than 15 digits.
-    fileprivate mutating func writeDigits(_ number: UInt64) {
-        withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 20) { digits in
-            var (rest, start) = (number, digits.count)
-            repeat {
-                start -= 1
-                digits[start] = UInt8(ascii: "0") + UInt8(rest % 10)
-                rest /= 10
-            } while rest > 0
-            _ = writeBytes(UnsafeRawBufferPointer(UnsafeMutableBufferPointer(rebasing: digits[start...])))
-        }
+    mutating func endKeyValue(hasValue: Bool) {
+        if hasValue { endString() }
+        endObject()
     }
 }

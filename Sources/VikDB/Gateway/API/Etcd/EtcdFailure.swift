@@ -1,5 +1,3 @@
-import NIOCore
-
 extension EtcdCode {
     fileprivate var status: HTTPStatus {
         switch self {
@@ -60,17 +58,15 @@ extension Response {
     /// Has both `error` and `message`, because clients of etcd 3.5 read the first and those of 3.6 the second.
     static func etcdFailed(_ failure: HTTPFailure) -> Response {
         let (code, message) = failure.translated
-        var response = Response(code.status, bodyCapacity: 256)
-        (response.allow, response.retriesSoon) = (failure.allow, failure.retriesSoon)
-        response.write(#"{"error":"#)
-        response.writeQuoted(message)
-        response.write(#","code":"#)
-        response.write(UInt64(code.rawValue))
-        response.write(#","message":"#)
-        response.writeQuoted(message)
-        // The native wording names the limit or the cause.
-        response.writeHint(message == failure.message ? nil : failure.message)
-        response.write("}")
+        var response = Response.json(code.status, capacity: 256) { json in
+            json.field("error", message)
+            json.field("code", code.rawValue)
+            json.field("message", message)
+            // The native wording names the limit or the cause.
+            if message != failure.message { json.field("hint", failure.message) }
+        }
+        response.allow = failure.allow
+        response.retriesSoon = failure.retriesSoon
         return response
     }
 }

@@ -9,6 +9,8 @@ struct EtcdLeaseHandler: RequestHandler {
 
     /// etcd lists all leases in one response.
     private static let maxListed = 100_000
+    /// The TTL that etcd reports for a lease that does not exist.
+    private static let missingLeaseTTL: Int64 = -1
 
     private let route: Route
     private(set) var subject: AuditRecord.Subject?
@@ -18,7 +20,9 @@ struct EtcdLeaseHandler: RequestHandler {
     }
 
     mutating func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
-        var (id, seconds, listsKeys) = (Int64(0), Int64(0), false)
+        var id = Int64(0)
+        var seconds = Int64(0)
+        var listsKeys = false
         try ProtoJSONReader.read(body) { reader throws(HTTPFailure) in
             try reader.object { name, reader throws(HTTPFailure) in
                 switch name {
@@ -30,7 +34,7 @@ struct EtcdLeaseHandler: RequestHandler {
             }
         }
         try context.requireEtcdSupport()
-        if id != 0 { subject = .leases([LogIndex(etcdLease: id)]) }
+        if id != 0 { subject = .leases([LeaseID(etcdLease: id)]) }
         return switch route {
         case .grant: try Self.grant(id, seconds, context)
         case .revoke: Self.revoke(id, context)
@@ -44,28 +48,26 @@ struct EtcdLeaseHandler: RequestHandler {
         -> RequestStep
     {
         if id != 0 { try context.require(.leaseIDs) }
-        let seconds = max(UInt64(clamping: seconds), WireLimits.lifetimes.lowerBound / 1_000)
-        guard seconds <= WireLimits.lifetimes.upperBound / 1_000 else {
+        let seconds = max(UInt64(clamping: seconds), WireLimits.lifetimes.lowerBound.seconds)
+        guard seconds <= WireLimits.lifetimes.upperBound.seconds else {
             throw .etcd(.outOfRange, "etcdserver: too large lease TTL")
         }
-        let command: LeaseCommand =
-            id == 0
-            ? .grant(milliseconds: seconds * 1_000)
-            : .grantChosen(etcdID: UInt64(bitPattern: id), milliseconds: seconds * 1_000)
+        let ttl = ClusterDuration.seconds(seconds)
+        let command: LeaseCommand = id == 0 ? .grant(ttl: ttl) : .grantChosen(etcdID: UInt64(bitPattern: id), ttl: ttl)
         return .write(context.forwarding(Proposal(command))) { written, context throws(HTTPFailure) in
             guard let granted = written.grantedLease else {
                 throw .etcd(.failedPrecondition, "etcdserver: lease already exists")
             }
-            return .respond(
-                try .etcd(at: written.version, context) { bytes in
-                    bytes.writeLeaseID(id == 0 ? Int64(granted.rawValue) : id)
-                    bytes.writeProtoField("TTL", seconds)
-                })
+            let response = try Response.etcd(at: written.version, context) { json in
+                json.protoField("ID", id == 0 ? Int64(granted.rawValue) : id)
+                json.protoField("TTL", seconds)
+            }
+            return .respond(response)
         }
     }
 
     private static func revoke(_ id: Int64, _ context: RequestContext) -> RequestStep {
-        let lease = LogIndex(etcdLease: id)
+        let lease = LeaseID(etcdLease: id)
         return .write(context.forwarding(Proposal(LeaseCommand.end(lease)))) { written, context throws(HTTPFailure) in
             if case .leased(.forbidden(let lease)) = written.result { throw .leaseForbidden(lease) }
             guard case .leased(.ended(_?)) = written.result else { throw .leaseNotFound(lease) }
@@ -75,38 +77,35 @@ struct EtcdLeaseHandler: RequestHandler {
 
     /// The response is the one message of a stream. It has no `TTL` if the lease has ended.
     private static func keepAlive(_ id: Int64, _ context: RequestContext) -> RequestStep {
-        let command = LeaseCommand.renew([LogIndex(etcdLease: id)])
+        let command = LeaseCommand.renew([LeaseID(etcdLease: id)])
         return .write(context.forwarding(Proposal(command))) { written, context throws(HTTPFailure) in
             if case .leased(.forbidden(let lease)) = written.result { throw .leaseForbidden(lease) }
-            guard case .leased(.renewed(let milliseconds, _)) = written.result else { throw .unexpectedResult }
-            var response = Response(.ok, bodyCapacity: 256)
-            response.write(#"{"result":"#)
-            EtcdHeader(context.host.service.status, revision: written.version).open(&response.body)
-            response.body.writeLeaseID(id)
-            response.body.writeProtoField("TTL", milliseconds / 1_000)
-            response.write("}}\n")
-            return .respond(response)
+            guard case .leased(.renewed(let ttl, _)) = written.result else { throw .unexpectedResult }
+            var json = JSONWriter(capacity: 256)
+            json.beginObject()
+            json.object("result") { json in
+                EtcdHeader(context.host.service.status, revision: written.version).write(to: &json)
+                json.protoField("ID", id)
+                json.protoField("TTL", ttl.seconds)
+            }
+            json.endObject()
+            json.endLine()
+            return .respond(Response(.ok, json: json))
         }
     }
 
     private static func timeToLive(_ id: Int64, listsKeys: Bool) -> RequestStep {
-        .read(.lease(LogIndex(etcdLease: id)), .linearizable) { read, context throws(HTTPFailure) in
-            .respond(
-                try .etcd(at: read.index, context) { bytes in
-                    bytes.writeLeaseID(id)
-                    guard let lease = read.value else {
-                        _ = bytes.writeStaticString(#","TTL":"-1""#)
-                        return
-                    }
-                    // 0 would be left out, and some clients require the field.
-                    bytes.writeProtoField("TTL", max(1, lease.left / 1_000))
-                    bytes.writeProtoField("grantedTTL", lease.milliseconds / 1_000)
-                    bytes.writeProtoList("keys", listsKeys ? lease.keys ?? [] : []) { key, bytes in
-                        bytes.writeStaticString("\"")
-                        Base64.encode(key.span, into: &bytes)
-                        bytes.writeStaticString("\"")
-                    }
-                })
+        .read(.lease(LeaseID(etcdLease: id)), .linearizable) { read, context throws(HTTPFailure) in
+            let response = try Response.etcd(at: read.index, context) { json in
+                json.protoField("ID", id)
+                guard let lease = read.value else { return json.protoField("TTL", missingLeaseTTL) }
+                // 0 would be left out, and some clients require the field.
+                json.protoField("TTL", max(1, lease.left.seconds))
+                json.protoField("grantedTTL", lease.ttl.seconds)
+                guard listsKeys, let keys = lease.keys, !keys.isEmpty else { return }
+                json.array("keys", keys) { json, key in json.element(base64: key.span) }
+            }
+            return .respond(response)
         }
     }
 
@@ -115,19 +114,13 @@ struct EtcdLeaseHandler: RequestHandler {
             guard read.next == nil else {
                 throw .etcd(.resourceExhausted, "there are more than \(maxListed) leases; page through GET /lease")
             }
-            return .respond(
-                try .etcd(at: read.index, context) { bytes in
-                    bytes.writeProtoList("leases", read.leases) {
-                        $1.writeString(#"{"ID":"\#(Int64(bitPattern: $0.etcdID))"}"#)
-                    }
-                })
+            let response = try Response.etcd(at: read.index, context) { json in
+                guard !read.leases.isEmpty else { return }
+                json.objects("leases", read.leases) { json, lease in
+                    json.field("ID", quoted: Int64(bitPattern: lease.etcdID))
+                }
+            }
+            return .respond(response)
         }
-    }
-}
-
-extension ByteBuffer {
-    /// Echoes the client's id, which may be negative.
-    fileprivate mutating func writeLeaseID(_ id: Int64) {
-        if id != 0 { writeString(#","ID":"\#(id)""#) }
     }
 }

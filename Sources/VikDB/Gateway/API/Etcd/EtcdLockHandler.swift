@@ -8,7 +8,7 @@ struct EtcdLockHandler: RequestHandler {
     }
 
     /// The TTL of the lease that etcd grants to a request without one.
-    private static let defaultMilliseconds: UInt64 = 60_000
+    private static let defaultTTL: ClusterDuration = .seconds(60)
 
     private let route: Route
     private let ticket = EtcdLockWaiter.Ticket()
@@ -20,7 +20,8 @@ struct EtcdLockHandler: RequestHandler {
     }
 
     mutating func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
-        var (key, lease) = ([UInt8](), Int64(0))
+        var key = [UInt8]()
+        var lease = Int64(0)
         try ProtoJSONReader.read(body) { [route] reader throws(HTTPFailure) in
             try reader.object { name, reader throws(HTTPFailure) in
                 switch (name, route) {
@@ -45,21 +46,26 @@ struct EtcdLockHandler: RequestHandler {
             TransactionReads(then: [.init(key: key, place: 0)], maxBytes: 0)
         )
         guard lease == 0 else { return EtcdLockWaiter(keys, etcdID: UInt64(bitPattern: lease), ticket).inspect() }
-        let grant = LeaseCommand.grant(milliseconds: Self.defaultMilliseconds)
+        let grant = LeaseCommand.grant(ttl: Self.defaultTTL)
         return .write(context.forwarding(Proposal(grant))) { [ticket] written, _ throws(HTTPFailure) in
             guard let lease = written.grantedLease else { throw .unexpectedResult }
             return EtcdLockWaiter(keys, etcdID: lease.rawValue, ticket).inspect()
         }
     }
 
-    /// The lease may live on, and a client that gives up and tries again would otherwise queue behind itself.
-    func takeCleanup() -> Transaction? { ticket.key.take().map { Transaction(then: [.delete(key: $0)]) } }
+    /// Removes the request's ticket. Its lease may live on, so a client that retries would otherwise queue behind
+    /// itself.
+    func takeCleanup() -> Transaction? {
+        guard let key = ticket.key.take() else { return nil }
+        return Transaction(then: [.delete(key: key)])
+    }
 
     func takeUndo() -> [Transaction] { exchange(&ticket.undo, with: []) }
 
     /// An unlock that stopped halfway would leave the lock held.
     var finishesWithoutClient: Bool { route == .unlock }
 
+    /// An ownership key is the lock's name, a slash and a lease. Any other key is simply deleted.
     private static func unlock(_ ownershipKey: [UInt8], _ context: RequestContext) -> RequestStep {
         let slash = ownershipKey.lastIndex(of: UInt8(ascii: "/")) ?? 0
         let keys = EtcdLockKeys(Array(ownershipKey[..<slash]))
@@ -67,7 +73,8 @@ struct EtcdLockHandler: RequestHandler {
         return release(isLock ? [keys.name, keys.holder] : [], ownedBy: ownershipKey, context)
     }
 
-    /// Deletes the ownership key, and with it the keys from the first that names it. Data may have replaced that one.
+    /// Deletes the ownership key and `keys`, if the first of `keys` has the ownership key as its value. Otherwise data
+    /// or another holder has replaced that one, and this retries without it.
     private static func release(_ keys: ArraySlice<[UInt8]>, ownedBy owner: [UInt8], _ context: RequestContext)
         -> RequestStep
     {

@@ -1,7 +1,7 @@
 import NIOCore
 import VikWire
 
-/// One request's wait for a lock. It follows the rules of the client's `LockQueue`: it stores a ticket, watches only
+/// One request's wait for a lock. It follows the steps of docs/lock-queue.md: it stores a ticket, watches only
 /// the ticket before its own, and evicts waiters that leave a free lock untaken. Bound to its connection's loop.
 final class EtcdLockWaiter {
     /// Shared with the request's handler, which removes what nobody needs when the request ends.
@@ -12,25 +12,26 @@ final class EtcdLockWaiter {
         var undo: [Transaction] = []
     }
 
-    /// A waiter looks at the lock every second if it is next, and less often the further back it is, up to this many.
+    /// A waiter inspects the lock after one second for each ticket ahead of it, and counts at most this many tickets.
     private static let maxLookAhead = 5
     private static let maxEvictions = 64
     /// How long the lock may stay free before the first waiter is presumed dead or frozen.
     private static let stallTime = GatewayDuration.milliseconds(500)
 
     private let keys: EtcdLockKeys
-    private let lease: LogIndex
+    private let lease: LeaseID
     private let ownershipKey: [UInt8]
     private let own: Ticket
     /// Whether the keys of the holder and with the lock's name existed when they were last read.
     private var exists: (holder: Bool, name: Bool) = (false, false)
     /// The first ticket while the lock is free, and since which tick that has been so.
     private var stall: (ticket: [UInt8], version: LogIndex, since: GatewayInstant)?
+    /// How many tickets the next eviction removes. It doubles while the lock stays free.
     private var evictions = 1
 
     init(_ keys: EtcdLockKeys, etcdID: UInt64, _ ticket: Ticket) {
         self.keys = keys
-        lease = LeaseID.from(etcdID: etcdID)
+        lease = LeaseID(etcdID: etcdID)
         ownershipKey = keys.ownershipKey(etcdID)
         own = ticket
     }
@@ -43,16 +44,20 @@ final class EtcdLockWaiter {
         let reads = TransactionReads(then: wanted, maxBytes: WireLimits.maxTransactionReadBytes)
         return .read(.transaction(Transaction(then: []), reads), .linearizable) {
             [self] read, context throws(HTTPFailure) in
-            guard read.value.reads.count == wanted.count, case .value(let holder) = read.value.reads[0],
-                case .value(let named) = read.value.reads[1]
+            // The results are in the order of `wanted`: holder, name, ownership key, and any ticket.
+            let results = read.value.reads
+            guard results.count == wanted.count, case .value(let holder) = results[0],
+                case .value(let named) = results[1]
             else { throw .unexpectedResult }
             if let holder, holder.bytes == ownershipKey {
-                return confirm(holder.version, restoresKey: read.value.reads[2] == .value(nil), context)
+                return confirm(holder.version, restoresKey: results[2] == .value(nil), context)
             }
-            exists = (holder != nil, named != nil)
+            exists.holder = holder != nil
+            exists.name = named != nil
+            // A key with the lock's name that expires belongs to a native holder. A permanent one is only data.
             let isFree = holder == nil && named?.expiration == nil
             // The ticket was evicted, or its lease has ended, which storing it again reveals.
-            if let ticket, read.value.reads.last == .value(nil) { return join(ticket, context) }
+            if let ticket, results.last == .value(nil) { return join(ticket, context) }
             return nearestAhead { [self] nearest, count, context throws(HTTPFailure) in
                 try proceed(isFree: isFree, behind: nearest, count: count, since: read.index, context)
             }
@@ -62,17 +67,23 @@ final class EtcdLockWaiter {
     private var ticket: [UInt8]? { own.key }
     private var ahead: KeyRange { KeyRange(start: keys.tickets.start, end: ticket ?? keys.tickets.end) }
 
+    /// Takes the lock, joins the queue, or waits.
+    ///
+    /// - Parameters:
+    ///   - nearest: the ticket directly ahead, or nil if this waiter is first.
+    ///   - count: the number of tickets ahead, up to ``maxLookAhead``.
     private func proceed(
         isFree: Bool, behind nearest: [UInt8]?, count: Int, since index: LogIndex, _ context: RequestContext
     ) throws(HTTPFailure) -> RequestStep {
         if isFree, nearest == nil { return take(context) }
         guard ticket != nil else { return join(keys.ticket(after: nearest, lease: lease), context) }
         guard let nearest else {
-            return wait(for: exists.holder ? keys.holder : keys.name, since: index, seconds: Self.maxLookAhead)
+            return wait(for: exists.holder ? keys.holder : keys.name, since: index, atMost: .seconds(Self.maxLookAhead))
         }
-        let waiting = wait(for: nearest, since: index, seconds: isFree ? 1 : count)
+        let waiting = wait(for: nearest, since: index, atMost: .seconds(isFree ? 1 : count))
         guard isFree else {
-            (stall, evictions) = (nil, 1)
+            stall = nil
+            evictions = 1
             return waiting
         }
         return ticketsAhead(in: ahead, isDescending: false, limit: evictions) { [self] first, context in
@@ -174,27 +185,31 @@ final class EtcdLockWaiter {
     private func evictIfStalled(_ first: [RangePage.Item], _ context: RequestContext) -> RequestStep? {
         guard let head = first.first else { return nil }
         guard let stall, stall.ticket == head.key, stall.version == head.version else {
-            stall = (head.key, head.version, context.host.now)
+            stall = (ticket: head.key, version: head.version, since: context.host.now)
             return nil
         }
         guard context.host.now >= stall.since + Self.stallTime else { return nil }
-        // A machine may have died with many waiters.
+        // A machine may have died with many waiters, and evicting them one by one would take too long.
         evictions = min(2 * evictions, Self.maxEvictions)
         let isUnchanged = Transaction.Condition(key: head.key, .number(.version, .equal, [head.version.rawValue]))
         return write(
             Transaction(conditions: lockIsFree + [isUnchanged], then: first.map { .delete(key: $0.key) }), context)
     }
 
-    private func wait(for awaited: [UInt8], since index: LogIndex, seconds: Int) -> RequestStep {
+    private func wait(for awaited: [UInt8], since index: LogIndex, atMost limit: GatewayDuration) -> RequestStep {
         var request = WatchRequest()
-        // Its own ticket goes when its lease ends.
+        // It watches its own ticket too, which is deleted if its lease expires or it is evicted.
         request.filter = WatchFilter(keys: [awaited, ticket].compactMap(\.self))
-        (request.isKeysOnly, request.format) = (true, .elements)
-        (request.since, request.wait, request.isHint) = (index, seconds, true)
+        request.isKeysOnly = true
+        request.format = .elements
+        request.since = index
+        request.wait = limit
+        request.isHint = true
         return .watch(request, head: nil) { [self] _, _ in inspect() }
     }
 
-    /// Permanent data with the lock's name may change meanwhile.
+    /// The conditions that nobody holds the lock. For the key with the lock's name they test only whether it exists,
+    /// because permanent data there may change meanwhile.
     private var lockIsFree: [Transaction.Condition] {
         [
             .init(key: keys.holder, .number(.version, .equal, [0])),
@@ -202,6 +217,7 @@ final class EtcdLockWaiter {
         ]
     }
 
+    /// Proposes `transaction`, and inspects the lock again whichever branch has run.
     private func write(_ transaction: Transaction, _ context: RequestContext) -> RequestStep {
         .write(context.forwarding(Proposal(transaction))) { [self] written, _ throws(HTTPFailure) in
             _ = try written.transaction()
@@ -211,11 +227,6 @@ final class EtcdLockWaiter {
 
     private func respond(at version: LogIndex, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
         let ownershipKey = ownershipKey
-        return .respond(
-            try .etcd(at: version, context) { bytes in
-                bytes.writeStaticString(#","key":""#)
-                Base64.encode(ownershipKey.span, into: &bytes)
-                bytes.writeStaticString("\"")
-            })
+        return .respond(try .etcd(at: version, context) { $0.field("key", base64: ownershipKey.span) })
     }
 }

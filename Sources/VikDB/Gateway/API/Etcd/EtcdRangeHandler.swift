@@ -9,8 +9,11 @@ struct EtcdRangeHandler: RequestHandler {
         // An etcd node applies a write before it responds, so its clients expect to read their own writes there.
         let isCurrent = status.appliedIndex >= max(status.forwardedIndex, request.index ?? 0)
         let options: ReadOptions = request.isSerializable && isCurrent ? .stale : .linearizable
-        let past =
-            status.level >= .history ? request.index.map { EtcdRevision($0, of: request.keys.range, context) } : nil
+        // Without history the current state is read, and `check(readAt:)` rejects any other revision.
+        var past: EtcdRevision?
+        if let index = request.index, status.level >= .history {
+            past = EtcdRevision(index, of: request.keys.range, context)
+        }
         if request.keys.isSingle {
             return .read(past?.get(request.keys.key) ?? .get(request.keys.key), options) {
                 read, context throws(HTTPFailure) in
@@ -18,7 +21,8 @@ struct EtcdRangeHandler: RequestHandler {
             }
         }
         guard request.needsAllKeys else { return EtcdRangeScan(request, at: past).nextPage(nil, options, context) }
-        let (range, limits) = (request.keys.range, context.limits)
+        let range = request.keys.range
+        let limits = context.limits
         let query = RangeQuery(
             start: range.start, end: range.end, limit: limits.maxRangeLimit, maxBytes: limits.maxRangeBytes,
             content: request.needsValues ? .keysAndValues : .keys)
@@ -37,11 +41,11 @@ struct EtcdRangeHandler: RequestHandler {
         to request: EtcdRangeRequest, _ all: [RangePage.Item], at index: LogIndex, _ context: RequestContext
     ) throws(HTTPFailure) -> RequestStep {
         try request.check(readAt: index)
-        let bytes = all.reduce(256) { $0 + 128 + Base64.encodedCount($1.key.count + $1.value.count) }
-        return .respond(
-            try .etcd(at: request.headerRevision(index, context), context, bodyCapacity: bytes) {
-                $0.writeRange(request, all)
-            })
+        let revision = request.headerRevision(index, context)
+        let response = try Response.etcd(at: revision, context, bodyCapacity: all.etcdResponseBytes) { json in
+            json.writeRange(request, all)
+        }
+        return .respond(response)
     }
 }
 
@@ -54,7 +58,8 @@ private struct EtcdRevision {
     init(_ index: LogIndex, of keys: KeyRange, _ context: RequestContext) {
         point = .index(index)
         let isAllowed = context.identity.token?.rights.historical.covers(keys) == true
-        reach = isAllowed || context.host.authenticator.policy.mode != .enforce ? .uncompacted : .recent
+        let isEnforced = context.host.authenticator.policy.mode == .enforce
+        reach = isEnforced && !isAllowed ? .recent : .uncompacted
     }
 
     func get(_ key: [UInt8]) -> TypedQuery<StoredValue?> { .get(key, at: point, reach: reach) }
@@ -82,7 +87,8 @@ private final class EtcdRangeScan {
     private let request: EtcdRangeRequest
     private let past: EtcdRevision?
     private var rest: KeyRange
-    private var response: Response?
+    /// The response so far, whose object is still open. Nil before the first page.
+    private var body: JSONWriter?
     /// The keys in the response, and those in the range, so far.
     private var returned = 0
     private var count = 0
@@ -95,10 +101,12 @@ private final class EtcdRangeScan {
 
     func nextPage(_ pin: UInt64?, _ options: ReadOptions, _ context: RequestContext) -> RequestStep {
         let wanted = request.isCountOnly ? 0 : request.limit - returned
+        var content: RangeQuery.Content = request.isKeysOnly ? .keys : .keysAndValues
+        if wanted == 0 { content = .count }
         var query = RangeQuery(
             start: rest.start, end: rest.end, limit: min(wanted, context.limits.maxRangeLimit),
-            maxBytes: context.limits.maxRangeBytes, isDescending: request.isDescending,
-            content: wanted == 0 ? .count : request.isKeysOnly ? .keys : .keysAndValues)
+            maxBytes: context.limits.maxRangeBytes, isDescending: request.isDescending, content: content)
+        // etcd reports the count of the whole range, so the page that reaches the limit goes on counting.
         if query.limit == wanted { query.maxCounted = Self.countedPerPage }
         let pin = pin.map(Pin.kept) ?? .new
         return .read(past?.page(query, pin: pin) ?? .page(query, pin: pin), options, then: add)
@@ -118,56 +126,69 @@ private final class EtcdRangeScan {
     private func append(_ read: Served<RangePage>, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
         try request.check(readAt: read.index)
         let page = read.value
-        var response = response.take() ?? begin(read, context)
+        // Taking the body leaves one reference to its buffer, so appending does not copy it.
+        var json = body.take() ?? beginBody(read, context)
         for item in page.items {
-            response.write(returned == 0 ? #","kvs":["# : ",")
-            response.body.writeKeyValue(item)
+            if returned == 0 { json.beginArray("kvs") }
+            json.writeKeyValue(item)
             returned += 1
         }
         count += page.count
-        // The same on every machine, however many threads share the memory.
+        // This is a quarter of the memory of all loops, so that it does not depend on the number of threads.
         let maxBytes = context.host.options.maxUnsentBytes * context.host.options.sharingLoops / 4
-        guard response.body.readableBytes <= maxBytes else {
+        guard json.bytes.readableBytes <= maxBytes else {
             throw .etcd(
                 .resourceExhausted,
                 "the response would have more than \(maxBytes) bytes (a quarter of -max-answer-memory); set a limit")
         }
         if let next = page.next {
             if request.isDescending { rest.end = next } else { rest.start = next }
-            self.response = response
+            body = json
             return nextPage(page.pin, .stale, context)
         }
-        if returned > 0 { response.write("]") }
-        response.body.writeProtoField("more", !request.isCountOnly && count > returned)
-        response.body.writeProtoField("count", UInt64(count))
-        response.write("}")
-        return .respond(response)
+        if returned > 0 { json.endArray() }
+        json.protoField("more", !request.isCountOnly && count > returned)
+        json.protoField("count", count)
+        json.endObject()
+        return .respond(Response(.ok, json: json))
     }
 
-    private func begin(_ read: Served<RangePage>, _ context: RequestContext) -> Response {
-        let bytes = read.value.items.reduce(256) { $0 + 128 + Base64.encodedCount($1.key.count + $1.value.count) }
-        var response = Response(.ok, bodyCapacity: bytes)
-        EtcdHeader(context.host.service.status, revision: request.headerRevision(read.index, context)).open(
-            &response.body)
-        return response
+    private func beginBody(_ read: Served<RangePage>, _ context: RequestContext) -> JSONWriter {
+        var json = JSONWriter(capacity: read.value.items.etcdResponseBytes)
+        json.beginObject()
+        let header = EtcdHeader(context.host.service.status, revision: request.headerRevision(read.index, context))
+        header.write(to: &json)
+        return json
     }
 }
 
-extension ByteBuffer {
+extension [RangePage.Item] {
+    /// Roughly the size of a `RangeResponse` with these items.
+    fileprivate var etcdResponseBytes: Int {
+        let headerBytes = 256
+        let bytesOfFieldsPerItem = 128
+        return reduce(headerBytes) { sum, item in
+            sum + bytesOfFieldsPerItem + Base64.encodedCount(item.key.count + item.value.count)
+        }
+    }
+}
+
+extension JSONWriter {
     /// The fields of a `RangeResponse`.
     ///
     /// - Parameter all: the whole range, in ascending order.
     mutating func writeRange(_ request: EtcdRangeRequest, _ all: [RangePage.Item]) {
         let (items, hasMore) = request.select(from: all)
-        writeProtoList("kvs", items) { $1.writeKeyValue($0) }
-        writeProtoField("more", hasMore)
-        writeProtoField("count", UInt64(all.count))
+        protoField("kvs", keyValues: items)
+        protoField("more", hasMore)
+        protoField("count", all.count)
     }
 }
 
 extension StoredValue? {
     /// The range that has only this key.
     func items(at key: [UInt8]) -> [RangePage.Item] {
-        map { [RangePage.Item(key: key, $0)] } ?? []
+        guard let value = self else { return [] }
+        return [RangePage.Item(key: key, value)]
     }
 }

@@ -26,6 +26,7 @@ struct EtcdKeys {
 
     /// The same keys, with bounds no longer than a key may be. It is empty if its end does not follow its start.
     var range: KeyRange {
+        // etcd writes "no upper bound" as one zero byte, and a `KeyRange` as an empty end.
         if end == [0] { return KeyRange(start: key, end: []) }
         let end = isSingle ? key + [0] : end
         guard end.count > WireLimits.maxKeyBytes else { return KeyRange(start: key, end: end) }
@@ -36,8 +37,32 @@ struct EtcdKeys {
 
 /// etcd's `RangeRequest`.
 struct EtcdRangeRequest {
-    private enum SortTarget: Int {
-        case key, version, create, mod, value
+    /// The cases of both enums are in the order of etcd's numbers.
+    private enum SortTarget: String, CaseIterable {
+        case key = "KEY"
+        case version = "VERSION"
+        case create = "CREATE"
+        case mod = "MOD"
+        case value = "VALUE"
+    }
+
+    private enum SortOrder: String, CaseIterable {
+        case unspecified = "NONE"
+        case ascend = "ASCEND"
+        case descend = "DESCEND"
+    }
+
+    /// A filter on a revision. A bound of 0 is not set.
+    private struct RevisionBounds {
+        var min: Int64 = 0
+        var max: Int64 = 0
+
+        var isSet: Bool { min != 0 || max != 0 }
+
+        func contains(_ index: LogIndex) -> Bool {
+            let revision = Int64(index.rawValue)
+            return revision >= min && (max == 0 || revision <= max)
+        }
     }
 
     private(set) var keys = EtcdKeys()
@@ -49,8 +74,8 @@ struct EtcdRangeRequest {
     private(set) var isSerializable = false
     private(set) var isKeysOnly = false
     private(set) var isCountOnly = false
-    private var modified = (min: Int64(0), max: Int64(0))
-    private var created = (min: Int64(0), max: Int64(0))
+    private var modified: RevisionBounds = RevisionBounds()
+    private var created: RevisionBounds = RevisionBounds()
 
     init(from reader: inout ProtoJSONReader) throws(HTTPFailure) {
         try reader.object { name, reader throws(HTTPFailure) in
@@ -59,10 +84,8 @@ struct EtcdRangeRequest {
                 let number = try reader.integer(name)
                 limit = number > 0 ? Int(number) : .max
             case "revision": revision = try reader.integer(name)
-            case "sort_order": isDescending = try reader.enumeration(name, ["NONE", "ASCEND", "DESCEND"]) == 2
-            case "sort_target":
-                let position = try reader.enumeration(name, ["KEY", "VERSION", "CREATE", "MOD", "VALUE"])
-                sortTarget = SortTarget(rawValue: position) ?? .key
+            case "sort_order": isDescending = try reader.enumeration(name, of: SortOrder.self) == .descend
+            case "sort_target": sortTarget = try reader.enumeration(name, of: SortTarget.self)
             case "serializable": isSerializable = try reader.boolean()
             case "keys_only": isKeysOnly = try reader.boolean()
             case "count_only": isCountOnly = try reader.boolean()
@@ -80,7 +103,7 @@ struct EtcdRangeRequest {
     var index: LogIndex? { hasRevision ? LogIndex(rawValue: UInt64(revision)) : nil }
 
     /// Whether the result can be chosen only after all keys of the range have been read.
-    var needsAllKeys: Bool { !isCountOnly && (sortTarget != .key || modified != (0, 0) || created != (0, 0)) }
+    var needsAllKeys: Bool { !isCountOnly && (sortTarget != .key || modified.isSet || created.isSet) }
     var needsValues: Bool { !isCountOnly && (!isKeysOnly || sortTarget == .value) }
 
     /// - Throws: etcd's error if the request asks for another revision than the one that was read.
@@ -94,11 +117,7 @@ struct EtcdRangeRequest {
     /// - Returns: the items, and whether the limit has left some out.
     func select(from all: [RangePage.Item]) -> (items: [RangePage.Item], hasMore: Bool) {
         guard !isCountOnly else { return ([], false) }
-        func isWithin(_ bounds: (min: Int64, max: Int64), _ index: LogIndex) -> Bool {
-            let revision = Int64(index.rawValue)
-            return revision >= bounds.min && (bounds.max == 0 || revision <= bounds.max)
-        }
-        let items = all.filter { isWithin(modified, $0.version) && isWithin(created, $0.metadata.created) }
+        let items = all.filter { modified.contains($0.version) && created.contains($0.metadata.created) }
             .sorted { isDescending ? precedes($1, $0) : precedes($0, $1) }
         var selected = Array(items.prefix(limit))
         if isKeysOnly { for position in selected.indices { selected[position].value = [] } }

@@ -19,10 +19,11 @@ enum EtcdRoutes {
             _ handler: @escaping @Sendable () -> any RequestHandler
         ) {
             let endpoint = Endpoint(
-                "/v3/" + path, [.post], access, kind, traits, preconditions: kind == .write ? .refused : .ignored,
+                "/v3/" + path, [.post], access, kind, traits, preconditions: kind == .write ? .rejected : .ignored,
                 body: body
             ) { _, _, _ in handler() }
             endpoints[path[...]] = endpoint
+            // etcd serves these under `kv/` too.
             if ["lease/revoke", "lease/timetolive", "lease/leases"].contains(path) {
                 endpoints["kv/\(path)"] = endpoint
             }
@@ -70,13 +71,18 @@ enum EtcdRoutes {
 
     private static let version = Endpoint("/version", [.get, .head], .open) { _, _, _ in EtcdClusterHandler.version }
 
-    static var all: [Endpoint] { endpoints.filter { "/v3/" + $0.key == $0.value.path }.map(\.value) + [version] }
+    /// Each endpoint once, without its aliases.
+    static var all: [Endpoint] {
+        let primary = endpoints.filter { name, endpoint in "/v3/" + name == endpoint.path }
+        return Array(primary.values) + [version]
+    }
 
     /// Whether a request's target is etcd's, in either origin or absolute form. Called for every request.
     static func contains(_ target: String) -> Bool {
         let bytes = target.utf8.span
         guard bytes.count > 1, bytes[0] == UInt8(ascii: "/") else {
-            return (try? RequestTarget.originForm(target)).map { $0.authority != nil && contains($0.target) } ?? false
+            guard let absolute = try? RequestTarget.originForm(target), absolute.authority != nil else { return false }
+            return contains(absolute.target)
         }
         guard bytes[1] == UInt8(ascii: "v") else { return false }
         return path(of: target) == version.path || prefixes.contains { target.utf8.starts(with: $0.utf8) }
@@ -85,6 +91,7 @@ enum EtcdRoutes {
     /// - Parameter target: in origin form. Its query is ignored, as it is by etcd.
     static func find(_ method: RequestMethod, _ target: String) throws(HTTPFailure) -> Endpoint {
         let path = path(of: target)
+        // The name follows the path's second slash, which ends any of the prefixes.
         let name = path.utf8.dropFirst().drop { $0 != UInt8(ascii: "/") }.dropFirst()
         guard let endpoint = path == version.path ? version : endpoints[Substring(name)] else {
             throw .etcdUnsupported("this route")
@@ -110,7 +117,8 @@ extension RequestContext {
     /// etcd's clients cannot follow redirects, and have no idempotency keys.
     func forwarding(_ proposal: Proposal) -> Proposal {
         var proposal = proposal
-        (proposal.mayBeForwarded, proposal.mayBeResent) = (true, proposal.renewsLeases)
+        proposal.mayBeForwarded = true
+        proposal.mayBeResent = proposal.renewsLeases
         return proposal
     }
 }

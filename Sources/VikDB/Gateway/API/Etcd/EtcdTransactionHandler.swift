@@ -35,7 +35,8 @@ struct EtcdTransactionHandler: RequestHandler {
     /// A nested transaction is proposed with only the operations that its comparisons choose.
     var allBranches: (transaction: Transaction, reads: TransactionReads)? {
         guard let request else { return nil }
-        var (operations, reads) = ([Transaction.Operation](), [TransactionReads.Read]())
+        var operations = [Transaction.Operation]()
+        var reads = [TransactionReads.Read]()
         for operation in request.allOperations {
             switch operation {
             case .range(let range): reads.append(range.keys.read(at: 0))
@@ -74,6 +75,7 @@ private struct EtcdTransactionRun {
         "a txn may read \(WireLimits.maxTransactionReadBytes) bytes, and \(Level.newest.maxRangeKeys) keys by range")
 
     private let request: EtcdTransactionRequest
+    /// Whether the request was one put or delete, whose response is not wrapped in a transaction's.
     private let isBare: Bool
     private let dependencies: [TransactionReads.Read]
     private var attempts = 0
@@ -102,7 +104,8 @@ private struct EtcdTransactionRun {
     }
 
     private func run(_ plan: EtcdTransactionPlan, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
-        let (transaction, reads) = (plan.transaction, plan.reads)
+        let transaction = plan.transaction
+        let reads = plan.reads
         guard plan.writes else {
             return .read(.transaction(transaction, reads), .linearizable) { read, context throws(HTTPFailure) in
                 guard !read.value.reads.contains(.omitted) else { throw Self.tooMuchToRead }
@@ -113,17 +116,18 @@ private struct EtcdTransactionRun {
             throw .tooLarge("the transaction has too many bytes of keys and values", context.limits.batch)
         }
         return try .afterScanning(plan.ranges[...], context) { context throws(HTTPFailure) in
-            let write = RequestStep.write(context.forwarding(Proposal(transaction, reads: reads.isEmpty ? nil : reads)))
-            {
-                written, context throws(HTTPFailure) in
+            let proposal = context.forwarding(Proposal(transaction, reads: reads.isEmpty ? nil : reads))
+            let write = RequestStep.write(proposal) { written, context throws(HTTPFailure) in
                 guard case .decided(let decision, let reads) = written.result else { throw .unexpectedResult }
                 return try finish(plan, decision, reads, at: written.version, context)
             }
-            return [reads.then, reads.otherwise].reduce(write) { Self.ifResultsFit(of: $1, then: $0) }
+            let checkedWrite = Self.ifResultsFit(of: reads.then, then: write)
+            return Self.ifResultsFit(of: reads.otherwise, then: checkedWrite)
         }
     }
 
-    /// Tries a branch's reads of ranges beforehand, because afterwards its writes would have taken effect.
+    /// Continues with `step` only if the ranges that a branch reads fit into a response. They are read once beforehand,
+    /// because afterwards the branch's writes would have taken effect.
     private static func ifResultsFit(of branch: [TransactionReads.Read], then step: RequestStep) -> RequestStep {
         guard branch.contains(where: { $0.range != nil }) else { return step }
         var reads = TransactionReads(then: branch, maxBytes: WireLimits.maxTransactionReadBytes)
@@ -138,22 +142,23 @@ private struct EtcdTransactionRun {
         _ plan: EtcdTransactionPlan, _ decision: Decision, _ reads: [TransactionReadResult], at revision: LogIndex,
         _ context: RequestContext
     ) throws(HTTPFailure) -> RequestStep {
-        if decision.outcome == .refused, plan.transaction.conditions.contains(where: { $0.end != nil }) {
+        if decision.outcome == .rejected, plan.transaction.conditions.contains(where: { $0.end != nil }) {
             throw .etcd(
                 .resourceExhausted,
                 "a txn may compare \(Level.newest.maxRangeKeys) keys and \(Level.newest.maxRangeBytes) bytes by range, "
                     + "and delete as many keys; nothing was changed")
         }
-        if let refusal = HTTPFailure.refusal(decision) {
-            throw refusal.code == .tooLarge ? .etcd(.resourceExhausted, refusal.message) : refusal
+        if let rejection = HTTPFailure.rejection(decision) {
+            throw rejection.code == .tooLarge ? .etcd(.resourceExhausted, rejection.message) : rejection
         }
+        // A plan with dependencies has no other branch, so this outcome means that one of them has changed.
         if decision.outcome == .otherwise, !dependencies.isEmpty {
             var next = self
             next.attempts += 1
             return try next.attempt(context)
         }
-        let response = try Response.etcd(at: revision, context) { bytes throws(HTTPFailure) in
-            try plan.write(decision, reads, at: revision, isBare: isBare, into: &bytes)
+        let response = try Response.etcd(at: revision, context) { json throws(HTTPFailure) in
+            try plan.write(decision, reads, at: revision, isBare: isBare, to: &json)
         }
         return .respond(response) { .etcdFailed(.etcdValuesOmitted) }
     }

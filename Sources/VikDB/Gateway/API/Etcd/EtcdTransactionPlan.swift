@@ -1,4 +1,3 @@
-import NIOCore
 import VikWire
 
 /// An etcd transaction as one native ``/VikWire/Transaction``, and how to word its result.
@@ -16,6 +15,16 @@ struct EtcdTransactionPlan {
         case put(previous: [UInt8]?)
         case delete(previous: EtcdKeys?)
         case transaction(succeeded: Bool, [Item])
+
+        /// The name of its field in etcd's `ResponseOp`.
+        var fieldName: StaticString {
+            switch self {
+            case .range: "response_range"
+            case .put: "response_put"
+            case .delete: "response_delete_range"
+            case .transaction: "response_txn"
+            }
+        }
     }
 
     private struct Branch {
@@ -34,16 +43,17 @@ struct EtcdTransactionPlan {
 
     /// The keys that must be read before `request` can be planned; empty if it translates directly.
     static func dependencies(of request: EtcdTransactionRequest) -> [TransactionReads.Read] {
-        var (keys, ranges, isDirect) = (Set<[UInt8]>(), [TransactionReads.Read](), true)
+        var keys = Set<[UInt8]>()
+        var ranges = [TransactionReads.Read]()
+        var isDirect = true
         func visit(_ request: EtcdTransactionRequest) {
             for comparison in request.comparisons {
                 if comparison.condition == nil { isDirect = false }
                 if comparison.keys.isSingle {
                     keys.insert(comparison.keys.key)
-                } else if case let read = comparison.keys.read(at: 0, isKeysOnly: !comparison.needsValues),
-                    !ranges.contains(read)
-                {
-                    ranges.append(read)
+                } else {
+                    let read = comparison.keys.read(at: 0, isKeysOnly: !comparison.needsValues)
+                    if !ranges.contains(read) { ranges.append(read) }
                 }
             }
             for operation in request.success + request.failure {
@@ -58,10 +68,10 @@ struct EtcdTransactionPlan {
         }
         visit(request)
         guard !isDirect else { return [] }
-        // Of several reads of a key, the last counts.
-        let withValues =
-            ranges.filter { !$0.isKeysOnly } + keys.sorted { $0.precedes($1) }.map { .init(key: $0, place: 0) }
-        return ranges.filter(\.isKeysOnly) + withValues
+        // Of several reads of a key the last counts, so those without values come first.
+        let singleKeys = keys.sorted { $0.precedes($1) }.map { TransactionReads.Read(key: $0, place: 0) }
+        let rangesWithValues = ranges.filter { !$0.isKeysOnly }
+        return ranges.filter(\.isKeysOnly) + rangesWithValues + singleKeys
     }
 
     /// Plans a request without dependencies.
@@ -90,8 +100,11 @@ struct EtcdTransactionPlan {
 
     /// The ranges of more than one key that it may compare, read or delete.
     var ranges: [KeyRange] {
-        let all = deletedRanges + conditions.compactMap(\.range) + (then.reads + otherwise.reads).compactMap(\.range)
-        return all.reduce(into: []) { if !$0.contains($1) { $0.append($1) } }
+        let compared = conditions.compactMap(\.range)
+        let read = (then.reads + otherwise.reads).compactMap(\.range)
+        var distinct: [KeyRange] = []
+        for range in deletedRanges + compared + read where !distinct.contains(range) { distinct.append(range) }
+        return distinct
     }
 
     /// Returns whether the comparisons hold, and adds the conditions under which that stays so. Where it can, it guards
@@ -99,7 +112,8 @@ struct EtcdTransactionPlan {
     private mutating func decide(_ comparisons: [EtcdTransactionRequest.Comparison], _ values: Values) -> Bool {
         var guards: [Transaction.Condition] = []
         for comparison in comparisons {
-            let (key, range) = (comparison.keys.key, comparison.keys.range)
+            let key = comparison.keys.key
+            let range = comparison.keys.range
             let keys = comparison.keys.isSingle ? [key] : values.keys.filter(range.contains).sorted { $0.precedes($1) }
             let newest = keys.compactMap { values[$0]?.version }.max() ?? 0
             let hasNoNewKeys = Transaction.Condition(
@@ -110,7 +124,8 @@ struct EtcdTransactionPlan {
                 return false
             }
             if let failed = keys.first(where: { !comparison.holds(for: values[$0]) }) {
-                // A key of a range must go on existing.
+                // A negated test would also hold for a deleted key, but a range's comparison ignores those. So for a
+                // range the condition is that the key is unchanged.
                 let negation = comparison.keys.isSingle ? comparison.condition?.test.negation : nil
                 conditions.append(.init(key: failed, negation ?? .unchanged(values[failed])))
                 return false
@@ -118,7 +133,8 @@ struct EtcdTransactionPlan {
             if let condition = comparison.condition {
                 guards.append(condition)
             } else {
-                guards += keys.prefix(1).map { .init(key: $0, .unchanged(values[$0])) }
+                // The engine cannot compare leases, so this guards the versions instead.
+                if let first = keys.first { guards.append(.init(key: first, .unchanged(values[first]))) }
                 if !comparison.keys.isSingle { guards.append(hasNoNewKeys) }
             }
         }
@@ -149,10 +165,9 @@ struct EtcdTransactionPlan {
                 if put.returnsPrevious { branch.reads.append(.init(key: put.key, place: place)) }
                 items.append(.put(previous: put.returnsPrevious ? put.key : nil))
                 if put.ignoresValue || put.ignoresLease {
-                    let test =
-                        put.ignoresValue
-                        ? Transaction.Test.unchanged(values[put.key]) : .number(.version, .greater, [0])
-                    conditions.append(.init(key: put.key, test))
+                    // A kept value is copied into the entry, so it must not change. A kept lease needs only the key.
+                    let exists = Transaction.Test.number(.version, .greater, [0])
+                    conditions.append(.init(key: put.key, put.ignoresValue ? .unchanged(values[put.key]) : exists))
                 }
                 branch.operations.append(try Self.operation(put, before: values[put.key]))
             case .delete(let keys, let returnsPrevious):
@@ -174,12 +189,18 @@ struct EtcdTransactionPlan {
     private static func operation(
         _ put: EtcdTransactionRequest.Put, before: StoredValue?
     ) throws(HTTPFailure) -> Transaction.Operation {
-        guard before != nil || !(put.ignoresValue || put.ignoresLease) else {
+        let needsKey = put.ignoresValue || put.ignoresLease
+        if needsKey, before == nil {
             throw .etcd(.invalidArgument, "etcdserver: key not found")
         }
-        let lifetime: Lifetime =
-            put.ignoresLease ? .kept : put.lease == 0 ? .unlimited : .leased(LogIndex(etcdLease: put.lease))
-        return .put(key: put.key, value: put.ignoresValue ? before?.bytes ?? [] : put.value, lifetime)
+        var lifetime = Lifetime.unlimited
+        if put.ignoresLease {
+            lifetime = .kept
+        } else if put.lease != 0 {
+            lifetime = .leased(LeaseID(etcdLease: put.lease))
+        }
+        guard put.ignoresValue, let before else { return .put(key: put.key, value: put.value, lifetime) }
+        return .put(key: put.key, value: before.bytes, lifetime)
     }
 
     // MARK: The result
@@ -201,41 +222,40 @@ struct EtcdTransactionPlan {
     /// - Parameter isBare: whether the request was one put or delete, rather than a transaction.
     func write(
         _ decision: Decision, _ reads: [TransactionReadResult], at revision: LogIndex, isBare: Bool,
-        into bytes: inout ByteBuffer
+        to json: inout JSONWriter
     ) throws(HTTPFailure) {
         var results = Results(reads: reads[...], deletions: decision.deletions[...], revision: revision)
         let branch = decision.outcome == .then ? then : otherwise
         let item = isBare ? branch.items[0] : .transaction(succeeded: branch.succeeded, branch.items)
-        try Self.writeFields(of: item, &results, into: &bytes)
+        try Self.writeFields(of: item, &results, to: &json)
     }
 
     private static func writeFields(
-        of item: Item, _ results: inout Results, into bytes: inout ByteBuffer
+        of item: Item, _ results: inout Results, to json: inout JSONWriter
     ) throws(HTTPFailure) {
         switch item {
-        case .range(let request): bytes.writeRange(request, try results.read(request.keys.key))
+        case .range(let request): json.writeRange(request, try results.read(request.keys.key))
         case .put(let key):
             guard let key, let previous = try results.read(key).first else { return }
-            bytes.writeProtoName("prev_kv")
-            bytes.writeKeyValue(previous)
+            json.name("prev_kv")
+            json.writeKeyValue(previous)
         case .delete(let keys):
-            bytes.writeProtoField("deleted", UInt64(results.deletions.popFirst()?.count ?? 0))
-            if let keys { bytes.writeProtoList("prev_kvs", try results.read(keys.key)) { $1.writeKeyValue($0) } }
+            if let deletion = results.deletions.popFirst() { json.protoField("deleted", deletion.count) }
+            if let keys { json.protoField("prev_kvs", keyValues: try results.read(keys.key)) }
         case .transaction(let succeeded, let items):
-            bytes.writeProtoField("succeeded", succeeded)
-            try bytes.writeProtoList("responses", items) { item, bytes throws(HTTPFailure) in
-                let name: StaticString =
-                    switch item {
-                    case .range: #"{"response_range""#
-                    case .put: #"{"response_put""#
-                    case .delete: #"{"response_delete_range""#
-                    case .transaction: #"{"response_txn""#
-                    }
-                bytes.writeStaticString(name)
-                bytes.writeString(#":{"header":{"revision":"\#(results.revision)"}"#)
-                try writeFields(of: item, &results, into: &bytes)
-                bytes.writeStaticString("}}")
+            json.protoField("succeeded", succeeded)
+            guard !items.isEmpty else { return }
+            let revision = results.revision
+            json.beginArray("responses")
+            for item in items {
+                json.beginObject()
+                json.beginObject(item.fieldName)
+                json.object("header") { $0.field("revision", quoted: revision.rawValue) }
+                try writeFields(of: item, &results, to: &json)
+                json.endObject()
+                json.endObject()
             }
+            json.endArray()
         }
     }
 }
@@ -258,12 +278,14 @@ extension Transaction.Test {
         .number(.version, .equal, [value?.version.rawValue ?? 0])
     }
 
-    /// Nil for a value, since no comparison of one holds for a missing key.
+    /// The test that holds exactly when this one does not. A test of a value has none, because both it and its opposite
+    /// fail for a missing key.
     fileprivate var negation: Self? {
         guard case .number(let number, let comparison, let operands) = self else { return nil }
         return switch comparison {
         case .equal: .number(number, .notEqual, operands)
         case .notEqual: .number(number, .equal, operands)
+        // No number is below 0, so the negation always holds.
         case .less where operands[0] == 0: .number(number, .notEqual, [.max])
         case .less: .number(number, .greater, [operands[0] - 1])
         // The operand came from a signed number, so this cannot overflow.
@@ -278,9 +300,9 @@ extension HTTPFailure {
         .unavailable, "the request has run, but there was no room for the values that it read; read fewer at a time")
 }
 
-extension LogIndex {
+extension LeaseID {
     /// Maps 0, which no lease can have, to an id that is valid in the log and never granted.
     init(etcdLease id: Int64) {
-        self = id == 0 ? WireLimits.maxIndex : LeaseID.from(etcdID: UInt64(bitPattern: id))
+        self = id == 0 ? .highest : LeaseID(etcdID: UInt64(bitPattern: id))
     }
 }

@@ -6,7 +6,10 @@ import VikWire
 ///
 /// A header's revision says up to where the stream is complete, since clients resume after it.
 struct EtcdWatchEncoder: ChangeEncoder {
-    private static let eventsEnd: StaticString = "]}}\n"
+    /// The size of `]}}` and a newline, with which ``finishEntry()`` ends a message.
+    private static let eventsEndBytes: Int = 4
+    /// The id under which etcd rejects a watch.
+    private static let invalidWatchID: Int64 = -1
 
     private let options: EtcdWatchOptions
     /// Its revision is the node's applied index.
@@ -15,7 +18,9 @@ struct EtcdWatchEncoder: ChangeEncoder {
     /// The watch that the next message is for.
     var watchID: Int64 = 0
     var writesPrevious = false
-    private(set) var bytes = ByteBuffer()
+    private var json: JSONWriter = JSONWriter()
+
+    var bytes: ByteBuffer { json.bytes }
 
     init(_ options: EtcdWatchOptions, _ node: EtcdHeader, isChunked: Bool? = nil) {
         self.options = options
@@ -28,12 +33,17 @@ struct EtcdWatchEncoder: ChangeEncoder {
         for reply in options.replies {
             switch reply {
             case .created(let id, let start):
-                write(to: id, at: start == 0 ? current : min(current, start - 1), #","created":true"#)
+                // The stream is complete up to the entry before the watch's start, unless that is in the future.
+                let revision = start == 0 ? current : min(current, start - 1)
+                writeResult(for: id, at: revision) { $0.field("created", true) }
             case .rejected(let reason):
-                write(to: -1, at: current, #","created":true,"canceled":true,"cancel_reason":"\#(reason)""#)
-            case .canceled(let id): write(to: id, at: current, #","canceled":true"#)
-            case .compacted(let id, let revision):
-                write(to: id, at: current, #","canceled":true,"compact_revision":"\#(revision)""#)
+                writeResult(for: Self.invalidWatchID, at: current) { json in
+                    json.field("created", true)
+                    json.field("canceled", true)
+                    json.field("cancel_reason", reason)
+                }
+            case .canceled(let id): writeResult(for: id, at: current) { $0.field("canceled", true) }
+            case .compacted(let id, let oldest): writeCompaction(for: id, at: current, oldest: oldest)
             }
         }
     }
@@ -41,16 +51,17 @@ struct EtcdWatchEncoder: ChangeEncoder {
     mutating func progress(at revision: LogIndex) {
         // A client would resume from a revision before the start that it asked for.
         for watch in options.watches where watch.reportsProgress && revision + 1 >= watch.startRevision {
-            write(to: watch.id, at: revision, "")
+            writeResult(for: watch.id, at: revision) { _ in }
         }
     }
 
     /// Writes the last messages of a stream.
     mutating func end(_ reason: WatchEnd, at revision: LogIndex, failure: HTTPFailure?) {
         if reason == .gone {
-            // Clients watch from there next. The oldest entry could be gone by then, and the next one cannot.
+            // Clients watch from `compact_revision` next. The log's oldest entry could be gone by then, so this names
+            // the next entry to be applied.
             for watch in options.watches {
-                write(to: watch.id, at: revision, #","canceled":true,"compact_revision":"\#(node.revision + 1)""#)
+                writeCompaction(for: watch.id, at: revision, oldest: node.revision + 1)
             }
         } else if reason == .forbidden {
             // The first two make clients authenticate again.
@@ -63,83 +74,128 @@ struct EtcdWatchEncoder: ChangeEncoder {
             let message = reason == .closing ? "server stopped" : "no leader"
             writeError(.unavailable, message, status: 503, "Service Unavailable")
         }
-        if isChunked { bytes.writeStaticString("0\r\n\r\n") }
+        if isChunked { json.bytes.writeStaticString("0\r\n\r\n") }
     }
 
-    private mutating func writeError(_ code: EtcdCode, _ message: String, status: Int, _ statusText: String) {
-        let codes = #""code":\#(code.rawValue),"grpc_code":\#(code.rawValue)"#
-        let http = #""http_code":\#(status),"http_status":"\#(statusText)""#
-        write(ByteBuffer(string: #"{"error":{\#(codes),\#(http),"message":"etcdserver: \#(message)"}}"# + "\n"))
+    private mutating func writeCompaction(for watch: Int64, at revision: LogIndex, oldest: LogIndex) {
+        writeResult(for: watch, at: revision) { json in
+            json.field("canceled", true)
+            json.field("compact_revision", quoted: oldest.rawValue)
+        }
     }
 
-    private func result(at revision: LogIndex, _ rest: String) -> ByteBuffer {
-        var (message, header) = (ByteBuffer(staticString: #"{"result":"#), node)
+    private mutating func writeError(_ code: EtcdCode, _ text: String, status: Int, _ statusText: String) {
+        var message = JSONWriter()
+        message.beginObject()
+        message.beginObject("error")
+        message.field("code", code.rawValue)
+        message.field("grpc_code", code.rawValue)
+        message.field("http_code", status)
+        message.field("http_status", statusText)
+        message.field("message", "etcdserver: " + text)
+        message.endEtcdMessage()
+        writeChunk(message.bytes)
+    }
+
+    private mutating func writeResult(for watch: Int64, at revision: LogIndex, _ fields: (inout JSONWriter) -> Void) {
+        watchID = watch
+        var message = beginResult(at: revision)
+        fields(&message)
+        message.endEtcdMessage()
+        writeChunk(message.bytes)
+    }
+
+    /// Returns the start of a message for ``watchID``, whose `result` is still open.
+    private func beginResult(at revision: LogIndex) -> JSONWriter {
+        var message = JSONWriter()
+        message.beginObject()
+        message.beginObject("result")
+        var header = node
         header.revision = revision
-        header.open(&message)
-        if watchID != 0 { message.writeString(#","watch_id":"\#(watchID)""#) }
-        message.writeString(rest)
+        header.write(to: &message)
+        message.protoField("watch_id", watchID)
         return message
     }
 
-    private mutating func write(to watch: Int64, at revision: LogIndex, _ fields: String) {
-        watchID = watch
-        write(result(at: revision, fields + "}}\n"))
-    }
-
-    private mutating func write(_ message: ByteBuffer) {
-        bytes.writeImmutableBuffer(isChunked ? message.asChunk(isLast: false) : message)
+    private mutating func writeChunk(_ message: ByteBuffer) {
+        json.bytes.writeImmutableBuffer(isChunked ? message.asChunk(isLast: false) : message)
     }
 
     // MARK: Events
 
     mutating func beginEntry(_ id: LogIndex, _ changes: some Sequence<Change>) {
-        let start = result(at: id, #","events":["#)
+        var start = beginResult(at: id)
+        start.beginArray("events")
         if isChunked {
-            var (size, scratch) = (start.readableBytes + Self.eventsEnd.utf8CodeUnitCount, Self(options, node))
-            scratch.writesPrevious = writesPrevious
-            for (position, change) in changes.enumerated() {
-                scratch.bytes.clear()
-                scratch.beginChange(change, at: id, isFirst: position == 0, hasValue: true)
-                if writesPrevious, let previous = change.previous?.stored {
-                    scratch.beginPrevious(previous, of: change)
-                    size += Base64.encodedCount(previous.bytes.count)
-                }
-                scratch.finishChange(change)
-                size += scratch.count + Base64.encodedCount(change.value?.readableBytes ?? 0)
-            }
-            bytes.writeString(String(size, radix: 16) + "\r\n")
+            let size = start.bytes.readableBytes + measure(changes, at: id) + Self.eventsEndBytes
+            json.bytes.writeString(String(size, radix: 16) + "\r\n")
         }
-        bytes.writeImmutableBuffer(start)
+        json.bytes.writeImmutableBuffer(start.bytes)
+    }
+
+    /// Returns the size of the events for `changes`. It encodes each without its values, whose sizes it adds.
+    private func measure(_ changes: some Sequence<Change>, at id: LogIndex) -> Int {
+        var size = 0
+        var scratch = Self(options, node)
+        scratch.writesPrevious = writesPrevious
+        for (position, change) in changes.enumerated() {
+            scratch.json.bytes.clear()
+            scratch.beginChange(change, at: id, isFirst: position == 0, hasValue: true)
+            if writesPrevious, let previous = change.previous?.stored {
+                scratch.beginPrevious(previous, of: change)
+                size += Base64.encodedCount(previous.bytes.count)
+            }
+            scratch.finishChange(change)
+            size += scratch.count + Base64.encodedCount(change.value?.readableBytes ?? 0)
+        }
+        return size
     }
 
     mutating func beginChange(_ change: Change, at id: LogIndex, isFirst: Bool, hasValue: Bool) {
-        if !isFirst { bytes.writeStaticString(",") }
-        bytes.writeStaticString(change.value == nil ? #"{"type":"DELETE","kv":"# : #"{"kv":"#)
-        bytes.beginKeyValue(change.key.readableBytesUInt8Span, version: id, change.metadata, hasValue: change.hasBytes)
+        json.resume(afterValue: !isFirst)
+        json.beginObject()
+        // A put is the default type, so it is omitted.
+        if change.value == nil { json.field("type", "DELETE") }
+        json.name("kv")
+        json.beginKeyValue(change.key.readableBytesUInt8Span, version: id, change.metadata, hasValue: change.hasBytes)
     }
 
-    mutating func value(_ piece: Span<UInt8>) { Base64.encode(piece, into: &bytes) }
+    mutating func value(_ piece: Span<UInt8>) { json.appendBase64(piece) }
 
     mutating func beginPrevious(_ previous: StoredValue, of change: Change) {
-        bytes.writeStaticString(change.hasBytes ? #""},"prev_kv":"# : #"},"prev_kv":"#)
-        bytes.beginKeyValue(
+        json.endKeyValue(hasValue: change.hasBytes)
+        json.name("prev_kv")
+        json.beginKeyValue(
             change.key.readableBytesUInt8Span, version: previous.version, previous.metadata,
             hasValue: !previous.bytes.isEmpty)
     }
 
     mutating func finishChange(_ change: Change) {
-        let isInValue =
-            writesPrevious ? change.previous.map { !$0.stored.bytes.isEmpty } ?? change.hasBytes : change.hasBytes
-        bytes.writeStaticString(isInValue ? "\"}}" : "}}")
+        if writesPrevious, let previous = change.previous?.stored {
+            json.endKeyValue(hasValue: !previous.bytes.isEmpty)
+        } else {
+            json.endKeyValue(hasValue: change.hasBytes)
+        }
+        json.endObject()
     }
 
     mutating func finishEntry() {
-        bytes.writeStaticString(Self.eventsEnd)
-        if isChunked { bytes.writeStaticString("\r\n") }
+        json.endArray()
+        json.endEtcdMessage()
+        if isChunked { json.bytes.writeStaticString("\r\n") }
+    }
+}
+
+extension JSONWriter {
+    /// Ends the `result` or `error` of a stream's message, the message itself, and its line.
+    fileprivate mutating func endEtcdMessage() {
+        endObject()
+        endObject()
+        endLine()
     }
 }
 
 extension Change {
-    /// An empty value is left out.
-    fileprivate var hasBytes: Bool { value?.readableBytes ?? 0 > 0 }
+    /// Whether its event has a `value`. An empty one is omitted.
+    fileprivate var hasBytes: Bool { (value?.readableBytes ?? 0) > 0 }
 }

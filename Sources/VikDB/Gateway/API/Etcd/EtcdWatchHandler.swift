@@ -3,6 +3,12 @@ import VikWire
 
 /// `POST /v3/watch`. Its messages are read before the stream begins, since HTTP/1.1 clients cannot send more later.
 struct EtcdWatchHandler: RequestHandler {
+    /// In the order of etcd's numbers.
+    private enum EventFilter: String, CaseIterable {
+        case noPut = "NOPUT"
+        case noDelete = "NODELETE"
+    }
+
     func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
         var options = EtcdWatchOptions(isChunked: !context.isHTTP10)
         try ProtoJSONReader.read(body) { reader throws(HTTPFailure) in
@@ -19,7 +25,8 @@ struct EtcdWatchHandler: RequestHandler {
         // The stream begins even if no watch is left, since clients expect each message in a chunk of its own.
         options.cancel(compactedBefore: context.host.service.cutoffs.compacted)
         var request = WatchRequest()
-        (request.filter, request.format) = (WatchFilter(options.watches.map(\.range)), .etcd(options))
+        request.filter = WatchFilter(options.watches.map(\.range))
+        request.format = .etcd(options)
         var head = Response(.ok, bodyCapacity: 0)
         head.content = .changes(request.format)
         return .watch(request, head: head) { _, _ throws(HTTPFailure) in throw .unexpectedResult }
@@ -49,7 +56,8 @@ struct EtcdWatchHandler: RequestHandler {
     }
 
     private static func watch(_ reader: inout ProtoJSONReader) throws(HTTPFailure) -> EtcdWatchOptions.Watch {
-        var (keys, watch) = (EtcdKeys(), EtcdWatchOptions.Watch())
+        var keys = EtcdKeys()
+        var watch = EtcdWatchOptions.Watch()
         try reader.object { name, reader throws(HTTPFailure) in
             switch name {
             case "start_revision": watch.startRevision = LogIndex(rawValue: UInt64(clamping: try reader.integer(name)))
@@ -58,14 +66,16 @@ struct EtcdWatchHandler: RequestHandler {
             case "prev_kv": watch.wantsPrevious = try reader.boolean()
             case "filters":
                 try reader.array { reader throws(HTTPFailure) in
-                    let omitsPuts = try reader.enumeration(name, ["NOPUT", "NODELETE"]) == 0
-                    if omitsPuts { watch.omitsPuts = true } else { watch.omitsDeletes = true }
+                    switch try reader.enumeration(name, of: EventFilter.self) {
+                    case .noPut: watch.omitsPuts = true
+                    case .noDelete: watch.omitsDeletes = true
+                    }
                 }
             // `fragment` only permits splitting a message.
             default: try keys.read(name, &reader)
             }
         }
-        // The smallest key.
+        // etcd treats a missing key as the smallest possible one.
         if keys.key.isEmpty { keys.key = [0] }
         watch.range = keys.range
         return watch

@@ -14,9 +14,10 @@ package struct EtcdWatchOptions: Equatable, Sendable {
         var wantsPrevious = false
 
         func wants(_ change: Change, at index: LogIndex) -> Bool {
-            index >= startRevision && !(change.value == nil ? omitsDeletes : omitsPuts)
-                && !ChangeWindow.precedes(change.key, range.start)
-                && (range.end.isEmpty || ChangeWindow.precedes(change.key, range.end))
+            let isOmitted = change.value == nil ? omitsDeletes : omitsPuts
+            guard index >= startRevision, !isOmitted else { return false }
+            guard !ChangeWindow.precedes(change.key, range.start) else { return false }
+            return range.end.isEmpty || ChangeWindow.precedes(change.key, range.end)
         }
     }
 
@@ -51,7 +52,8 @@ package struct EtcdWatchOptions: Equatable, Sendable {
         var watch = watch
         if watch.id == 0 {
             while isUsed(nextID) { nextID += 1 }
-            (watch.id, nextID) = (nextID, nextID + 1)
+            watch.id = nextID
+            nextID += 1
         } else if isUsed(watch.id) {
             return replies.append(.rejected(reason: "mvcc: duplicate watch ID provided on the WatchStream"))
         }

@@ -21,7 +21,8 @@ struct ProtoJSONReader {
         _ body: ByteBuffer, _ read: (inout ProtoJSONReader) throws(HTTPFailure) -> Message
     ) throws(HTTPFailure) -> Message {
         var start = JSONReader()
-        let body = start.peek(body.readableBytesUInt8Span) == nil ? ByteBuffer(staticString: "{}") : body
+        let isBlank = start.peek(body.readableBytesUInt8Span) == nil
+        let body = isBlank ? ByteBuffer(staticString: "{}") : body
         var reader = ProtoJSONReader(body: body)
         let message = try read(&reader)
         guard !reader.hasMessage() else { throw .etcdUnsupported("several messages in one request to this route") }
@@ -67,19 +68,22 @@ struct ProtoJSONReader {
         } while try !json.endsList(UInt8(ascii: closing), in: body.readableBytesUInt8Span)
     }
 
+    /// Reads a field's name and its colon. Returns the name in snake case: `rangeEnd` as `range_end`, `TTL` as `ttl`.
     private mutating func name() throws(HTTPFailure) -> String {
         let body = body
         let bytes = body.readableBytesUInt8Span
-        let token = try json.readString(bytes)
+        let literal = try json.readString(bytes)
         try json.expect(UInt8(ascii: ":"), in: bytes)
-        return try json.withText(of: token, in: bytes) { text in
+        return try json.withText(of: literal, in: bytes) { text in
             let text = text.extracting(first: Self.maxNameBytes)
             func isCapital(_ offset: Int) -> Bool { UInt8(ascii: "A")...UInt8(ascii: "Z") ~= text[offset] }
             guard text.indices.contains(where: isCapital) else { return String(copying: text) }
             var name = ""
             for offset in text.indices {
-                if offset > 0, isCapital(offset), !isCapital(offset - 1) { name += "_" }
-                name.unicodeScalars.append(Unicode.Scalar(isCapital(offset) ? text[offset] | 0x20 : text[offset]))
+                let beginsWord = offset > 0 && isCapital(offset) && !isCapital(offset - 1)
+                if beginsWord { name += "_" }
+                let lowercase: UInt8 = isCapital(offset) ? text[offset] | 0x20 : text[offset]
+                name.unicodeScalars.append(Unicode.Scalar(lowercase))
             }
             return name
         }
@@ -102,13 +106,10 @@ struct ProtoJSONReader {
     private static func decode(
         _ text: Span<UInt8>, _ name: String, _ limit: GatewayLimits.Limit
     ) throws(HTTPFailure) -> [UInt8] {
-        let count = try? Base64.decodedCount(text, .either)
-        guard count ?? 0 <= limit.value else { throw .tooLarge("\"\(name)\" is \(count ?? 0) bytes", limit) }
-        do throws(Base64.Failure) {
-            return try Base64.decode(text, .either)
-        } catch {
-            throw .malformed("\"\(name)\" is not Base64: \(error.sentence)")
+        if let count = try? Base64.decodedCount(text, .either), count > limit.value {
+            throw .tooLarge("\"\(name)\" is \(count) bytes", limit)
         }
+        return try ClientBase64.decode(text) { reason in .malformed("\"\(name)\" is not Base64: \(reason)") }
     }
 
     mutating func integer(_ name: String) throws(HTTPFailure) -> Int64 {
@@ -119,16 +120,22 @@ struct ProtoJSONReader {
     /// Lua writes large numbers with an exponent.
     private static func integer(_ text: String) -> Int64? {
         if let number = Int64(text) { return number }
-        return Double(text).flatMap { abs($0) < 0x1p53 ? Int64(exactly: $0) : nil }
+        // From 2^53 on, a Double may have been rounded.
+        guard let number = Double(text), abs(number) < 0x1p53 else { return nil }
+        return Int64(exactly: number)
     }
 
-    /// - Returns: the position in `names`, which is also the value's number.
-    mutating func enumeration(_ name: String, _ names: [String]) throws(HTTPFailure) -> Int {
+    /// Reads an enum by name or by number. The raw values must be etcd's names, in the order of etcd's numbers.
+    mutating func enumeration<Value: CaseIterable & RawRepresentable<String>>(
+        _ name: String, of _: Value.Type
+    ) throws(HTTPFailure) -> Value {
+        let values = Array(Value.allCases)
+        let names = values.map(\.rawValue)
         let text = try word()
         guard let position = names.firstIndex(of: text) ?? Int(text), names.indices.contains(position) else {
             throw .malformed("\"\(name)\" is unknown, expected \(names.joined(separator: ", "))")
         }
-        return position
+        return values[position]
     }
 
     mutating func boolean() throws(HTTPFailure) -> Bool {
@@ -152,7 +159,9 @@ struct ProtoJSONReader {
         default:
             let body = body
             let bytes = body.readableBytesUInt8Span
-            if !json.skipNull(bytes), json.readDigits(bytes).isEmpty { _ = try json.readString(bytes) }
+            if json.skipNull(bytes) { return }
+            let digits = json.readDigits(bytes)
+            if digits.isEmpty { _ = try json.readString(bytes) }
         }
     }
 

@@ -18,7 +18,8 @@ struct ForgetHandler: RequestHandler {
     private let through: LogIndex
 
     init(query: Span<UInt8>) throws(HTTPFailure) {
-        var (names, point) = (QueryParameters(["through"]), HistoryPoint?.none)
+        var names = QueryParameters(["through"])
+        var point = HistoryPoint?.none
         while let parameter = try names.next(in: query) { point = try? HistoryPoint(parameter) }
         guard case .index(let index) = point else {
             throw .malformed("\"through\" is missing or not an index, expected the oldest state to keep")

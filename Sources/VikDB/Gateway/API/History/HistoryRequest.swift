@@ -18,9 +18,8 @@ struct HistoryRequest {
             KeyRange(prefix: []), limit: min(limits.defaultRangeLimit, limits.maxRangeLimit),
             maxBytes: limits.maxRangeBytes)
         if isDiff { query.selection = .differences }
-        var (names, keys) = (
-            QueryParameters(Self.names + (isDiff ? [] : ["deleted", "from", "oldest"])), KeyParameters()
-        )
+        var names = QueryParameters(Self.names + (isDiff ? [] : ["deleted", "from", "oldest"]))
+        var keys = KeyParameters()
         while let parameter = try names.next(in: text) {
             switch parameter.name {
             case "key", "prefix", "start": keys.add(parameter)
@@ -57,8 +56,11 @@ struct HistoryRequest {
     private mutating func setKeys(_ keys: [String: [UInt8]]) throws(HTTPFailure) {
         switch (keys["key"], keys["prefix"]) {
         case (let key?, nil) where !key.isEmpty:
-            (subject, query.keys) = (("key", key), KeyRange(start: key, end: key + [0]))
-        case (nil, let prefix?): (subject, query.keys) = (("prefix", prefix), KeyRange(prefix: prefix))
+            subject = ("key", key)
+            query.keys = KeyRange(start: key, end: key + [0])
+        case (nil, let prefix?):
+            subject = ("prefix", prefix)
+            query.keys = KeyRange(prefix: prefix)
         default: throw .malformed("expected either a \"key\" or a \"prefix\"; an empty prefix means all keys")
         }
         if let start = keys["start"], query.keys.start.precedes(start) { query.keys.start = start }
@@ -71,7 +73,8 @@ struct HistoryRequest {
         _ next: VersionPage.Position, since: LogIndex?, oldest: LogIndex?, at index: LogIndex,
         into buffer: inout ByteBuffer
     ) {
-        buffer.writeString("/history\(query.selection == .differences ? "/diff" : "")?\(subject.name)=")
+        let route = query.selection == .differences ? "/history/diff" : "/history"
+        buffer.writeString("\(route)?\(subject.name)=")
         Base64.encodeForURL(subject.bytes.span, into: &buffer)
         buffer.writeStaticString("&start=")
         Base64.encodeForURL(next.key.span, into: &buffer)

@@ -1,75 +1,59 @@
-import NIOCore
 import VikWire
 
 extension Response {
     static func versions(_ page: VersionPage, of request: HistoryRequest, index: LogIndex, level: Level) -> Response {
-        let bytes = page.items.reduce(512) {
-            $0 + 256
-                + Base64.encodedCount($1.key.count + ($1.change.value?.count ?? 0) + ($1.before?.value?.count ?? 0))
-        }
-        var response = Response(.ok, bodyCapacity: bytes)
-        response.write(#"{"success":true,"items":["#)
-        for (position, item) in page.items.enumerated() {
-            response.write(position == 0 ? #"{"key":""# : #",{"key":""#)
-            Base64.encode(item.key.span, into: &response.body)
-            response.write(#"","#)
-            response.write(item.change, withValue: !request.query.isKeysOnly)
-            if let before = item.before {
-                response.write(#","before":{"#)
-                response.write(before, withValue: !request.query.isKeysOnly)
-                response.write("}")
+        let hasValues = !request.query.isKeysOnly
+        return .success(capacity: estimatedBytes(of: page)) { json in
+            json.objects("items", page.items) { json, item in
+                json.field("key", base64: item.key.span)
+                json.writeFields(of: item.change, withValue: hasValues)
+                guard let before = item.before else { return }
+                json.object("before") { $0.writeFields(of: before, withValue: hasValues) }
             }
-            response.write("}")
-        }
-        response.write(#"],"index":"#)
-        response.write(index)
-        if let since = page.since {
-            response.write(#","since":"#)
-            response.write(since)
-        }
-        response.write(",")
-        response.write(page.extent)
-        if let next = page.next {
-            response.write(#","more":true,"next_path":""#)
+            json.field("index", index)
+            if let since = page.since { json.field("since", since) }
+            json.writeFields(of: page.extent)
+            guard let next = page.next else { return }
+            // The next page may be read at another member, and older ones reject this parameter.
             let oldest = level >= .labelRuns ? page.extent.oldest : nil
-            request.writeNextPath(next, since: page.since, oldest: oldest, at: index, into: &response.body)
-            response.write("\"")
+            json.field("more", true)
+            json.field("next_path") { path in
+                request.writeNextPath(next, since: page.since, oldest: oldest, at: index, into: &path)
+            }
         }
-        response.write("}")
-        return response
     }
 
-    /// The `history` field of a status, with a leading comma.
+    private static func estimatedBytes(of page: VersionPage) -> Int {
+        let bytesOutsideItems = 512
+        let bytesOfFieldsPerItem = 256
+        return page.items.reduce(bytesOutsideItems) { sum, item in
+            let valueBytes: Int = item.change.value?.count ?? 0
+            let earlierValueBytes: Int = item.before?.value?.count ?? 0
+            return sum + bytesOfFieldsPerItem + Base64.encodedCount(item.key.count + valueBytes + earlierValueBytes)
+        }
+    }
+}
+
+extension JSONWriter {
+    /// Writes the `history` field of a status, if the node keeps history.
     mutating func writeHistory(of status: NodeStatus) {
         guard let extent = status.history else { return }
-        write(#","history":{"#)
-        write(extent)
-        write(#","max_size":"#)
-        write(status.maxHistoryBytes)
-        write("}")
+        object("history") { json in
+            json.writeFields(of: extent)
+            json.field("max_size", status.maxHistoryBytes)
+        }
     }
 
-    private mutating func write(_ version: KeyVersion, withValue: Bool) {
-        write(version.value == nil ? #""op":"delete""# : #""op":"put""#)
-        if withValue, let value = version.value {
-            write(#","value":""#)
-            Base64.encode(value.span, into: &body)
-            write("\"")
+    fileprivate mutating func writeFields(of version: KeyVersion, withValue: Bool) {
+        field("op", version.value == nil ? "delete" : "put")
+        if withValue, let value = version.value { field("value", base64: value.span) }
+        field("version", version.version)
+        switch version.expiration {
+        case .at: field("expires", true)
+        case let expiration?: writeExpiration(expiration)
+        case nil: break
         }
-        write(#","version":"#)
-        write(version.version)
-        if case .at = version.expiration {
-            write(#","expires":true"#)
-        } else {
-            body.writeExpiration(version.expiration)
-        }
-        if let time = version.time {
-            write(#","time":"#)
-            writeQuoted(WallClock.text(of: time))
-        }
-        guard let author = version.author else { return }
-        write(#","token":"#)
-        // No token's name has parentheses.
-        writeQuoted(author == Token.rootID ? "(root)" : version.authorName ?? "(deleted)")
+        if let time = version.time { field("time", WallClock.text(of: time)) }
+        if let author = version.author { field("token", token: author, named: version.authorName) }
     }
 }

@@ -8,7 +8,8 @@ struct IncrementHandler: RequestHandler {
 
     init(key: [UInt8], query: Span<UInt8>) throws(HTTPFailure) {
         self.key = key
-        var (amount, lifetime) = (Int64?.none, LifetimeFields())
+        var amount = Int64?.none
+        var lifetime = LifetimeFields()
         var parameters = QueryParameters(["increment", "ttl", RequestTarget.forward])
         while let parameter = try parameters.next(in: query) {
             if parameter.name == "ttl" { try lifetime.note(parameter) }
@@ -20,7 +21,7 @@ struct IncrementHandler: RequestHandler {
             failure.message += ", or POST with the parameter \"increment\""
             throw failure
         }
-        operation = .increment(key: key, by: amount, milliseconds: lifetime.ttl)
+        operation = .increment(key: key, by: amount, ttl: lifetime.ttl)
     }
 
     static func amount(_ digits: [UInt8], name: @autoclosure () -> String) throws(HTTPFailure) -> Int64 {
@@ -32,7 +33,7 @@ struct IncrementHandler: RequestHandler {
 
     var subject: AuditRecord.Subject? { .key(key) }
 
-    func refusal(_ limits: GatewayLimits) -> HTTPFailure? {
+    func rejection(_ limits: GatewayLimits) -> HTTPFailure? {
         key.count > limits.maxKeyBytes ? .tooLarge("the key is \(key.count) bytes", limits.key) : nil
     }
 
@@ -41,13 +42,11 @@ struct IncrementHandler: RequestHandler {
         return .write(try context.prepare(Proposal(transaction))) { written, context throws(HTTPFailure) in
             let version = try context.preconditions.version(of: written)
             guard let number = try written.transaction().decision.numbers.first else { throw .unexpectedResult }
-            var response = Response(.ok)
+            var response = Response.success { json in
+                json.field("number", number)
+                json.field("version", version)
+            }
             response.version = version
-            response.write(#"{"success":true,"number":"#)
-            response.body.writeString(String(number))
-            response.write(#","version":"#)
-            response.write(version)
-            response.write("}")
             return .respond(response)
         }
     }

@@ -29,7 +29,7 @@ struct PutHandler: RequestHandler {
 
     var subject: AuditRecord.Subject? { .key(key) }
 
-    func refusal(_ limits: GatewayLimits) -> HTTPFailure? {
+    func rejection(_ limits: GatewayLimits) -> HTTPFailure? {
         key.count > limits.maxKeyBytes ? .tooLarge("the key is \(key.count) bytes", limits.key) : nil
     }
 
@@ -91,7 +91,7 @@ final class GetHandler: RequestHandler {
         var names = QueryParameters(ReadParameters.names + ["wait", "until", "at"])
         while let parameter = try names.next(in: query) {
             switch parameter.name {
-            case "wait": wait = UInt16(try WatchRequest.seconds(parameter))
+            case "wait": wait = UInt16(try WatchRequest.duration(parameter).seconds)
             case "until" where parameter.value.span.isEqual(to: "exists"): awaitsKey = true
             case "until": throw .malformed("parameter \"until\" is unknown, expected \"exists\"")
             case "at": at = try HistoryPoint(parameter)
@@ -114,21 +114,27 @@ final class GetHandler: RequestHandler {
     /// - Parameter isFinal: whether that read ends the request. A key that is awaited may only have been deleted again.
     private func awaitChange(after index: LogIndex, isFinal: Bool, _ context: RequestContext) -> RequestStep {
         var request = WatchRequest()
-        (request.filter, request.isKeysOnly, request.format) = (WatchFilter(keys: [key]), true, .elements)
-        (request.since, request.wait, request.isHint) = (index, Int(wait), true)
+        request.filter = WatchFilter(keys: [key])
+        request.isKeysOnly = true
+        request.format = .elements
+        request.since = index
+        request.wait = .seconds(Int(wait))
+        request.isHint = true
         let deadline = deadline ?? context.host.now + .seconds(Int(wait))
         return .watch(request, head: nil) { [self] changes, context in
-            let left = isFinal || changes.lines.readableBytes == 0 ? .zero : deadline - min(deadline, context.host.now)
+            // The read that follows may wait again for the remaining time, which is rounded up to seconds.
+            let hasTimedOut = changes.lines.readableBytes == 0
+            let left: GatewayDuration = isFinal || hasTimedOut ? .zero : deadline - min(deadline, context.host.now)
             self.deadline = deadline
             wait = UInt16((left.milliseconds + 999) / 1_000)
-            // Many clients may want the value at the same moment.
+            // Many clients may be woken at the same moment, so the read waits in the page queue like a large one.
             return .read(.get(key, isLarge: true), ReadOptions(.stale, minIndex: changes.id), then: respond)
         }
     }
 
     private func respond(to read: Served<StoredValue?>, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
-        let (found, index) = (read.value, read.index)
-        guard let found else {
+        let index = read.index
+        guard let found = read.value else {
             if awaitsKey, wait > 0 { return awaitChange(after: index, isFinal: false, context) }
             var failure = HTTPFailure(.keyNotFound, "key not found")
             failure.hint = RequestTarget.hint(on: context.origin.target)
@@ -160,7 +166,7 @@ extension Preconditions {
     /// - Throws: a 412 if the precondition did not hold.
     func version(of written: Written) throws(HTTPFailure) -> LogIndex {
         guard case .decided(let decision, _) = written.result, decision.outcome != .then else { return written.version }
-        if let refusal = HTTPFailure.refusal(decision) { throw refusal }
+        if let rejection = HTTPFailure.rejection(decision) { throw rejection }
         var failure = failure(at: decision.found)
         failure.lease = decision.lease == 0 ? nil : decision.lease
         throw failure
@@ -184,6 +190,7 @@ struct BatchHandler: RequestHandler {
             proposal = Proposal(.transaction, transaction)
         }
         return .write(try context.prepare(proposal)) { [count = batch.count] written, _ throws(HTTPFailure) in
+            // This throws if the batch was sent as a transaction, and that was rejected.
             if case .decided = written.result { _ = try written.transaction() }
             return .respond(.batchDone(count: count, version: written.version))
         }

@@ -15,16 +15,17 @@ extension RequestBody {
         key: [UInt8], _ body: ByteBuffer, _ limits: GatewayLimits
     ) throws(HTTPFailure) -> (command: ByteBuffer, lifetime: Lifetime) {
         let bytes = body.readableBytesUInt8Span
-        try refuseEmpty(bytes, expected: #"{"value": "<base64>"}"#)
-        var (reader, fields) = (JSONReader(), FieldSet<PutField>())
+        try rejectEmpty(bytes, expected: #"{"value": "<base64>"}"#)
+        var reader = JSONReader()
+        var fields = FieldSet<PutField>()
         var command: ByteBuffer?
         var lifetime = LifetimeFields()
         try reader.beginObject(bytes)
         while let field = try reader.nextField(&fields, in: bytes) {
             switch field {
             case .value:
-                let token = try reader.readString(bytes)
-                try reader.withBase64(token, in: bytes, limits.value, name: "\"value\"") {
+                let literal = try reader.readString(bytes)
+                try reader.withBase64(literal, in: bytes, limits.value, name: "\"value\"") {
                     text, count throws(Base64.Failure) in
                     command = try Command.put(key: key.span.bytes, valueBytes: count) { output throws(Base64.Failure) in
                         try Base64.decode(text, .standard, into: &output)
@@ -47,8 +48,9 @@ extension RequestBody {
     ) throws(HTTPFailure) -> (count: Int, command: ByteBuffer, lifetime: Lifetime) {
         let bytes = body.readableBytesUInt8Span
         let expected = #"{"keys": ["<base64>", …], "values": ["<base64>", …]}"#
-        try refuseEmpty(bytes, expected: expected)
-        var (reader, fields) = (JSONReader(), FieldSet<BatchField>())
+        try rejectEmpty(bytes, expected: expected)
+        var reader = JSONReader()
+        var fields = FieldSet<BatchField>()
         var keys = ByteStrings()
         var values = ByteStrings()
         try reader.beginObject(bytes)
@@ -86,8 +88,8 @@ extension RequestBody {
                 throw .tooLarge("\"\(field)\" has too many elements for a batch", limits.batchPairs)
             }
             let position = strings.count
-            let token = try reader.readString(bytes)
-            try strings.append(token, reader, bytes, each, name: "\"\(field)\"[\(position)]")
+            let literal = try reader.readString(bytes)
+            try strings.append(literal, reader, bytes, each, name: "\"\(field)\"[\(position)]")
             guard field == "values" || !strings[position].isEmpty else {
                 throw .malformed("\"keys\"[\(position)] is empty, expected 1 to \(limits.maxKeyBytes) bytes")
             }
@@ -103,7 +105,8 @@ extension RequestBody {
             Command.headerBytes + keys.count * Command.operationHeaderBytes + keys.bytes.count + values.bytes.count)
         Command.writeHeader(operationCount: keys.count, into: &command)
         for position in 0..<keys.count {
-            let (key, value) = (keys[position], values[position])
+            let key = keys[position]
+            let value = values[position]
             Command.writePut(key: key.span.bytes, value: value.span.bytes, into: &command)
         }
         return command

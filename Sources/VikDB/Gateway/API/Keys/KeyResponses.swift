@@ -1,42 +1,46 @@
 import NIOCore
 import VikWire
 
+/// The responses to single keys and batches. Those to a put and a get are the most frequent, so their constant
+/// beginnings are encoded by hand.
 extension Response {
     static func putDone(version: LogIndex, hint: String? = nil) -> Response {
-        var response = Response(.ok)
+        var json = JSONWriter(capacity: 128)
+        json.appendEncoded(#"{"success":true,"message":"key stored successfully""#)
+        json.field("version", version)
+        if let hint { json.field("hint", hint) }
+        json.endObject()
+        var response = Response(.ok, json: json)
         response.version = version
-        response.write(#"{"success":true,"message":"key stored successfully","version":"#, version)
-        response.writeHint(hint)
-        response.write("}")
         return response
     }
 
     static func deleteDone(version: LogIndex) -> Response {
-        var response = Response(.ok)
-        response.write(#"{"success":true,"message":"key deleted successfully","version":"#, version)
-        response.write("}")
-        return response
+        .success { json in
+            json.field("message", "key deleted successfully")
+            json.field("version", version)
+        }
     }
 
     static func batchDone(count: Int, version: LogIndex) -> Response {
-        var response = Response(.ok)
-        response.write(#"{"success":true,"count":"#)
-        response.write(UInt64(count))
-        response.write(#","version":"#, version)
-        response.write("}")
-        return response
+        .success { json in
+            json.field("count", count)
+            json.field("version", version)
+        }
     }
 
     static func value(_ value: StoredValue, index: LogIndex) -> Response {
-        var response = Response(.ok, bodyCapacity: 96 + Base64.encodedCount(value.bytes.count))
+        var json = JSONWriter(capacity: 96 + Base64.encodedCount(value.bytes.count))
+        json.appendEncoded(#"{"success":true,"value":""#)
+        json.appendBase64(value.bytes.span)
+        json.endString()
+        json.field("version", value.version)
+        if let expiration = value.expiration { json.writeExpiration(expiration) }
+        json.field("index", index)
+        json.endObject()
+        var response = Response(.ok, json: json)
         response.version = value.version
         response.expiration = value.expiration
-        response.write(#"{"success":true,"value":""#)
-        Base64.encode(value.bytes.span, into: &response.body)
-        response.write(#"","version":"#, value.version)
-        response.body.writeExpiration(value.expiration)
-        response.write(#","index":"#, index)
-        response.write("}")
         return response
     }
 

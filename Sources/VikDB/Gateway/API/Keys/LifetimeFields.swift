@@ -15,8 +15,8 @@ struct LifetimeFields {
         return lifetimes.first ?? .unlimited
     }
 
-    /// The `ttl`, in milliseconds, for requests that take none of the other fields.
-    var ttl: UInt64? { if case .limited(let milliseconds) = lifetimes.first { milliseconds } else { nil } }
+    /// The `ttl`, for requests that take none of the other fields.
+    var ttl: ClusterDuration? { if case .limited(let ttl) = lifetimes.first { ttl } else { nil } }
 
     mutating func readTTL(_ reader: inout JSONReader, _ bytes: Span<UInt8>) throws(HTTPFailure) {
         lifetimes.append(.limited(try Self.readSeconds(&reader, bytes)))
@@ -24,7 +24,7 @@ struct LifetimeFields {
 
     mutating func readLease(_ reader: inout JSONReader, _ bytes: Span<UInt8>) throws(HTTPFailure) {
         guard case .number(let lease) = try reader.readScalar(bytes) else { throw Self.noLease }
-        lifetimes.append(.leased(try Self.checked(LogIndex(rawValue: lease))))
+        lifetimes.append(.leased(try Self.checked(LeaseID(rawValue: lease))))
     }
 
     mutating func readKeepTTL(_ reader: inout JSONReader, _ bytes: Span<UInt8>) throws(HTTPFailure) {
@@ -34,33 +34,33 @@ struct LifetimeFields {
     mutating func note(_ parameter: QueryParameters.Parameter) throws(HTTPFailure) {
         switch parameter.name {
         case "ttl":
-            guard let milliseconds = Seconds.milliseconds(parameter.value.span) else { throw Self.noTime }
-            lifetimes.append(.limited(try Self.checked(milliseconds: milliseconds)))
+            guard let ttl = Seconds.duration(parameter.value.span) else { throw Self.noTime }
+            lifetimes.append(.limited(try Self.checked(ttl: ttl)))
         case "lease":
-            guard let lease = LogIndex(String(decoding: parameter.value, as: UTF8.self)) else { throw Self.noLease }
+            guard let lease = LeaseID(String(decoding: parameter.value, as: UTF8.self)) else { throw Self.noLease }
             lifetimes.append(.leased(try Self.checked(lease)))
         default: lifetimes.append(try parameter.flag() ? .kept : .unlimited)
         }
     }
 
-    /// The value of a `ttl`, in milliseconds.
-    static func readSeconds(_ reader: inout JSONReader, _ bytes: Span<UInt8>) throws(HTTPFailure) -> UInt64 {
-        guard let milliseconds = Seconds.milliseconds(bytes.extracting(reader.readDigits(bytes))) else { throw noTime }
-        return try checked(milliseconds: milliseconds)
+    /// The value of a `ttl`.
+    static func readSeconds(_ reader: inout JSONReader, _ bytes: Span<UInt8>) throws(HTTPFailure) -> ClusterDuration {
+        guard let ttl = Seconds.duration(bytes.extracting(reader.readDigits(bytes))) else { throw noTime }
+        return try checked(ttl: ttl)
     }
 
-    private static func checked(milliseconds: UInt64) throws(HTTPFailure) -> UInt64 {
-        guard WireLimits.lifetimes.contains(milliseconds) else { throw noTime }
-        return milliseconds
+    private static func checked(ttl: ClusterDuration) throws(HTTPFailure) -> ClusterDuration {
+        guard WireLimits.lifetimes.contains(ttl) else { throw noTime }
+        return ttl
     }
 
-    private static func checked(_ lease: LogIndex) throws(HTTPFailure) -> LogIndex {
-        guard 1...WireLimits.maxIndex ~= lease else { throw noLease }
+    private static func checked(_ lease: LeaseID) throws(HTTPFailure) -> LeaseID {
+        guard lease.isValid else { throw noLease }
         return lease
     }
 
     private static let noTime = HTTPFailure.malformed(
-        "\"ttl\" is not a number of seconds from \(WireLimits.lifetimes.lowerBound / 1_000) to "
-            + "\(WireLimits.lifetimes.upperBound / 1_000)")
+        "\"ttl\" is not a number of seconds from \(WireLimits.lifetimes.lowerBound.seconds) to "
+            + "\(WireLimits.lifetimes.upperBound.seconds)")
     static let noLease = HTTPFailure.malformed("\"lease\" is not the \"id\" of a lease")
 }

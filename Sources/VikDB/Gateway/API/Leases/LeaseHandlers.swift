@@ -6,7 +6,7 @@ struct LeaseHandler: RequestHandler {
     enum Action {
         case grant
         case renew
-        case end(LogIndex)
+        case end(LeaseID)
     }
 
     private let action: Action
@@ -29,7 +29,7 @@ struct LeaseHandler: RequestHandler {
     mutating func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
         let command =
             switch action {
-            case .grant: LeaseCommand.grant(milliseconds: try Self.milliseconds(body))
+            case .grant: LeaseCommand.grant(ttl: try Self.ttl(body))
             case .renew: LeaseCommand.renew(try Self.leases(body))
             case .end(let lease): LeaseCommand.end(lease)
             }
@@ -41,24 +41,26 @@ struct LeaseHandler: RequestHandler {
 
     private enum Field: String, JSONField { case ttl, ids }
 
-    private static func milliseconds(_ body: ByteBuffer) throws(HTTPFailure) -> UInt64 {
+    private static func ttl(_ body: ByteBuffer) throws(HTTPFailure) -> ClusterDuration {
         let bytes = body.readableBytesUInt8Span
-        var (reader, fields) = (JSONReader(), FieldSet<Field>(allowing: [.ttl]))
-        var milliseconds: UInt64?
+        var reader = JSONReader()
+        var fields = FieldSet<Field>(allowing: [.ttl])
+        var ttl: ClusterDuration?
         guard !bytes.isEmpty else { throw .malformed(#"the body is empty, expected {"ttl": 30}"#) }
         try reader.beginObject(bytes)
         while try reader.nextField(&fields, in: bytes) != nil {
-            milliseconds = try LifetimeFields.readSeconds(&reader, bytes)
+            ttl = try LifetimeFields.readSeconds(&reader, bytes)
         }
         try reader.end(bytes)
-        guard let milliseconds else { throw .malformed(#""ttl" is missing, expected {"ttl": 30}"#) }
-        return milliseconds
+        guard let ttl else { throw .malformed(#""ttl" is missing, expected {"ttl": 30}"#) }
+        return ttl
     }
 
-    private static func leases(_ body: ByteBuffer) throws(HTTPFailure) -> [LogIndex] {
+    private static func leases(_ body: ByteBuffer) throws(HTTPFailure) -> [LeaseID] {
         let bytes = body.readableBytesUInt8Span
-        var (reader, fields) = (JSONReader(), FieldSet<Field>(allowing: [.ids]))
-        var leases: [LogIndex] = []
+        var reader = JSONReader()
+        var fields = FieldSet<Field>(allowing: [.ids])
+        var leases: [LeaseID] = []
         guard !bytes.isEmpty else { throw .malformed(#"the body is empty, expected {"ids": [812]}"#) }
         try reader.beginObject(bytes)
         while try reader.nextField(&fields, in: bytes) != nil {
@@ -67,11 +69,11 @@ struct LeaseHandler: RequestHandler {
                 guard leases.count < GatewayLimits.renewals.value else {
                     throw .tooLarge("\"ids\" has more leases than one request may renew", GatewayLimits.renewals)
                 }
-                guard case .number(let lease) = try reader.readScalar(bytes), 1...WireLimits.maxIndex.rawValue ~= lease
+                guard case .number(let lease) = try reader.readScalar(bytes), LeaseID(rawValue: lease).isValid
                 else {
                     throw .malformed("\"ids\"[\(leases.count)] is not the \"id\" of a lease")
                 }
-                leases.append(LogIndex(rawValue: lease))
+                leases.append(LeaseID(rawValue: lease))
             }
         }
         try reader.end(bytes)
@@ -80,37 +82,31 @@ struct LeaseHandler: RequestHandler {
     }
 
     private static func response(to command: LeaseCommand, _ written: Written) throws(HTTPFailure) -> Response {
-        let (version, result) = (written.version, written.result)
-        var response = Response(.ok)
-        switch (try Self.outcome(in: result, of: command), command) {
-        case (.granted(let id), .grant(let milliseconds)):
-            response.write(#"{"success":true,"id":"#)
-            response.write(id ?? version)
-            response.write(#","ttl":"#)
-            response.write(seconds: milliseconds)
-            response.write(#","renew_in":"#)
-            response.write(seconds: milliseconds / Self.renewalPart)
-        case (.renewed(let milliseconds, let gone), .renew(let leases)):
-            response.write(#"{"success":true,"renewed":"#)
-            let isGone = Set(gone).contains
-            response.write(leases.filter { !isGone($0) })
-            response.write(#","gone":"#)
-            response.write(gone)
-            if milliseconds > 0 {
-                response.write(#","renew_in":"#)
-                response.write(seconds: milliseconds / Self.renewalPart)
+        switch (try Self.outcome(in: written.result, of: command), command) {
+        case (.granted(let id), .grant(let ttl)):
+            let lease = id ?? LeaseID(grantedAt: written.version)
+            return .success { json in
+                json.field("id", lease)
+                json.field("ttl", seconds: ttl)
+                json.field("renew_in", seconds: ttl / Self.renewalPart)
+            }
+        case (.renewed(let ttl, let gone), .renew(let leases)):
+            let goneLeases = Set(gone)
+            let renewed = leases.filter { !goneLeases.contains($0) }
+            return .success { json in
+                json.field("renewed", numbers: renewed)
+                json.field("gone", numbers: gone)
+                if ttl > .zero { json.field("renew_in", seconds: ttl / Self.renewalPart) }
             }
         case (.ended(let keys?), _):
-            response.write(#"{"success":true,"deleted":"#)
-            response.write(UInt64(keys))
-            response.write(#","version":"#)
-            response.write(version)
+            return .success { json in
+                json.field("deleted", keys)
+                json.field("version", written.version)
+            }
         case (.ended(nil), .end(let lease)): throw .leaseNotFound(lease)
         case (.forbidden(let lease), _): throw .leaseForbidden(lease)
         default: throw .unexpectedResult
         }
-        response.write("}")
-        return response
     }
 
     /// - Throws: the response if the command's idempotency key was rejected.
@@ -120,7 +116,7 @@ struct LeaseHandler: RequestHandler {
         case .leased(let outcome): return outcome
         case .decided(let decision, _):
             if let outcome = decision.outcome(of: command) { return outcome }
-            throw HTTPFailure.refusal(decision) ?? .idempotencyKeyReused
+            throw HTTPFailure.rejection(decision) ?? .idempotencyKeyReused
         case .applied, .token: throw .unexpectedResult
         }
     }
@@ -131,7 +127,7 @@ struct LeaseHandler: RequestHandler {
 
 /// `GET /lease/:id`.
 struct LeaseStateHandler: RequestHandler {
-    let lease: LogIndex
+    let lease: LeaseID
     let parameters: ReadParameters
 
     func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
@@ -140,18 +136,11 @@ struct LeaseStateHandler: RequestHandler {
 
     private func respond(to read: Served<LeaseState?>, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
         guard let state = read.value else { throw .leaseNotFound(lease) }
-        var response = Response(.ok)
-        response.write(#"{"success":true,"#)
-        response.write(state, ownersIn: context.ownerNames)
-        response.write(#","keys":["#)
-        for (position, key) in (state.keys ?? []).enumerated() {
-            response.write(position == 0 ? "\"" : ",\"")
-            Base64.encode(key.span, into: &response.body)
-            response.write("\"")
+        let response = Response.success { json in
+            json.writeFields(of: state, ownersIn: context.ownerNames)
+            json.array("keys", state.keys ?? []) { json, key in json.element(base64: key.span) }
+            json.field("index", read.index)
         }
-        response.write(#"],"index":"#)
-        response.write(read.index)
-        response.write("}")
         return .respond(response)
     }
 }
@@ -159,7 +148,7 @@ struct LeaseStateHandler: RequestHandler {
 /// `GET /lease`.
 struct LeaseListHandler: RequestHandler {
     private var parameters = ReadParameters()
-    private var first: LogIndex = 0
+    private var first: LeaseID = 0
     private var limit = Self.maxLimit
 
     private static let maxLimit = 1_000
@@ -170,10 +159,10 @@ struct LeaseListHandler: RequestHandler {
             let number = UInt64(String(decoding: parameter.value, as: UTF8.self))
             switch parameter.name {
             case "from":
-                guard let number, number <= WireLimits.maxIndex.rawValue else {
+                guard let number, number <= LeaseID.highest.rawValue else {
                     throw .malformed("parameter \"from\" is not the \"id\" of a lease")
                 }
-                first = LogIndex(rawValue: number)
+                first = LeaseID(rawValue: number)
             case "limit":
                 guard let number, 1...UInt64(Self.maxLimit) ~= number else {
                     throw .malformed("parameter \"limit\" is not a number from 1 to \(Self.maxLimit)")
@@ -189,50 +178,27 @@ struct LeaseListHandler: RequestHandler {
     }
 
     private func respond(to read: LeaseListing, _ context: RequestContext) -> RequestStep {
-        let (leases, next, owners) = (read.leases, read.next, context.ownerNames)
-        var response = Response(.ok, bodyCapacity: 128 + 64 * leases.count)
-        response.write(#"{"success":true,"leases":["#)
-        for (position, lease) in leases.enumerated() {
-            response.write(position == 0 ? "{" : ",{")
-            response.write(lease, ownersIn: owners)
-            response.write("}")
+        let owners = context.ownerNames
+        let response = Response.success(capacity: 128 + 64 * read.leases.count) { json in
+            json.objects("leases", read.leases) { json, lease in json.writeFields(of: lease, ownersIn: owners) }
+            json.field("index", read.index)
+            guard let next = read.next else { return }
+            json.field("next_path") { path in
+                path.writeString("/lease?from=\(next)&limit=\(limit)")
+                parameters.write(into: &path)
+            }
         }
-        response.write(#"],"index":"#)
-        response.write(read.index)
-        if let next {
-            response.write(#","next_path":"/lease?from="#)
-            response.write(next)
-            response.write("&limit=")
-            response.write(UInt64(limit))
-            parameters.write(into: &response.body)
-            response.write(#"""#)
-        }
-        response.write("}")
         return .respond(response)
     }
 }
 
-extension Response {
-    fileprivate mutating func write(seconds milliseconds: UInt64) {
-        body.writeString(Seconds.text(ofMilliseconds: milliseconds))
-    }
-
-    fileprivate mutating func write(_ leases: [LogIndex]) {
-        body.writeString("[" + leases.map(String.init).joined(separator: ",") + "]")
-    }
-
-    /// The fields of a lease.
-    fileprivate mutating func write(_ lease: LeaseState, ownersIn tokens: (any TokenDirectory)?) {
-        write(#""id":"#)
-        write(lease.id)
-        write(#","ttl":"#)
-        write(seconds: lease.milliseconds)
-        write(#","expires_in":"#)
-        write(Seconds.roundedUp(milliseconds: lease.left))
-        guard let tokens, let owner = lease.owner else { return }
-        write(#","owner":"#)
-        // No token's name has parentheses.
-        writeQuoted(owner == Token.rootID ? "(root)" : tokens.name(of: owner) ?? "(deleted)")
+extension JSONWriter {
+    /// - Parameter tokens: nil if the client may not learn who owns the lease.
+    fileprivate mutating func writeFields(of lease: LeaseState, ownersIn tokens: (any TokenDirectory)?) {
+        field("id", lease.id)
+        field("ttl", seconds: lease.ttl)
+        field("expires_in", lease.left.secondsRoundedUp)
+        if let tokens, let owner = lease.owner { field("owner", token: owner, named: tokens.name(of: owner)) }
     }
 }
 

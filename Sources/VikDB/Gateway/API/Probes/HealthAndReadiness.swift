@@ -8,13 +8,12 @@ struct ProbeText {
 
     /// Whether the process should keep running: it has not failed, and its loop runs.
     static func live(_ status: NodeStatus) -> ProbeText {
-        running(status, silence: status.silence(pastMilliseconds: NodeStatus.maxSilenceMilliseconds))
+        running(status, silence: status.silence(past: NodeStatus.maxSilence))
     }
 
     private static func running(_ status: NodeStatus, silence: String?) -> ProbeText {
         var probe = ProbeText()
-        let trouble = status.failure ?? silence
-        probe.check("running", trouble == nil, trouble ?? "")
+        probe.check("running", failure: status.failure ?? silence)
         return probe
     }
 
@@ -23,49 +22,56 @@ struct ProbeText {
     /// - Parameter allowsFullDisk: whether it is enough that the node serves reads, renewals and deletes.
     static func ready(_ status: NodeStatus, allowsFullDisk: Bool = false) -> ProbeText {
         var probe = running(status, silence: status.silence())
-        probe.check("member", status.trouble == nil, status.trouble ?? "")
-        probe.check("leader", status.leaderID != nil || !status.isReplicated, "no leader is known")
-        let full = "the disk is full, writes are refused" + (status.refusedFile.map { ": no room for \($0)" } ?? "")
-        let disk = status.isDiskFull && !allowsFullDisk ? full : status.diskStall
-        probe.check("disk", disk == nil, disk ?? "")
-        let applied =
-            status.incomingSnapshotPercent.map { "receiving a snapshot: \($0) %" } ?? status.applyStall
-            ?? (status.isCatchingUp ? "no leader has confirmed yet that nothing is missing here" : nil)
-        probe.check("applied", applied == nil, applied ?? "")
+        probe.check("member", failure: status.trouble)
+        let lacksLeader = status.isReplicated && status.leaderID == nil
+        probe.check("leader", failure: lacksLeader ? "no leader is known" : nil)
+        probe.check("disk", failure: diskFailure(status, allowsFullDisk: allowsFullDisk))
+        probe.check("applied", failure: applyFailure(status))
         let othersFull = "the disks of too many other members are full, writes are refused"
-        let majority = status.isMajorityFull && !allowsFullDisk ? othersFull : status.commitStall
-        probe.check("majority", majority == nil, majority ?? "")
+        let failsForSpace = status.isMajorityFull && !allowsFullDisk
+        probe.check("majority", failure: failsForSpace ? othersFull : status.commitStall)
         return probe
     }
 
-    private mutating func check(_ name: String, _ isPassed: Bool, _ reason: String) {
-        text += isPassed ? "ok \(name)\n" : "failed \(name): \(reason)\n"
-        if !isPassed { self.isPassed = false }
+    private static func diskFailure(_ status: NodeStatus, allowsFullDisk: Bool) -> String? {
+        guard status.isDiskFull, !allowsFullDisk else { return status.diskStall }
+        let full = "the disk is full, writes are refused"
+        guard let file = status.rejectedFile else { return full }
+        return "\(full): no room for \(file)"
+    }
+
+    private static func applyFailure(_ status: NodeStatus) -> String? {
+        if let percent = status.incomingSnapshotPercent { return "receiving a snapshot: \(percent) %" }
+        if let stall = status.applyStall { return stall }
+        return status.isCatchingUp ? "no leader has confirmed yet that nothing is missing here" : nil
+    }
+
+    /// - Parameter failure: why the check has failed, or nil if it has passed.
+    private mutating func check(_ name: String, failure: String?) {
+        if let failure {
+            text += "failed \(name): \(failure)\n"
+            isPassed = false
+        } else {
+            text += "ok \(name)\n"
+        }
     }
 }
 
 extension Response {
     static func health(_ status: NodeStatus) -> Response {
-        let trouble = status.complaint
-        var response = Response(trouble == nil ? .ok : .serviceUnavailable, bodyCapacity: 256)
-        response.write(trouble == nil ? #"{"status":"healthy""# : #"{"status":"unhealthy""#)
-        response.write(#","memtable_size":"#)
-        response.write(UInt64(status.memtableBytes))
-        response.write(#","wal_size":"#)
-        response.write(status.logBytes)
-        response.write(#","sstable_count":"#)
-        response.write(UInt64(status.tableCount))
-        response.writeHistory(of: status)
-        response.write(#","role":"#)
-        response.writeQuoted(status.isReplicated ? status.role.rawValue : "single-node")
-        // For etcd's clients and probes.
-        response.write(trouble == nil ? #","health":"true""# : #","health":"false""#)
-        if let trouble {
-            response.write(#","error":"#)
-            response.writeQuoted(trouble)
+        let error = status.complaint
+        let isHealthy = error == nil
+        return .json(isHealthy ? .ok : .serviceUnavailable, capacity: 256) { json in
+            json.field("status", isHealthy ? "healthy" : "unhealthy")
+            json.field("memtable_size", status.memtableBytes)
+            json.field("wal_size", status.logBytes)
+            json.field("sstable_count", status.tableCount)
+            json.writeHistory(of: status)
+            json.field("role", status.isReplicated ? status.role.rawValue : "single-node")
+            // etcd's clients and probes expect this field, as a string.
+            json.field("health", isHealthy ? "true" : "false")
+            json.field("error", ifPresent: error)
         }
-        response.write("}")
-        return response
     }
 
     static func live(_ status: NodeStatus) -> Response {

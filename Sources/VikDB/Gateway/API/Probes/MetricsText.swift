@@ -1,3 +1,4 @@
+import NIOCore
 import VikWire
 
 /// The `/metrics` response, in the Prometheus text format (version 0.0.4). Names follow OpenMetrics: they end in their
@@ -9,25 +10,33 @@ struct MetricsText {
     init(_ status: NodeStatus, _ counters: NodeCounters, _ metrics: NodeMetrics, droppedAuditLines: Int?) {
         raft(status, metrics)
         histogram(
-            "vikdb_commit_latency_seconds", "Time from proposing a write to applying it.", metrics.commitLatency)
-        histogram("vikdb_read_latency_seconds", "Time from a read's arrival to its reply.", metrics.readLatency)
+            "vikdb_commit_latency_seconds",
+            "Time from proposing a write to applying it; normally one sync plus a round trip.", metrics.commitLatency)
+        histogram(
+            "vikdb_read_latency_seconds",
+            "Time from a read's arrival to its reply; normally one round trip between nodes.", metrics.readLatency)
         stages(metrics)
         histogram(
             "vikdb_log_sync_seconds", "Time to write and fdatasync one group of log entries.", metrics.syncLatency)
         gauge(
-            "vikdb_log_write_out_seconds", "Age of the log write in progress; 0 if there is none.",
-            milliseconds: metrics.logWriteOutMilliseconds)
+            "vikdb_log_write_out_seconds", "Age of the log write in progress, or 0. At 2, the node is not ready.",
+            metrics.logWriteDelay)
         gauge(
-            "vikdb_apply_behind_seconds", "Lower bound on how long committed entries have waited for the engine.",
-            milliseconds: metrics.applyBehindMilliseconds)
+            "vikdb_apply_behind_seconds",
+            "Lower bound on how long committed entries have waited. Beyond -request-wait, the node is not ready.",
+            metrics.applyDelay)
         stalls(status, metrics)
         histogram("vikdb_log_group_entries", "Entries that shared one fdatasync.", metrics.batchEntries, isTime: false)
         counter("vikdb_log_synced_entries_total", "Entries written to the log.", UInt64(counters.syncedEntries))
-        gauge("vikdb_log_size_bytes", "Size of the log's segments.", status.logBytes)
-        gauge("vikdb_waiting_writes", "Writes waiting for their entry to be applied.", UInt64(metrics.waitingWrites))
-        gauge("vikdb_queued_writes", "Writes waiting for admission.", UInt64(metrics.queuedWrites))
+        gauge("vikdb_log_size_bytes", "Size of the log's segments; up to about -log-retention-max.", status.logBytes)
+        gauge(
+            "vikdb_waiting_writes", "Writes waiting for admission, for a leader, or to be applied.",
+            UInt64(metrics.waitingWrites))
+        gauge(
+            "vikdb_queued_writes", "Those waiting writes that wait for admission; 0 unless the node is overloaded.",
+            UInt64(metrics.queuedWrites))
         gauge("vikdb_waiting_reads", "Reads waiting for their index.", UInt64(metrics.waitingReads))
-        gauge("vikdb_watchers", "Active watchers.", UInt64(max(0, metrics.watchers)))
+        gauge("vikdb_watchers", "Active watchers, including long polls.", UInt64(max(0, metrics.watchers)))
         counter(
             "vikdb_watchers_cut_off_total", "Watchers disconnected for not reading.",
             metrics.lostWatchers)
@@ -42,48 +51,58 @@ struct MetricsText {
             "vikdb_throttled_writes_total", "Writes with a TTL that were delayed because expiry was overdue.",
             metrics.throttledWrites)
         gauge(
-            "vikdb_end_delay_seconds", "How late this leader detected the most recently expired keys and leases.",
-            milliseconds: metrics.endsLateMilliseconds)
+            "vikdb_end_delay_seconds",
+            "How late this leader detected the latest expiries; below 0.2 unless many coincide.",
+            metrics.expiryDelay)
         counter(
             "vikdb_clock_standstill_seconds_total",
             "Time not counted against leases and TTLs because this leader could not accept renewals.",
-            milliseconds: metrics.clockStandstillNanoseconds / 1_000_000)
+            metrics.clockStandstill)
         counter("vikdb_peer_sent_bytes_total", "Bytes sent to other nodes.", counters.wireBytes)
         counter(
-            "vikdb_peer_violations_total", "Invalid messages from members; their connections were closed.",
+            "vikdb_peer_violations_total", "Invalid messages from members, whose connections were closed; should be 0.",
             UInt64(counters.peerViolations))
         snapshots(status, counters)
         engine(status, metrics)
         history(status.history, metrics)
         if let archive = status.archive {
-            gauge("vikdb_archive_index", "Newest state that an archiver has stored.", archive.index.rawValue)
             gauge(
-                "vikdb_archive_lag_seconds", "Age of the oldest write that is not archived; 0 if there is none.",
-                archive.lagSeconds)
+                "vikdb_archive_index", "Newest version that can be restored; 0 while the archive has lost files.",
+                archive.index.rawValue)
+            gauge(
+                "vikdb_archive_lag_seconds",
+                "Age of the oldest write or lease renewal that is not archived; 0 if there is none.",
+                archive.lag.wholeSeconds)
         }
         if let backup = status.archive?.fullBackup {
-            gauge("vikdb_archive_full_backup_age_seconds", "Age of the newest full backup.", backup.ageSeconds)
+            gauge(
+                "vikdb_archive_full_backup_age_seconds",
+                "Age of the newest full backup. It grows on an idle cluster, which needs no new one.",
+                backup.age.wholeSeconds)
             gauge(
                 "vikdb_archive_full_backup_overdue_seconds", "Time since the next full backup was due; 0 if it is not.",
-                backup.overdueSeconds)
+                backup.overdue.wholeSeconds)
         }
         pressure(metrics.pressure)
         work(metrics)
         // `.max` means that free space has not been measured yet.
         if metrics.freeBytes < .max {
-            gauge("vikdb_disk_free_bytes", "Free space on the log's or the tables' disk.", metrics.freeBytes)
+            gauge(
+                "vikdb_disk_free_bytes", "Free space on the log's or the tables' disk, whichever is less.",
+                metrics.freeBytes)
         }
         gauge(
             "vikdb_plain_peers", "Peers that are connected without encryption, although this node would encrypt.",
             UInt64(status.plainPeers.count))
         expiries(
-            "vikdb_certificate_expiry_timestamp_seconds", "When a certificate expires, in seconds since 1970.",
+            "vikdb_certificate_expiry_timestamp_seconds",
+            "When the certificate for each use (api, peer) expires, in seconds since 1970.",
             [("api", metrics.apiCertificateExpiry), ("peer", metrics.peerCertificateExpiry)])
         expiries(
             "vikdb_authority_expiry_timestamp_seconds",
-            "When the first CA certificate expires, in seconds since 1970.",
+            "When the first CA for each use (api, peer) expires, in seconds since 1970.",
             [("api", metrics.apiAuthorityExpiry), ("peer", metrics.peerAuthorityExpiry)])
-        gauge("vikdb_disk_full", "Whether writes are refused because the disk is full.", status.isDiskFull ? 1 : 0)
+        gauge("vikdb_disk_full", "Whether writes are rejected because the disk is full.", status.isDiskFull ? 1 : 0)
         if let droppedAuditLines {
             counter("vikdb_audit_lines_dropped_total", "Lines dropped from the audit log.", UInt64(droppedAuditLines))
         }
@@ -91,7 +110,9 @@ struct MetricsText {
 
     private mutating func transactions(_ metrics: NodeMetrics) {
         let name = "vikdb_transactions_total"
-        header(name, "Transactions and conditional writes from this node's clients, by outcome.", "counter")
+        header(
+            name, "Transactions and conditional writes from this node's clients. Frequent else means contention.",
+            "counter")
         let outcomes: [(label: String, outcomes: [Decision.Outcome])] = [
             ("then", [.then]), ("else", [.otherwise]),
             ("refused", Decision.Outcome.allCases.filter(\.isRejection)),
@@ -106,20 +127,24 @@ struct MetricsText {
         counter("vikdb_forwarded_writes_total", "Writes forwarded to the leader.", metrics.forwardedWrites)
         gauge("vikdb_idempotency_keys", "Idempotency keys that the cluster remembers.", metrics.idempotencyKeys)
         gauge(
-            "vikdb_idempotency_key_age_seconds", "Age of the oldest idempotency key, by the cluster's clock.",
-            milliseconds: metrics.idempotencyMilliseconds)
+            "vikdb_idempotency_key_age_seconds",
+            "Age of the oldest idempotency key, up to a day. If it falls to 600, new ones get 429.",
+            metrics.idempotencyKeyAge)
         gauge(
-            "vikdb_pinned_states", "States pinned for ranges with snapshot=true.", UInt64(metrics.pinnedStates))
+            "vikdb_pinned_states",
+            "States pinned for ranges with snapshot=true (up to 4) and watches with initial=true (up to 4).",
+            UInt64(metrics.pinnedStates))
     }
 
     private mutating func tokens(_ metrics: NodeMetrics) {
-        gauge("vikdb_tokens", "Tokens that the cluster stores.", UInt64(metrics.tokens))
-        let (modes, failures) = ("vikdb_token_mode", "vikdb_auth_failures_total")
+        gauge("vikdb_tokens", "Access tokens that the cluster stores.", UInt64(metrics.tokens))
+        let modes = "vikdb_token_mode"
+        let failures = "vikdb_auth_failures_total"
         header(modes, "1 for the mode that this node has applied.", "gauge")
         for mode in TokenMode.allCases {
             text += "\(modes){mode=\"\(mode.name)\"} \(mode == metrics.tokenMode ? 1 : 0)\n"
         }
-        header(failures, "Requests without a valid token or without a right.", "counter")
+        header(failures, "Requests without a valid access token or without a right.", "counter")
         for (action, counts) in [("rejected", metrics.rejectedRequests), ("observed", metrics.observedRequests)] {
             for reason in AuthFailure.allCases {
                 text += "\(failures){reason=\"\(reason.rawValue)\",action=\"\(action)\"} \(counts[reason] ?? 0)\n"
@@ -128,13 +153,12 @@ struct MetricsText {
     }
 
     private mutating func stalls(_ status: NodeStatus, _ metrics: NodeMetrics) {
-        gauge(
-            "vikdb_stalled", "Whether a job hangs, or committed entries are not applied in time.",
-            status.diskStall ?? status.applyStall == nil ? 0 : 1)
+        let isStalled = status.diskStall != nil || status.applyStall != nil
+        gauge("vikdb_stalled", "Whether a job hangs, or committed entries are not applied in time.", isStalled ? 1 : 0)
         let name = "vikdb_lane_stall_seconds"
-        header(name, "Time for which the oldest job of each lane has made no progress.", "gauge")
-        for (lane, milliseconds) in zip(Lane.allCases, metrics.laneIdleMilliseconds) {
-            text += "\(name){lane=\"\(lane)\"} \(Double(milliseconds) / 1_000)\n"
+        header(name, "Time for which the oldest job of each lane has made no progress; normally below 0.1.", "gauge")
+        for (lane, idleTime) in zip(Lane.allCases, metrics.laneIdleTimes) {
+            text += "\(name){lane=\"\(lane)\"} \(idleTime.metricValue)\n"
         }
     }
 
@@ -158,22 +182,30 @@ struct MetricsText {
 
     private mutating func raft(_ status: NodeStatus, _ metrics: NodeMetrics) {
         gauge(
-            "vikdb_loop_silence_seconds", "Time since the node's loop last ran.", milliseconds: status.ageMilliseconds)
+            "vikdb_loop_silence_seconds", "Time since the node's loop last ran; normally below 0.1.", status.age)
         gauge("vikdb_is_leader", "Whether this node leads.", status.role == .leader ? 1 : 0)
         gauge("vikdb_has_leader", "Whether this node knows a leader.", status.leaderID == nil ? 0 : 1)
         gauge("vikdb_term", "Current Raft term.", status.term.rawValue)
         gauge("vikdb_commit_index", "Last entry known to be committed.", status.commitIndex.rawValue)
         gauge("vikdb_applied_index", "Last entry applied.", status.appliedIndex.rawValue)
         gauge("vikdb_last_index", "Last entry of the log.", status.lastIndex.rawValue)
-        gauge("vikdb_first_index", "First entry that the log still has.", status.firstLogIndex.rawValue)
+        gauge(
+            "vikdb_first_index", "First entry that the log still has, from which watchers can resume.",
+            status.firstLogIndex.rawValue)
         counter("vikdb_campaigns_total", "Elections in which this node was a candidate.", metrics.campaigns)
         counter("vikdb_elections_won_total", "Elections that this node won.", metrics.electionsWon)
-        gauge("vikdb_members", "Members of the cluster.", UInt64(status.members.count))
+        gauge("vikdb_members", "Members of the cluster, including learners.", UInt64(status.members.count))
         let followers = status.members.filter { $0.match != nil }
         guard !followers.isEmpty else { return }
-        gauges("vikdb_follower_lag_entries", "Entries that a follower lacks.", followers) { "\($0.lag ?? 0)" }
-        gauges("vikdb_follower_last_contact_seconds", "Time since the last message from a follower.", followers) {
-            "\(Double($0.silentMilliseconds ?? 0) / 1_000)"
+        gauges(
+            "vikdb_follower_lag_entries",
+            "Entries that a follower lacks. A new leader counts its whole log until it hears from it.", followers
+        ) { "\($0.lag ?? 0)" }
+        gauges(
+            "vikdb_follower_last_contact_seconds",
+            "Time since a follower's last message, or else since this leader's election.", followers
+        ) {
+            "\(($0.silence ?? .zero).metricValue)"
         }
         gauges("vikdb_follower_is_voter", "Whether a follower is a voter.", followers) {
             $0.role == .voter ? "1" : "0"
@@ -195,8 +227,12 @@ struct MetricsText {
 
     private mutating func engine(_ status: NodeStatus, _ metrics: NodeMetrics) {
         gauge("vikdb_unapplied_entries", "Committed entries waiting for the engine.", metrics.unappliedEntries)
-        gauge("vikdb_memtable_size_bytes", "Memory used by the memtables.", UInt64(status.memtableBytes))
-        gauge("vikdb_sealed_memtables", "Memtables waiting to be flushed.", UInt64(metrics.sealedMemtables))
+        gauge(
+            "vikdb_memtable_size_bytes", "Memory used by the memtables; at most three times -memtable-max-size.",
+            UInt64(status.memtableBytes))
+        gauge(
+            "vikdb_sealed_memtables", "Memtables waiting to be flushed. Writes stall at 2.",
+            UInt64(metrics.sealedMemtables))
         gauge("vikdb_block_cache_size_bytes", "Memory used by cached blocks.", UInt64(metrics.blockCache.bytes))
         counter("vikdb_block_cache_hits_total", "Data blocks that were read from the cache.", metrics.blockCache.hits)
         counter("vikdb_block_cache_misses_total", "Data blocks that were not in the cache.", metrics.blockCache.misses)
@@ -204,7 +240,8 @@ struct MetricsText {
         gauge(
             "vikdb_open_tables_size_bytes", "Memory used by the tables' filters and indexes.",
             UInt64(metrics.openTables.bytes))
-        gauges("vikdb_tables", "Tables in each level.", byLevel: metrics.tables)
+        gauges(
+            "vikdb_tables", "Tables in each table level; normally below 12 in table level 0.", byLevel: metrics.tables)
         gauges("vikdb_tables_size_bytes", "Size of a level's tables.", byLevel: metrics.tableBytes)
         gauges(
             "vikdb_table_entries", "Keys in a level's tables, including deleted keys.", byLevel: metrics.tableEntries)
@@ -216,7 +253,9 @@ struct MetricsText {
 
     private mutating func history(_ extent: HistoryExtent?, _ metrics: NodeMetrics) {
         gauge("vikdb_history_tables", "Tables with earlier versions.", UInt64(metrics.historyTables))
-        gauge("vikdb_history_size_bytes", "Size of the history tables.", metrics.historyBytes)
+        gauge(
+            "vikdb_history_size_bytes", "Size of the history tables; above -history-max only until they are pruned.",
+            metrics.historyBytes)
         counter(
             "vikdb_history_written_bytes_total", "Size of all history tables written.", metrics.work.historyWrittenBytes
         )
@@ -227,7 +266,7 @@ struct MetricsText {
             "vikdb_history_clock_steps_total", "Times that a leader's clock was set, or behind the previous leader's.",
             metrics.clockSteps)
         guard let extent else { return }
-        gauge("vikdb_history_oldest_index", "First index that can be read.", extent.oldest.rawValue)
+        gauge("vikdb_history_oldest_index", "First version that can be read.", extent.oldest.rawValue)
         guard let time = extent.time else { return }
         gauge(
             "vikdb_history_oldest_timestamp_seconds", "First time that can be read, in seconds since 1970.",
@@ -241,11 +280,11 @@ struct MetricsText {
         counter("vikdb_write_slowdowns_total", "Times that writes were slowed down.", record.slowdowns.count)
         counter(
             "vikdb_write_slowdown_seconds_total", "Time during which writes were slowed down.",
-            milliseconds: record.slowdowns.milliseconds)
+            record.slowdowns.duration)
         counter("vikdb_write_stalls_total", "Times that writes were stalled.", record.stalls.count)
         counter(
             "vikdb_write_stall_seconds_total", "Time during which writes were stalled.",
-            milliseconds: record.stalls.milliseconds)
+            record.stalls.duration)
     }
 
     /// Totals since startup.
@@ -293,8 +332,8 @@ struct MetricsText {
         text += "\(name) \(ratio)\n"
     }
 
-    private mutating func gauge(_ name: String, _ help: String, milliseconds: UInt64) {
-        gauge(name, help, ratio: Double(milliseconds) / 1_000)
+    private mutating func gauge(_ name: String, _ help: String, _ duration: some MetricDuration) {
+        gauge(name, help, ratio: duration.metricValue)
     }
 
     private mutating func counter(_ name: String, _ help: String, _ value: UInt64) {
@@ -302,9 +341,9 @@ struct MetricsText {
         text += "\(name) \(value)\n"
     }
 
-    private mutating func counter(_ name: String, _ help: String, milliseconds: UInt64) {
+    private mutating func counter(_ name: String, _ help: String, _ duration: some MetricDuration) {
         header(name, help, "counter")
-        text += "\(name) \(Double(milliseconds) / 1_000)\n"
+        text += "\(name) \(duration.metricValue)\n"
     }
 
     /// One line for each member.
@@ -326,8 +365,11 @@ struct MetricsText {
         lines(name, histogram, scale: isTime ? 1e9 : 1)
     }
 
+    /// - Parameter scale: how many of the histogram's units make one of the metric's, such as nanoseconds per second.
     private mutating func lines(_ name: String, _ histogram: Histogram, scale: Double, label: String? = nil) {
-        let (first, alone) = (label.map { $0 + "," } ?? "", label.map { "{\($0)}" } ?? "")
+        // A bucket's labels begin with `label`. The sum and the count have only that one.
+        let first = label.map { $0 + "," } ?? ""
+        let alone = label.map { "{\($0)}" } ?? ""
         var total: UInt64 = 0
         for (bound, count) in zip(histogram.bounds, histogram.counts) {
             total += count
@@ -348,4 +390,22 @@ extension Response {
             host.status, host.service.counters, host.service.metrics, droppedAuditLines: host.auditLog?.droppedLines)
         return .lines(metrics.text)
     }
+}
+
+/// A duration that a metric can report.
+private protocol MetricDuration {
+    /// In seconds, with up to three decimal places.
+    var metricValue: Double { get }
+}
+
+extension TickDuration: MetricDuration {
+    fileprivate var metricValue: Double { Double(milliseconds) / 1_000 }
+}
+
+extension ClusterDuration: MetricDuration {
+    fileprivate var metricValue: Double { Double(milliseconds) / 1_000 }
+}
+
+extension TimeAmount: MetricDuration {
+    fileprivate var metricValue: Double { Double(wholeMilliseconds) / 1_000 }
 }

@@ -20,7 +20,7 @@ struct RangeHandler: RequestHandler {
         isInBody = true
     }
 
-    var pin: PinToken? { range.pin }
+    var pin: PinHandle? { range.pin }
 
     mutating func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
         if isInBody { range = try RequestBody.range(body, context.limits, range.parameters) }
@@ -33,7 +33,7 @@ struct RangeHandler: RequestHandler {
         return .read(range.query(context.limits), options) { [range] read, context in
             var range = range
             if range.at != nil { range.at = .index(read.index) }
-            range.pin = read.value.pin.map { PinToken(member: context.host.service.status.memberID, id: $0) }
+            range.pin = read.value.pin.map { PinHandle(member: context.host.service.status.memberID, id: $0) }
             return .respond(.page(read.value, of: range, index: read.index))
         }
     }
@@ -70,9 +70,9 @@ struct RangeDeletionHandler: RequestHandler {
             Transaction(then: [.deleteRange(start: range.start, end: end, limit: range.deletionLimit)])
         }
         let found = FoundKeys(scan.value, limit: range.deletionLimit)
-        let proposal = try context.prepare(
-            Proposal(deletion(before: found.rest ?? range.end)), partOf: (deletion(before: range.end), found.rest ?? [])
-        )
+        let part = deletion(before: found.rest ?? range.end)
+        let whole = deletion(before: range.end)
+        let proposal = try context.prepare(Proposal(part), partOf: (request: whole, continuation: found.rest ?? []))
         return .write(proposal) { [range] written, _ throws(HTTPFailure) in
             let decision = try written.transaction().decision
             guard let deletion = decision.deletions.first else { throw .tooManyDeletedKeys }
@@ -103,8 +103,10 @@ private struct FoundKeys {
 
     /// Where the range continues if the entry deleted every key that it covered.
     func continuation(after deletion: Decision.Deletion, of decision: Decision) -> [UInt8]? {
-        guard decision.firstRun != 0 else { return rest }
-        // Below level 5 the original's end is not recorded. If it may have stopped early, resume at the first key.
+        let isReplay = decision.firstRun != 0
+        guard isReplay else { return rest }
+        // Below level 5 the cluster does not record where the original request's part ended. If that may have been
+        // before the end of the range, the client resumes at the first key that is left.
         let mayHaveStopped = deletion.count == limit || isScanCut || oldestVersion < decision.firstRun
         return mayHaveStopped && !decision.isExactReplay ? first : nil
     }

@@ -18,7 +18,7 @@ package struct RangeRequest: Equatable {
     /// All pages read the same state as the first.
     var isSnapshot = false
     /// Identifies that state on subsequent pages.
-    var pin: PinToken?
+    var pin: PinHandle?
     /// The earlier state to read, which needs no pin.
     package var at: HistoryPoint?
     /// For a delete: the client's `forward` parameter, carried over to the next request.
@@ -54,7 +54,7 @@ package struct RangeRequest: Equatable {
             case "count_only": if try parameter.flag() { try show(.count) }
             case "size": measuresSize = try parameter.flag()
             case "snapshot": isSnapshot = try parameter.flag()
-            case "pin": pin = try PinToken(parameter: value)
+            case "pin": pin = try PinHandle(parameter: value)
             // See ``RequestTarget/asksToForward(_:)``.
             case "forward": forwards = try parameter.flag()
             case "all": isAll = try parameter.flag()
@@ -79,7 +79,7 @@ package struct RangeRequest: Equatable {
     init(ofDeletion query: Span<UInt8>, _ limits: GatewayLimits) throws(HTTPFailure) {
         try self.init(query: query, deletes: true, limits)
         try KeyRange(start: start, end: end).checkDeletion(isAll: isAll)
-        guard limit ?? 0 <= WireLimits.maxOperationsPerCommand else {
+        guard deletionLimit <= WireLimits.maxOperationsPerCommand else {
             throw .tooLarge(
                 "\"limit\" asks for more keys than one request may delete",
                 GatewayLimits.Limit(WireLimits.maxOperationsPerCommand, "fixed"))
@@ -98,7 +98,8 @@ package struct RangeRequest: Equatable {
     mutating func setBounds(start: [UInt8]?, end: [UInt8]?, prefix: [UInt8]?, separator: [UInt8]?) throws(HTTPFailure) {
         guard let separator else {
             let range = try KeyRange(start: start, end: end, prefix: prefix)
-            (self.start, self.end) = (range.start, range.end)
+            self.start = range.start
+            self.end = range.end
             return
         }
         guard 1...Folder.maxSeparatorBytes ~= separator.count else {
@@ -107,8 +108,11 @@ package struct RangeRequest: Equatable {
         // Later pages need both: the prefix says where subfolders begin, and the bounds say what is left.
         let whole = KeyRange(prefix: prefix ?? [])
         folder = Folder(prefix: whole.start, separator: separator)
-        self.start = [whole.start, start ?? []].max { $0.precedes($1) } ?? []
-        self.end = [whole.end, end ?? []].filter { !$0.isEmpty }.min { $0.precedes($1) } ?? []
+        self.start = whole.start
+        if let start, whole.start.precedes(start) { self.start = start }
+        // An empty end means that there is no upper bound.
+        self.end = whole.end
+        if let end, !end.isEmpty, whole.end.isEmpty || end.precedes(whole.end) { self.end = end }
     }
 
     /// The maximum number of keys that one request deletes.
@@ -117,14 +121,15 @@ package struct RangeRequest: Equatable {
     func query(_ limits: GatewayLimits) -> TypedQuery<RangePage> {
         // Each subfolder costs a seek.
         let maxCount = folder == nil ? Self.maxCount : limits.maxRangeLimit
+        let maxItems = limit ?? min(limits.defaultRangeLimit, limits.maxRangeLimit)
         var range = RangeQuery(
-            start: start, end: end,
-            limit: content == .count ? maxCount : limit ?? min(limits.defaultRangeLimit, limits.maxRangeLimit),
+            start: start, end: end, limit: content == .count ? maxCount : maxItems,
             maxBytes: limits.maxRangeBytes, isDescending: isDescending, content: content)
         range.folder = folder
         range.measuresSize = measuresSize
         if let at { return .page(range, at: at) }
-        return .page(range, pin: pin.map { .kept($0.id) } ?? (isSnapshot ? .new : nil))
+        if let pin { return .page(range, pin: .kept(pin.id)) }
+        return .page(range, pin: isSnapshot ? .new : nil)
     }
 
     /// The maximum number of keys counted in one `count_only` response.
@@ -134,7 +139,8 @@ package struct RangeRequest: Equatable {
     ///
     /// - Parameter next: the next page's start key or, in descending order, its exclusive end key.
     func writeNextPath(_ next: [UInt8], into buffer: inout ByteBuffer) {
-        let (start, end) = isDescending ? (start, next) : (next, end)
+        let start = isDescending ? self.start : next
+        let end = isDescending ? next : self.end
         buffer.writeStaticString("/kv/range?start=")
         Base64.encodeForURL(start.span, into: &buffer)
         if !end.isEmpty {
@@ -214,7 +220,7 @@ extension KeyRange {
 }
 
 /// Identifies a pinned state in a `next_path`: the node that holds it, and its id on that node.
-struct PinToken: Equatable {
+struct PinHandle: Equatable {
     var member: MemberID
     var id: UInt64
 
@@ -253,8 +259,9 @@ extension RequestBody {
         _ body: ByteBuffer, _ limits: GatewayLimits, _ parameters: ReadParameters = ReadParameters()
     ) throws(HTTPFailure) -> RangeRequest {
         let bytes = body.readableBytesUInt8Span
-        try refuseEmpty(bytes, expected: #"{"start_key": "<base64>", "end_key": "<base64>"}"#)
-        var (reader, fields) = (JSONReader(), FieldSet<RangeField>())
+        try rejectEmpty(bytes, expected: #"{"start_key": "<base64>", "end_key": "<base64>"}"#)
+        var reader = JSONReader()
+        var fields = FieldSet<RangeField>()
         var range = RangeRequest()
         range.parameters = parameters
         var bounds: [RangeField: [UInt8]] = [:]
@@ -263,8 +270,8 @@ extension RequestBody {
             switch field {
             case .start, .end, .prefix, .separator:
                 var bound = ByteStrings()
-                let token = try reader.readString(bytes)
-                try bound.append(token, reader, bytes, GatewayLimits.readKey, name: "\"\(field.rawValue)\"")
+                let literal = try reader.readString(bytes)
+                try bound.append(literal, reader, bytes, GatewayLimits.readKey, name: "\"\(field.rawValue)\"")
                 bounds[field] = bound.bytes
             case .limit: range.limit = try RangeRequest.checkedLimit(reader.readNumber(bytes), limits)
             case .order:
@@ -279,8 +286,8 @@ extension RequestBody {
                 let text: [UInt8] =
                     switch try reader.readScalar(bytes) {
                     case .number(let index): Array(String(index).utf8)
-                    case .string(let token):
-                        try reader.withText(of: token, in: bytes) { Array(String(copying: $0).utf8) }
+                    case .string(let literal):
+                        try reader.withText(of: literal, in: bytes) { Array(String(copying: $0).utf8) }
                     default: []
                     }
                 range.at = try HistoryPoint(text, named: "at")

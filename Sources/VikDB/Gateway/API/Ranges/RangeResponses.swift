@@ -1,76 +1,64 @@
-import NIOCore
 import VikWire
 
 extension Response {
     static func page(_ page: RangePage, of request: RangeRequest, index: LogIndex) -> Response {
-        let bytes = page.items.reduce(0) {
-            $0 + 88 + Base64.encodedCount($1.key.count) + Base64.encodedCount($1.value.count)
-        }
-        let pathBytes = page.next.map { 2 * Base64.encodedCount($0.count + request.end.count) + 160 } ?? 0
-        var response = Response(.ok, bodyCapacity: 64 + bytes + pathBytes)
-        if request.content == .count {
-            response.write(#"{"success":true,"count":"#)
-            response.write(UInt64(page.count))
-            if request.measuresSize {
-                response.write(#","size":"#)
-                response.write(UInt64(page.size))
-                response.write(#","key_size":"#)
-                response.write(UInt64(page.keySize))
-            }
-        } else {
-            response.write(#"{"success":true,"items":["#)
-            var separator: StaticString = #"{"key":""#
-            for item in page.items {
-                response.write(separator)
-                Base64.encode(item.key.span, into: &response.body)
-                if request.content == .keysAndValues {
-                    response.write(#"","value":""#)
-                    Base64.encode(item.value.span, into: &response.body)
+        .success(capacity: estimatedBytes(of: page, request)) { json in
+            if request.content == .count {
+                json.writeCount(of: page, withSize: request.measuresSize)
+            } else {
+                json.writeItems(of: page, withValues: request.content == .keysAndValues)
+                if request.folder != nil {
+                    json.array("prefixes", page.prefixes) { json, prefix in json.element(base64: prefix.span) }
                 }
-                response.write(#"","version":"#)
-                response.write(item.version)
-                response.body.writeMetadata(item.metadata)
-                response.write("}")
-                separator = #",{"key":""#
             }
-            response.write("]")
-            if request.folder != nil { response.write(prefixes: page.prefixes) }
+            json.field("index", index)
+            if let next = page.next { json.writeNext(next, of: request) }
         }
-        response.write(#","index":"#)
-        response.write(index)
-        if let next = page.next { response.writeNext(next, of: request) }
-        response.write("}")
-        return response
     }
 
-    /// - Parameters:
-    ///   - next: where the rest begins; nil if there is none.
+    private static func estimatedBytes(of page: RangePage, _ request: RangeRequest) -> Int {
+        let bytesOutsideItems = 64
+        let bytesOfFieldsPerItem = 88
+        let bytesOfPathParameters = 160
+        var bytes = bytesOutsideItems
+        for item in page.items {
+            bytes += bytesOfFieldsPerItem + Base64.encodedCount(item.key.count) + Base64.encodedCount(item.value.count)
+        }
+        guard let next = page.next else { return bytes }
+        // The next key appears twice: in `next` and in `next_path`.
+        return bytes + 2 * Base64.encodedCount(next.count + request.end.count) + bytesOfPathParameters
+    }
+
+    /// - Parameter next: where the rest of the range begins; nil if all of it is deleted.
     static func rangeDeleted(count: Int, next: [UInt8]?, of request: RangeRequest, version: LogIndex) -> Response {
-        var response = Response(.ok, bodyCapacity: 512)
-        response.write(#"{"success":true,"deleted":"#)
-        response.write(UInt64(count))
-        response.write(#","version":"#)
-        response.write(version)
-        if let next { response.writeNext(next, of: request) }
-        response.write("}")
-        return response
-    }
-
-    private mutating func write(prefixes: [[UInt8]]) {
-        write(#","prefixes":["#)
-        for (position, prefix) in prefixes.enumerated() {
-            write(position == 0 ? "\"" : ",\"")
-            Base64.encode(prefix.span, into: &body)
-            write("\"")
+        .success(capacity: 512) { json in
+            json.field("deleted", count)
+            json.field("version", version)
+            if let next { json.writeNext(next, of: request) }
         }
-        write("]")
+    }
+}
+
+extension JSONWriter {
+    fileprivate mutating func writeCount(of page: RangePage, withSize: Bool) {
+        field("count", page.count)
+        guard withSize else { return }
+        field("size", page.size)
+        field("key_size", page.keySize)
     }
 
-    private mutating func writeNext(_ next: [UInt8], of request: RangeRequest) {
-        write(#","more":true,"next":""#)
-        Base64.encode(next.span, into: &body)
-        write(#"","next_path":""#)
-        request.writeNextPath(next, into: &body)
-        write(#"""#)
+    fileprivate mutating func writeItems(of page: RangePage, withValues: Bool) {
+        objects("items", page.items) { json, item in
+            json.field("key", base64: item.key.span)
+            if withValues { json.field("value", base64: item.value.span) }
+            json.field("version", item.version)
+            json.writeMetadata(item.metadata)
+        }
+    }
+
+    fileprivate mutating func writeNext(_ next: [UInt8], of request: RangeRequest) {
+        field("more", true)
+        field("next", base64: next.span)
+        field("next_path") { path in request.writeNextPath(next, into: &path) }
     }
 }

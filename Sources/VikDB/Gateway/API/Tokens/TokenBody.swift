@@ -11,7 +11,8 @@ enum TokenBody {
 
     static func name(_ text: Span<UInt8>) throws(HTTPFailure) -> String {
         let name = String(copying: text)
-        // It would be stored in the log.
+        // A name is stored in the log, so a secret must not be mistaken for one. Generated secrets have 64 hexadecimal
+        // digits, and far more than 8 different ones.
         let looksLikeSecret = name.utf8.count == 64 && name.allSatisfy(\.isHexDigit) && Set(name).count > 8
         guard Token.isValid(name: name.utf8), !looksLikeSecret else {
             throw .malformed(
@@ -28,9 +29,11 @@ enum TokenBody {
     ) throws(HTTPFailure) -> (name: String, rights: Rights, secret: TokenSecret?) {
         let bytes = body.readableBytesUInt8Span
         let shape = hasName ? #"{"name": "…", \#(rightsShape)}"# : "{\(rightsShape)}"
-        try RequestBody.refuseEmpty(bytes, expected: shape)
-        var (reader, fields) = (JSONReader(), FieldSet<Field>(allowing: hasName ? Field.allCases : [.allow]))
-        var (name, rights) = ("", [Right]())
+        try RequestBody.rejectEmpty(bytes, expected: shape)
+        var reader = JSONReader()
+        var fields = FieldSet<Field>(allowing: hasName ? Field.allCases : [.allow])
+        var name = ""
+        var rights = [Right]()
         var secret: String?
         try reader.beginObject(bytes)
         while let field = try reader.nextField(&fields, in: bytes) {
@@ -60,12 +63,15 @@ enum TokenBody {
                 "a token may have \(Rights.maxPrefixes) prefixes with \(Rights.maxPrefixBytes) bytes in total (fixed); use shorter prefixes that cover more keys"
             )
         }
-        return (name, all, try secret.map { text throws(HTTPFailure) in try Self.secret(text, of: name) })
+        guard let secret else { return (name, all, nil) }
+        return (name, all, try Self.secret(secret, of: name))
     }
 
     /// - Parameter text: the secret, or the whole token.
     private static func secret(_ text: String, of name: String) throws(HTTPFailure) -> TokenSecret {
-        let secret = Array(text.utf8.dropFirst(text.hasPrefix(name + ".") ? name.utf8.count + 1 : 0))
+        let prefix = name + "."
+        let prefixBytes = text.hasPrefix(prefix) ? prefix.utf8.count : 0
+        let secret = Array(text.utf8.dropFirst(prefixBytes))
         if let weakness = SecretStrength.weakness(of: secret) {
             throw .malformed("the secret is not accepted, because \(weakness); vikdb secret prints a random one")
         }
@@ -76,28 +82,31 @@ enum TokenBody {
         if text.isEqual(to: "admin") { return .admin }
         if text.isEqual(to: "metrics") { return .metrics }
         if text.isEqual(to: "backup") { return .backup }
-        let place = "right \(position + 1)"
+        let label = "right \(position + 1)"
         guard text.hasPrefix("read:") || text.hasPrefix("write:") || text.hasPrefix("history:"),
             let colon = text.firstOffset(of: UInt8(ascii: ":"))
         else {
             throw .malformed(
-                "\(place) is unknown, expected read:PREFIX, write:PREFIX, history:PREFIX, metrics, backup or admin; "
+                "\(label) is unknown, expected read:PREFIX, write:PREFIX, history:PREFIX, metrics, backup or admin; "
                     + "an empty prefix means all keys"
             )
         }
         guard text[text.count - 1] != UInt8(ascii: "*") else {
-            throw .malformed("\(place) ends in \"*\", but a prefix needs no wildcard; leave it out, or write %2A")
+            throw .malformed("\(label) ends in \"*\", but a prefix needs no wildcard; leave it out, or write %2A")
         }
         guard let prefix = PercentDecoding.decode(text.extracting(colon + 1..<text.count)) else {
-            throw .malformed("\(place) has a \"%\" that is not followed by two hexadecimal digits; write %25")
+            throw .malformed("\(label) has a \"%\" that is not followed by two hexadecimal digits; write %25")
         }
-        return text.hasPrefix("read:") ? .read(prefix) : text.hasPrefix("write:") ? .write(prefix) : .history(prefix)
+        if text.hasPrefix("read:") { return .read(prefix) }
+        return text.hasPrefix("write:") ? .write(prefix) : .history(prefix)
     }
 
     static func mode(_ body: ByteBuffer) throws(HTTPFailure) -> TokenMode {
         let bytes = body.readableBytesUInt8Span
-        try RequestBody.refuseEmpty(bytes, expected: #"{"mode": "observe"}"#)
-        var (reader, fields, mode) = (JSONReader(), FieldSet<ModeField>(), TokenMode?.none)
+        try RequestBody.rejectEmpty(bytes, expected: #"{"mode": "observe"}"#)
+        var reader = JSONReader()
+        var fields = FieldSet<ModeField>()
+        var mode = TokenMode?.none
         try reader.beginObject(bytes)
         while try reader.nextField(&fields, in: bytes) != nil {
             mode = TokenMode(name: try reader.readText(bytes))

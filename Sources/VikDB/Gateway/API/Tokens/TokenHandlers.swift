@@ -33,18 +33,16 @@ struct TokenChangeHandler: RequestHandler {
             }
             if let failure = Self.failure(outcome, name: name) { throw failure }
             guard let secret else { return .respond(.changed(index: written.version)) }
-            var response = Response(.ok, bodyCapacity: 256)
+            var response = Response.success(capacity: 256) { json in
+                json.field("token", secret.revealed(for: name))
+                json.field("version", written.version)
+            }
             response.content = .secret
-            response.write(#"{"success":true,"token":"#)
-            response.writeQuoted(secret.revealed(for: name))
-            response.write(#","version":"#)
-            response.write(written.version)
-            response.write("}")
             return .respond(response)
         }
     }
 
-    /// Makes it safe to repeat the creation of a token with a given secret.
+    /// Succeeds if the existing token has this secret and these rights, so that a client can retry its creation.
     private static func confirm(_ name: String, _ secret: SecretHashes, _ rights: Rights) -> RequestStep {
         .read(.tokens(from: name, limit: 1), .linearizable) { read, _ throws(HTTPFailure) in
             guard let token = read.value.tokens.first, token.name == name, token.secrets.contains(secret) else {
@@ -53,7 +51,7 @@ struct TokenChangeHandler: RequestHandler {
             guard Set(token.rights.all) == Set(rights.all) else {
                 throw HTTPFailure(.conflict, "token \"\(name)\" exists with other rights; update it")
             }
-            return .respond(.changed(index: token.id))
+            return .respond(.changed(index: token.id.createdAt))
         }
     }
 
@@ -78,7 +76,8 @@ struct TokenChangeHandler: RequestHandler {
 
     private static func checkPeers(_ context: RequestContext) throws(HTTPFailure) {
         let status = context.host.service.status
-        guard !status.isReplicated || status.peerSecurity != .none && !status.acceptsPlainPeers else {
+        let authenticatesPeers = status.peerSecurity != .none && !status.acceptsPlainPeers
+        guard authenticatesPeers || !status.isReplicated else {
             throw HTTPFailure(
                 .conflict,
                 "anyone who reaches the replication port could bypass the tokens; first run every node with "
@@ -105,27 +104,25 @@ struct OwnTokenHandler: RequestHandler {
         let identity = context.identity
         // In every mode, so that a token can be tried before it is enforced.
         guard identity.kind == .valid || identity.kind == .anonymous else { throw .unauthorized(identity) }
-        var response = Response.withMode(context)
-        response.write(",")
-        response.writeFields(of: identity.token)
-        response.write("}")
-        return .respond(response)
+        return .respond(.withMode(context) { $0.writeNameAndRights(of: identity.token) })
     }
 }
 
 extension Response {
-    /// An object that is still open.
-    static func withMode(_ context: RequestContext) -> Response {
-        var response = Response(.ok, bodyCapacity: 512)
-        response.write(#"{"success":true,"mode":"#)
-        response.writeQuoted(context.host.service.tokens.policy.mode.name)
-        return response
+    /// A success that reports the token mode before the fields that `fields` writes.
+    static func withMode(_ context: RequestContext, _ fields: (inout JSONWriter) -> Void) -> Response {
+        .success(capacity: 512) { json in
+            json.field("mode", context.host.service.tokens.policy.mode.name)
+            fields(&json)
+        }
     }
+}
 
-    mutating func writeFields(of token: Token?) {
-        write(#""name":"#)
-        writeQuoted(token?.name)
-        write(#","allow":"#)
-        writeStrings(token?.rights.all.map(\.description) ?? [])
+extension JSONWriter {
+    /// - Parameter token: nil for an anonymous client.
+    mutating func writeNameAndRights(of token: Token?) {
+        let rights: [Right] = token?.rights.all ?? []
+        field("name", token?.name)
+        field("allow", strings: rights.map(\.description))
     }
 }

@@ -54,28 +54,24 @@ struct TokenListHandler: RequestHandler {
     }
 
     private func response(_ page: Page, _ usage: Usage?, _ context: RequestContext) -> Response {
-        var response = Response.withMode(context)
-        response.write(#","tokens":["#)
-        for (position, token) in page.value.tokens.enumerated() {
-            response.write(position == 0 ? "{" : ",{")
-            response.writeFields(of: token)
-            response.body.writeString(#","created":\#(token.id),"rotating":\#(token.isRotating)"#)
-            if let times = usage?.report.lastUses(of: token).map({ $0.map { String($0.seconds) } ?? "null" }) {
-                response.body.writeString(#","last_used":[\#(times.joined(separator: ","))]"#)
+        .withMode(context) { json in
+            json.objects("tokens", page.value.tokens) { json, token in
+                json.writeNameAndRights(of: token)
+                json.field("created", token.id.createdAt)
+                json.field("rotating", token.isRotating)
+                guard let usage else { return }
+                json.array("last_used", usage.report.lastUses(of: token)) { json, time in
+                    if let time { json.element(time.seconds) } else { json.nullElement() }
+                }
             }
-            response.write("}")
+            json.field("index", page.index)
+            if let usage {
+                json.field("tracked_since", usage.report.since.seconds)
+                json.field("unreachable", strings: usage.unreachable)
+            }
+            guard let next = page.value.next else { return }
+            let usageParameter = includesUsage ? "&last_used=true" : ""
+            json.field("next_path", "/auth/tokens?from=\(next)&limit=\(limit)\(usageParameter)")
         }
-        response.write(#"],"index":"#)
-        response.write(page.index)
-        if let usage {
-            response.body.writeString(#","tracked_since":\#(usage.report.since.seconds),"unreachable":"#)
-            response.writeStrings(usage.unreachable)
-        }
-        if let next = page.value.next {
-            let query = "from=\(next)&limit=\(limit)" + (includesUsage ? "&last_used=true" : "")
-            response.body.writeString(#","next_path":"/auth/tokens?\#(query)""#)
-        }
-        response.write("}")
-        return response
     }
 }

@@ -24,7 +24,7 @@ struct TransactionHandler: RequestHandler {
         .read(.transaction(request.transaction, request.reads(context.limits)), .linearizable) {
             read, _ throws(HTTPFailure) in
             let (decision, reads) = read.value
-            if let refusal = HTTPFailure.refusal(decision) { throw refusal }
+            if let rejection = HTTPFailure.rejection(decision) { throw rejection }
             return .respond(.transactionDone(decision, reads, of: request, version: nil, index: read.index))
         }
     }
@@ -55,7 +55,9 @@ extension RequestStep {
         let limit = WireLimits.maxOperationsPerCommand
         let keys = RangeQuery(start: range.start, end: range.end, limit: limit + 1, maxBytes: .max, content: .count)
         return .read(.page(keys), .stale) { scan, context throws(HTTPFailure) in
-            guard scan.value.next == nil || scan.value.count > limit else { throw .manyDeletedKeys }
+            // A scan that ends early without reaching its limit has given up among tombstones.
+            let hasGivenUp = scan.value.next != nil && scan.value.count <= limit
+            if hasGivenUp { throw .manyDeletedKeys }
             return try afterScanning(ranges.dropLast(), context, then: propose)
         }
     }

@@ -43,7 +43,8 @@ package struct TransactionRequest: Equatable {
     package init(_ body: ByteBuffer, _ limits: GatewayLimits) throws(HTTPFailure) {
         let bytes = body.readableBytesUInt8Span
         var parser = TransactionParser(limits)
-        var (reader, fields) = (JSONReader(), FieldSet<Field>())
+        var reader = JSONReader()
+        var fields = FieldSet<Field>()
         guard !bytes.isEmpty else {
             throw .malformed(#"the body is empty, expected {"if": […], "then": […], "else": […]}"#)
         }
@@ -102,6 +103,7 @@ private struct TransactionParser {
         return side
     }
 
+    /// Counts one more condition or operation in the list `name`.
     private mutating func take(_ name: String) throws(HTTPFailure) {
         count += 1
         guard count <= limits.maxTransactionOperations else {
@@ -120,7 +122,8 @@ private struct TransactionParser {
         let name = "\"if\"[\(position)]"
         var fields = FieldSet<ConditionField>()
         var key: [UInt8]?
-        var (target, comparison) = ("", "==")
+        var target = ""
+        var comparison = "=="
         var operand: JSONReader.Scalar?
         var negative: Int64?
         try reader.beginObject(bytes)
@@ -172,9 +175,11 @@ private struct TransactionParser {
         case ("number", .number(let number)) where number <= Int64.max: return .counter(comparison, Int64(number))
         case ("number", _): throw .malformed("\(name).value is not a whole number from \(Int64.min) to \(Int64.max)")
         case ("exists", .boolean(let exists)) where comparison == .equal || comparison == .notEqual:
-            return .number(.version, exists == (comparison == .equal) ? .notEqual : .equal, [0])
-        case ("value", .string(let token)):
-            return .value(comparison, try data(token, "\(name).value", limits.value, reader, bytes))
+            // A missing key has version 0.
+            let mustExist = comparison == .equal ? exists : !exists
+            return .number(.version, mustExist ? .notEqual : .equal, [0])
+        case ("value", .string(let literal)):
+            return .value(comparison, try data(literal, "\(name).value", limits.value, reader, bytes))
         case ("version", _), ("created", _), ("writes", _):
             throw .malformed("\(name).value is not a number, which \"\(target)\" requires")
         case ("exists", _):
@@ -297,7 +302,7 @@ private struct TransactionParser {
         case _ where key.count > limits.maxKeyBytes: throw .tooLarge("\(name).key is \(key.count) bytes", limits.key)
         case "increment":
             side.items.append(.increment)
-            side.operations.append(.increment(key: key, by: fields.amount, milliseconds: fields.lifetime.ttl))
+            side.operations.append(.increment(key: key, by: fields.amount, ttl: fields.lifetime.ttl))
         default:
             guard let value = fields.value else { throw .malformed("\(name).value is missing") }
             side.items.append(.put(returnsPrevious: fields.returnsPrevious))
@@ -308,12 +313,13 @@ private struct TransactionParser {
     private static func touch(
         _ key: [UInt8], _ fields: Fields, _ name: String
     ) throws(HTTPFailure) -> Transaction.Operation {
-        guard let milliseconds = fields.lifetime.ttl else { throw .malformed("\(name).ttl is missing") }
+        guard let ttl = fields.lifetime.ttl else { throw .malformed("\(name).ttl is missing") }
         // Without a version, a client could extend a claim that has expired and been taken by another.
-        guard (fields.version == nil) == fields.isAnyVersion else {
+        let hasVersion = fields.version != nil
+        guard hasVersion != fields.isAnyVersion else {
             throw .malformed("\(name) needs either the key's \"version\" or \"any_version\":true")
         }
-        return .touch(key: key, milliseconds: milliseconds, version: fields.version)
+        return .touch(key: key, ttl: ttl, version: fields.version)
     }
 
     // MARK: Keys and values
@@ -334,11 +340,11 @@ private struct TransactionParser {
     }
 
     private mutating func data(
-        _ token: JSONReader.Token, _ name: String, _ limit: GatewayLimits.Limit, _ reader: JSONReader,
+        _ literal: JSONReader.StringLiteral, _ name: String, _ limit: GatewayLimits.Limit, _ reader: JSONReader,
         _ bytes: Span<UInt8>
     ) throws(HTTPFailure) -> [UInt8] {
         var data = ByteStrings()
-        try data.append(token, reader, bytes, limit, name: name)
+        try data.append(literal, reader, bytes, limit, name: name)
         dataBytes += data.bytes.count
         guard dataBytes <= limits.maxBatchBytes else {
             throw .tooLarge("the transaction has too many bytes of keys and values", limits.batch)

@@ -1,4 +1,3 @@
-import NIOCore
 import VikWire
 
 extension Response {
@@ -7,57 +6,64 @@ extension Response {
         _ decision: Decision, _ reads: [TransactionReadResult], of request: TransactionRequest, version: LogIndex?,
         index: LogIndex
     ) -> Response {
-        let bytes = reads.reduce(0) { sum, read in
-            if case .value(let value?) = read { sum + Base64.encodedCount(value.bytes.count) } else { sum }
-        }
+        var valueBytes = 0
+        for case .value(let value?) in reads { valueBytes += Base64.encodedCount(value.bytes.count) }
         let succeeded = decision.outcome == .then
         let items = succeeded ? request.then.items : request.otherwise.items
-        var response = Response(.ok, bodyCapacity: 128 + bytes + 96 * items.count)
-        response.write(succeeded ? #"{"success":true,"succeeded":true"# : #"{"success":true,"succeeded":false"#)
-        response.write(version == nil ? #","index":"# : #","version":"#)
-        response.write(version ?? index)
-        response.write(#","results":["#)
-        var (reads, deletions, numbers) = (reads[...], decision.deletions[...], decision.numbers[...])
-        for (position, item) in items.enumerated() {
-            if position > 0 { response.write(",") }
-            switch item {
-            case .get:
-                response.write(#"{"op":"get","#)
-                response.writeFields(of: reads.popFirst() ?? .omitted)
-            case .put(let returnsPrevious), .delete(let returnsPrevious):
-                response.write(item.isPut ? #"{"op":"put""# : #"{"op":"delete""#)
-                guard returnsPrevious else { break }
-                response.write(#","previous":{"#)
-                response.writeFields(of: reads.popFirst() ?? .omitted)
-                response.write("}")
-            case .increment:
-                response.write(#"{"op":"increment","number":"#)
-                response.body.writeString(String(numbers.popFirst() ?? 0))
-            case .touch: response.write(#"{"op":"touch""#)
-            case .deleteRange:
-                response.write(#"{"op":"delete_range","deleted":"#)
-                response.write(UInt64(deletions.popFirst()?.count ?? 0))
+        // Each kind of result is in the order of the operations that have one.
+        var reads = reads[...]
+        var deletions = decision.deletions[...]
+        var numbers = decision.numbers[...]
+        return .success(capacity: 128 + valueBytes + 96 * items.count) { json in
+            json.field("succeeded", succeeded)
+            if let version { json.field("version", version) } else { json.field("index", index) }
+            json.objects("results", items) { json, item in
+                json.field("op", item.operationName)
+                switch item {
+                case .get: json.writeFields(of: reads.popFirst() ?? .omitted)
+                case .put(let returnsPrevious), .delete(let returnsPrevious):
+                    guard returnsPrevious else { return }
+                    let previous = reads.popFirst() ?? .omitted
+                    json.object("previous") { $0.writeFields(of: previous) }
+                case .increment:
+                    let number: Int64 = numbers.popFirst() ?? 0
+                    json.field("number", number)
+                case .touch: break
+                case .deleteRange:
+                    let count: Int = deletions.popFirst()?.count ?? 0
+                    json.field("deleted", count)
+                }
             }
-            response.write("}")
         }
-        response.write("]}")
-        return response
     }
+}
 
-    private mutating func writeFields(of read: TransactionReadResult) {
+extension JSONWriter {
+    fileprivate mutating func writeFields(of read: TransactionReadResult) {
         switch read {
-        case .omitted, .range: write(#""omitted":true"#)
-        case .value(nil): write(#""value":null,"version":0,"created":0,"writes":0"#)
+        case .omitted, .range: field("omitted", true)
+        case .value(nil):
+            nullField("value")
+            field("version", 0)
+            field("created", 0)
+            field("writes", 0)
         case .value(let value?):
-            write(#""value":""#)
-            Base64.encode(value.bytes.span, into: &body)
-            write(#"","version":"#)
-            write(value.version)
-            body.writeMetadata(value.metadata)
+            field("value", base64: value.bytes.span)
+            field("version", value.version)
+            writeMetadata(value.metadata)
         }
     }
 }
 
 extension TransactionRequest.Item {
-    fileprivate var isPut: Bool { if case .put = self { true } else { false } }
+    fileprivate var operationName: String {
+        switch self {
+        case .get: "get"
+        case .put: "put"
+        case .delete: "delete"
+        case .increment: "increment"
+        case .touch: "touch"
+        case .deleteRange: "delete_range"
+        }
+    }
 }

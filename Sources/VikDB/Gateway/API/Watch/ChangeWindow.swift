@@ -4,7 +4,11 @@ import VikWire
 
 /// The changes of consecutive log entries, shared by all watchers that need them. Bound to one event loop.
 package final class ChangeWindow {
-    /// It covers the entries after `start`, up to and including `through`.
+    /// Searching the window for each range of a filter needs the window sorted. That pays only if it has this many
+    /// times more changes than the filter has ranges.
+    private static let minChangesPerRange: Int = 16
+
+    /// The window covers the entries after `start`, up to and including `through`.
     let start: LogIndex
     let through: LogIndex
     let bytes: Int
@@ -38,9 +42,10 @@ package final class ChangeWindow {
     ///
     /// - Parameter comparisons: incremented by an estimate of the work.
     func matches(_ filter: WatchFilter, from first: Int, comparisons: inout Int) -> [Int] {
-        let (ranges, count) = (filter.ranges, changes.count - first)
-        // Sorting pays only if the filter is much smaller than the window.
-        guard ranges.count * 16 < count, ranges.first != KeyRange(prefix: []) else {
+        let ranges = filter.ranges
+        let count = changes.count - first
+        let isFilterSmall = ranges.count * Self.minChangesPerRange < count
+        guard isFilterSmall, ranges.first != KeyRange(prefix: []) else {
             comparisons += count * Self.depth(ranges.count)
             return (first..<changes.count).filter { position in
                 let key = changes[position].key
@@ -71,51 +76,5 @@ package final class ChangeWindow {
             let order = memcmp(left, right, min(key.count, bound.count))
             return order == 0 ? key.count < bound.count : order < 0
         }
-    }
-}
-
-/// The windows that were read most recently, for watchers whose sockets were busy then. A watcher never retains a
-/// window, so one that has stopped reading costs no memory here: it reads the log again when it continues.
-struct WindowCache {
-    private static let maxCount = 64
-    /// A window of this size takes a watcher many parts, so a stream of small ones must not displace it.
-    private static let largeBytes = 1 << 20
-
-    private let maxBytes: Int
-    /// The most recently used is last.
-    private var entries: [(window: ChangeWindow, owner: UInt64?, usedAt: GatewayInstant)] = []
-    private(set) var bytes = 0
-
-    /// - Parameter maxBytes: the newest window is kept even if it is larger.
-    init(maxBytes: Int) {
-        self.maxBytes = maxBytes
-    }
-
-    /// - Parameter owner: the only watcher that may use the window; nil for all.
-    mutating func insert(_ window: ChangeWindow, for owner: UInt64? = nil, at now: GatewayInstant) {
-        entries.append((window, owner, now))
-        bytes += window.bytes
-        if entries.count > Self.maxCount { evict(at: entries.firstIndex { $0.window.bytes < Self.largeBytes } ?? 0) }
-        while bytes > maxBytes, entries.count > 1 { evict(at: 0) }
-    }
-
-    /// Prefers the watcher's own window.
-    mutating func window(after position: LogIndex, for watcher: UInt64? = nil, at now: GatewayInstant) -> ChangeWindow?
-    {
-        func place(of owner: UInt64?) -> Int? {
-            entries.lastIndex { $0.owner == owner && $0.window.continues(position) }
-        }
-        guard let place = watcher.flatMap(place) ?? place(of: nil) else { return nil }
-        let entry = entries.remove(at: place)
-        entries.append((entry.window, entry.owner, now))
-        return entry.window
-    }
-
-    mutating func evict(unusedSince tick: GatewayInstant) {
-        while let oldest = entries.first, oldest.usedAt < tick { evict(at: 0) }
-    }
-
-    private mutating func evict(at position: Int) {
-        bytes -= entries.remove(at: position).window.bytes
     }
 }

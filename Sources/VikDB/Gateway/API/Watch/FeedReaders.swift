@@ -11,7 +11,8 @@ package struct TailReader {
         case changes(ChangeWindow)
     }
 
-    /// Entries accumulate between reads: briefly if the last ones matched no watcher, or for a time per woken watcher.
+    /// The reader pauses between reads, so that entries accumulate and share the cost of waking a watcher. It pauses
+    /// for `idlePause` if the last entries woke nobody, and otherwise in proportion to the watchers that they woke.
     package static let idlePause = TimeAmount.milliseconds(4)
     package static let maxPause = TimeAmount.milliseconds(50)
     private static let pausePerWatcher = TimeAmount.microseconds(16)
@@ -33,7 +34,8 @@ package struct TailReader {
     ///
     /// - Returns: whether a watcher at `position` has seen all that was read.
     package mutating func join(at position: LogIndex) -> Bool {
-        let joined = cursor ?? (max(position, applied), max(position, applied))
+        let start = max(position, applied)
+        let joined = cursor ?? (read: start, matched: start)
         cursor = joined
         return position >= joined.read
     }
@@ -49,9 +51,11 @@ package struct TailReader {
         return cursor.read
     }
 
+    /// - Parameter batch: nil if the log no longer has the entries after `start`.
     package mutating func receive(_ batch: ChangeBatch?, after start: LogIndex) -> Verdict {
-        guard let read = cursor?.read, batch.map({ $0.through > read }) ?? (start == read) else { return .outdated }
-        guard let batch else { return .logReplaced }
+        guard let read = cursor?.read else { return .outdated }
+        guard let batch else { return start == read ? .logReplaced : .outdated }
+        guard batch.through > read else { return .outdated }
         cursor?.read = batch.through
         return .changes(ChangeWindow(batch, after: start))
     }
@@ -60,12 +64,14 @@ package struct TailReader {
     package mutating func didMatch(through index: LogIndex, woken: Int) -> TimeAmount {
         if cursor?.read == index { cursor?.matched = index }
         let pause = woken == 0 ? Self.idlePause : Self.pausePerWatcher * woken
-        return index < applied || pause < Self.minPause ? .zero : min(pause, Self.maxPause)
+        let isBehind = index < applied
+        if isBehind || pause < Self.minPause { return .zero }
+        return min(pause, Self.maxPause)
     }
 }
 
 /// Reads the log for watchers that are further behind than the ``WindowCache`` reaches, in order of their arrival.
-package struct HistoryReader<Client> {
+package struct CatchUpReader<Client> {
     private var waiting: [(client: Client, position: LogIndex)] = []
     /// From the start of a read until ``resume()``.
     private var isBusy = false
@@ -126,7 +132,8 @@ package struct ListingReader<Client> {
         deferred = []
     }
 
-    /// The next client whose page may be read now. Those without a query are dropped.
+    /// Returns the next client whose page may be read now. Those without a query are dropped. The caller must call
+    /// ``endRead()`` once for each client that this returns.
     package mutating func beginRead<Query>(_ query: (Client) -> Query?) -> (client: Client, query: Query)? {
         while reads < Self.maxReads, let client = waiting.popFirst() {
             guard let query = query(client) else { continue }

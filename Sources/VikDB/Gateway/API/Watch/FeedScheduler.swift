@@ -24,13 +24,16 @@ package struct FeedScheduler<Job> {
 
     package var hasBudget: Bool { work < FeedCost.turn }
 
-    /// - Returns: whether the caller may run jobs now, or else must schedule a turn. False if another caller will.
+    /// Makes the caller responsible for the queued jobs. It must then either run them and call ``release()``, or
+    /// schedule a turn that calls ``beginTurn()``.
+    ///
+    /// - Returns: false if another caller is responsible already.
     package mutating func claim() -> Bool {
         defer { isBusy = true }
         return !isBusy
     }
 
-    /// Nil if there is none, or the budget is used up.
+    /// Returns nil if the queue is empty, or the budget is used up.
     package mutating func nextJob() -> Job? {
         guard hasBudget, let job = jobs.popFirst() else { return nil }
         work += FeedCost.job
@@ -41,9 +44,13 @@ package struct FeedScheduler<Job> {
     ///
     /// - Returns: whether the caller must schedule a turn for the remaining jobs.
     package mutating func release() -> Bool {
-        (isBusy, longestTurn) = (!jobs.isEmpty, max(longestTurn, work))
+        isBusy = !jobs.isEmpty
+        longestTurn = max(longestTurn, work)
         return isBusy
     }
 
-    package mutating func beginTurn() { (isBusy, work) = (false, 0) }
+    package mutating func beginTurn() {
+        isBusy = false
+        work = 0
+    }
 }

@@ -62,7 +62,10 @@ protocol WatcherConnection: AnyObject {
 /// clients have not read yet. No watcher ever waits for memory, so one that hangs holds up no other.
 struct WatchMemory {
     /// Parts stay below the size from which responses count against the limit and can be evicted.
-    private static let largeParts = GatewayOptions.countedAnswerBytes - 8 << 10
+    private static let largeParts = GatewayOptions.countedAnswerBytes - partOvershoot
+    /// A part may exceed its nominal size by one key in Base64 and the fields around it.
+    private static let partOvershoot: Int = 8 << 10
+    private static let maxWindowBytes: Int = 256 << 10
     private static let minPartBytes = 256
 
     private let quarter: Int
@@ -76,9 +79,10 @@ struct WatchMemory {
 
     var cacheBytes: Int { quarter }
     /// The size of one read of the log.
-    var windowBytes: Int { min(256 << 10, quarter / 8) }
+    var windowBytes: Int { min(Self.maxWindowBytes, quarter / 8) }
 
-    /// Once large parts have used their quarter, the other suffices for a small part for every watcher.
+    /// The size of the next part. Parts are large until they have used one quarter of the memory. A second quarter
+    /// suffices for a small part for every watcher.
     var partBytes: Int { unsentBytes + Self.largeParts <= quarter ? Self.largeParts : smallParts }
 }
 

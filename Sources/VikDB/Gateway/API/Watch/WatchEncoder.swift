@@ -28,7 +28,9 @@ extension ChangeEncoder {
     ///
     /// - Returns: where the rest begins; nil if there is none.
     mutating func value(_ whole: Span<UInt8>, from start: Int, limit: Int) -> Int? {
-        let end = min(whole.count, start + (max(0, limit - count) / 4 + 1) * 3)
+        // Base64 turns three bytes into four. At least one group is written, so that every part makes progress.
+        let groups = max(0, limit - count) / 4 + 1
+        let end = min(whole.count, start + groups * 3)
         value(whole.extracting(start..<end))
         return end < whole.count ? end : nil
     }
@@ -38,57 +40,64 @@ extension ChangeEncoder {
 struct WatchEncoder: ChangeEncoder {
     private let format: WatchFormat
     private let cluster: UInt64
-    private(set) var bytes = ByteBuffer()
+    private var json: JSONWriter = JSONWriter()
+
+    var bytes: ByteBuffer { json.bytes }
 
     init(_ format: WatchFormat, cluster: UInt64) {
         self.format = format
         self.cluster = cluster
     }
 
+    /// Begins a message, after the lines that precede it in a stream of Server-Sent Events.
+    ///
     /// - Parameter id: where a client can resume after this message; nil if it cannot.
-    private mutating func begin(_ start: StaticString, resumingAt id: LogIndex?) {
-        switch format {
-        case .objects, .etcd: break
-        case .events:
-            if let id { bytes.writeString("id: \(id)@\(WatchPosition.text(ofCluster: cluster))\n") }
-            bytes.writeStaticString("data: ")
-        case .elements: if count > 0 { bytes.writeStaticString(",") }
+    private mutating func begin(_ type: String, resumingAt id: LogIndex?) {
+        if case .events = format {
+            if let id { json.bytes.writeString("id: \(id)@\(WatchPosition.text(ofCluster: cluster))\n") }
+            json.bytes.writeStaticString("data: ")
         }
-        bytes.writeStaticString(start)
+        json.beginObject()
+        json.field("type", type)
     }
 
     private mutating func finish() {
+        json.endObject()
         switch format {
-        case .objects, .etcd: bytes.writeStaticString("}\n")
-        case .events: bytes.writeStaticString("}\n\n")
-        case .elements: bytes.writeStaticString("}")
+        case .objects, .etcd: json.endLine()
+        case .events:
+            // An empty line ends the event.
+            json.endLine()
+            json.endLine()
+        case .elements: break
         }
     }
 
     /// - Parameter isResumable: false while the state is still to come.
     mutating func created(at id: LogIndex, isResumable: Bool) {
-        begin(#"{"type":"created","id":"#, resumingAt: isResumable ? id : nil)
-        bytes.writeString(#"\#(id),"cluster":"\#(WatchPosition.text(ofCluster: cluster))""#)
+        begin("created", resumingAt: isResumable ? id : nil)
+        json.field("id", id)
+        json.field("cluster", WatchPosition.text(ofCluster: cluster))
         finish()
     }
 
-    /// Tells the client to discard its state. A browser's last id goes with it. An empty id would not do, because the
-    /// `since` in the browser's URL would then apply again.
+    /// Tells the client to discard its state, and replaces a browser's last id with one that no cluster has. An empty
+    /// id would not do, because the `since` in the browser's URL would then apply again.
     mutating func reset() {
-        if format == .events { bytes.writeString("id: \(WatchPosition.nowhere)\n") }
-        begin(#"{"type":"reset""#, resumingAt: nil)
+        if format == .events { json.bytes.writeString("id: \(WatchPosition.nowhere)\n") }
+        begin("reset", resumingAt: nil)
         finish()
     }
 
     mutating func synced(at id: LogIndex) {
-        begin(#"{"type":"synced","id":"#, resumingAt: id)
-        bytes.writeString(String(id))
+        begin("synced", resumingAt: id)
+        json.field("id", id)
         finish()
     }
 
     mutating func progress(at id: LogIndex) {
-        begin(#"{"type":"progress","id":"#, resumingAt: id)
-        bytes.writeString(String(id))
+        begin("progress", resumingAt: id)
+        json.field("id", id)
         finish()
     }
 
@@ -96,63 +105,63 @@ struct WatchEncoder: ChangeEncoder {
     ///
     /// - Parameter pause: milliseconds to wait before reconnecting.
     mutating func end(_ reason: WatchEnd, at id: LogIndex?, pause: Int) {
-        if format == .events { bytes.writeString("retry: \(pause)\n") }
+        if format == .events { json.bytes.writeString("retry: \(pause)\n") }
         // Only a request for exactly the missing entry is rejected at once, so a browser must resume from there.
-        begin(#"{"type":"end","code":"#, resumingAt: reason == .gone ? id : nil)
-        bytes.writeString(#""\#(reason.rawValue)""#)
-        if let id { bytes.writeString(#","id":\#(id)"#) }
-        bytes.writeString(#","retry_ms":\#(pause)"#)
+        begin("end", resumingAt: reason == .gone ? id : nil)
+        json.field("code", reason.rawValue)
+        if let id { json.field("id", id) }
+        json.field("retry_ms", pause)
         finish()
     }
 
     // MARK: Items and changes
 
     mutating func beginItem(_ key: Span<UInt8>, hasValue: Bool) {
-        begin(#"{"type":"item","key":""#, resumingAt: nil)
-        write(key, hasValue: hasValue)
+        begin("item", resumingAt: nil)
+        beginKeyAndValue(key, hasValue: hasValue)
     }
 
     mutating func finishItem(_ item: RangePage.Item) {
-        bytes.writeStaticString(#"","version":"#)
-        bytes.writeString(String(item.version))
-        bytes.writeMetadata(item.metadata)
+        json.endString()
+        json.field("version", item.version)
+        json.writeMetadata(item.metadata)
         finish()
     }
 
     mutating func beginEntry(_ id: LogIndex, _ changes: some Sequence<Change>) {
-        begin(#"{"type":"change","id":"#, resumingAt: id)
-        bytes.writeString(String(id))
-        bytes.writeStaticString(#","changes":["#)
+        begin("change", resumingAt: id)
+        json.field("id", id)
+        json.beginArray("changes")
     }
 
     mutating func finishEntry() {
-        bytes.writeStaticString("]")
+        json.endArray()
         finish()
     }
 
     mutating func beginChange(_ change: Change, at id: LogIndex, isFirst: Bool, hasValue: Bool) {
-        if !isFirst { bytes.writeStaticString(",") }
-        bytes.writeStaticString(change.value == nil ? #"{"op":"delete","key":""# : #"{"op":"put","key":""#)
-        write(change.key.readableBytesUInt8Span, hasValue: hasValue)
+        json.resume(afterValue: !isFirst)
+        json.beginObject()
+        json.field("op", change.value == nil ? "delete" : "put")
+        beginKeyAndValue(change.key.readableBytesUInt8Span, hasValue: hasValue)
     }
 
     mutating func finishChange(_ change: Change) {
-        if change.value == nil {
-            bytes.writeStaticString(#"","reason":""#)
-            bytes.writeString(change.cause.rawValue)
-        }
-        bytes.writeStaticString("\"")
-        if let metadata = change.metadata { bytes.writeMetadata(metadata) }
-        bytes.writeStaticString("}")
+        json.endString()
+        if change.value == nil { json.field("reason", change.cause.rawValue) }
+        if let metadata = change.metadata { json.writeMetadata(metadata) }
+        json.endObject()
     }
 
-    mutating func value(_ piece: Span<UInt8>) {
-        Base64.encode(piece, into: &bytes)
-    }
+    mutating func value(_ piece: Span<UInt8>) { json.appendBase64(piece) }
 
-    private mutating func write(_ key: Span<UInt8>, hasValue: Bool) {
-        Base64.encode(key, into: &bytes)
-        if hasValue { bytes.writeStaticString(#"","value":""#) }
+    /// Leaves a string open in either case: the value's if there is one, and otherwise the key's.
+    private mutating func beginKeyAndValue(_ key: Span<UInt8>, hasValue: Bool) {
+        json.beginString("key")
+        json.appendBase64(key)
+        guard hasValue else { return }
+        json.endString()
+        json.beginString("value")
     }
 }
 

@@ -10,13 +10,17 @@ struct WatchHandler: RequestHandler {
     }
 
     mutating func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
-        request.format = request.wait != nil ? .elements : context.acceptsEvents ? .events : .objects
-        // A reconnecting browser resends its original request.
-        if let place = context.lastEventID.flatMap({ WatchPosition($0) }) { request.resume(after: place) }
+        if request.wait != nil {
+            request.format = .elements
+        } else {
+            request.format = context.acceptsEvents ? .events : .objects
+        }
+        // A reconnecting browser resends its original request, so its last event's id overrides `since`.
+        if let id = context.lastEventID, let position = WatchPosition(id) { request.resume(after: position) }
         var head = Response(.ok, bodyCapacity: 0)
         head.content = .changes(request.format)
         return .watch(request, head: head) { changes, context in
-            .respond(.changes(changes, cluster: context.host.status.clusterToken))
+            .respond(.changes(changes, cluster: context.host.status.clusterFingerprint))
         }
     }
 }
@@ -24,14 +28,12 @@ struct WatchHandler: RequestHandler {
 extension Response {
     /// The response to a polling watcher.
     fileprivate static func changes(_ changes: WatchResult, cluster: UInt64) -> Response {
-        var response = Response(.ok, bodyCapacity: changes.lines.readableBytes + 128)
-        response.write(#"{"success":true,"id":"#)
-        response.write(changes.id)
-        response.write(#","cluster":""#)
-        response.body.writeString(WatchPosition.text(ofCluster: cluster))
-        response.write(#"","events":["#)
-        response.body.writeImmutableBuffer(changes.lines)
-        response.write("]}")
-        return response
+        .success(capacity: changes.lines.readableBytes + 128) { json in
+            json.field("id", changes.id)
+            json.field("cluster", WatchPosition.text(ofCluster: cluster))
+            json.beginArray("events")
+            json.bytes.writeImmutableBuffer(changes.lines)
+            json.endArray()
+        }
     }
 }

@@ -20,10 +20,9 @@ struct WatchPosition {
     /// A position that no cluster has, so that a client that resumes from it gets the whole state.
     static let nowhere: StaticString = "0@0000000000000000"
 
-    /// See ``NodeStatus/clusterToken``.
-    static func text(ofCluster token: UInt64) -> String {
-        let digits = String(token, radix: 16)
-        return String(repeating: "0", count: 16 - digits.count) + digits
+    /// See ``NodeStatus/clusterFingerprint``.
+    static func text(ofCluster fingerprint: UInt64) -> String {
+        String(fingerprint, radix: 16, width: 16)
     }
 
     /// Returns nil if no node could have issued `text`.
@@ -50,16 +49,19 @@ package struct WatchRequest {
     var cluster: UInt64?
     /// Whether to send the current state first if there is no position to resume from.
     var wantsState = false
-    /// The timeout of a long poll, in seconds; nil for a stream.
-    var wait: Int?
+    /// The timeout of a long poll; nil for a stream.
+    var wait: GatewayDuration?
+    var progress: ProgressInterval = .standard
     /// The caller only needs a wake-up, and then reads the data itself. It is also woken if the changes are
     /// unavailable.
     package var isHint = false
 
     var etcd: EtcdWatchOptions? { if case .etcd(let options) = format { options } else { nil } }
 
-    static let maxWait = 300
-    private static let names = ["prefix", "key", "since", "initial", "keys_only", "wait", "cluster", "encoding"]
+    static let allowedWaits: ClosedRange<GatewayDuration> = .seconds(1) ... .minutes(5)
+    private static let names = [
+        "prefix", "key", "since", "initial", "keys_only", "wait", "progress", "cluster", "encoding",
+    ]
 
     init() {}
 
@@ -68,26 +70,30 @@ package struct WatchRequest {
     /// - Throws: a 400 for a parameter that is malformed or unknown, a 413 for a key that is too long.
     package init(query: Span<UInt8>) throws(HTTPFailure) {
         var parameters = QueryParameters(Self.names, repeatable: ["prefix", "key"])
-        var (isBase64, hasBarePlus) = (false, false)
-        var (prefixes, keys): ([[UInt8]], [[UInt8]]) = ([], [])
+        var isBase64 = false
+        var hasBarePlus = false
+        var prefixes: [[UInt8]] = []
+        var keys: [[UInt8]] = []
+        var progressInterval: GatewayDuration?
         while let parameter = try parameters.next(in: query) {
             switch parameter.name {
             case "prefix", "key":
                 hasBarePlus = hasBarePlus || parameter.hasBarePlus
                 if parameter.name == "key" { keys.append(parameter.value) } else { prefixes.append(parameter.value) }
             case "since":
-                guard let place = WatchPosition(String(decoding: parameter.value, as: UTF8.self)) else {
+                guard let position = WatchPosition(String(decoding: parameter.value, as: UTF8.self)) else {
                     throw .malformed("parameter \"since\" is not an \"id\" from a watch stream")
                 }
-                resume(after: place)
+                resume(after: position)
             case "initial": wantsState = try parameter.flag()
             case "keys_only": isKeysOnly = try parameter.flag()
-            case "wait": wait = try Self.seconds(parameter)
+            case "wait": wait = try Self.duration(parameter)
+            case "progress": progressInterval = try Self.duration(parameter, in: ProgressInterval.allowed)
             case "cluster":
-                guard let token = UInt64(String(decoding: parameter.value, as: UTF8.self), radix: 16) else {
+                guard let fingerprint = UInt64(String(decoding: parameter.value, as: UTF8.self), radix: 16) else {
                     throw .malformed("parameter \"cluster\" is not a cluster id from a \"created\" line")
                 }
-                cluster = token
+                cluster = fingerprint
             default:
                 guard parameter.value.span.isEqual(to: "base64") else {
                     throw .malformed("parameter \"encoding\" is unknown, expected \"base64\"")
@@ -104,19 +110,29 @@ package struct WatchRequest {
             throw .malformed(
                 "\"initial\" and \"wait\" cannot be combined: read the state with GET /kv/range, then wait")
         }
-    }
-
-    mutating func resume(after place: WatchPosition) {
-        since = place.id
-        cluster = place.cluster ?? cluster
-    }
-
-    static func seconds(_ parameter: QueryParameters.Parameter) throws(HTTPFailure) -> Int {
-        guard let seconds = Int(String(decoding: parameter.value, as: UTF8.self)), (1...maxWait).contains(seconds)
-        else {
-            throw .malformed("parameter \"wait\" is not a number of seconds from 1 to \(maxWait)")
+        if let progressInterval {
+            guard wait == nil else { throw .malformed("\"progress\" is for streams, expected no \"wait\" with it") }
+            progress = ProgressInterval(progressInterval)
         }
-        return seconds
+    }
+
+    mutating func resume(after position: WatchPosition) {
+        since = position.id
+        cluster = position.cluster ?? cluster
+    }
+
+    /// Parses a whole number of seconds.
+    static func duration(
+        _ parameter: QueryParameters.Parameter, in allowed: ClosedRange<GatewayDuration> = allowedWaits
+    ) throws(HTTPFailure) -> GatewayDuration {
+        // The number is checked before it is converted, which could overflow.
+        let range = allowed.lowerBound.seconds...allowed.upperBound.seconds
+        guard let seconds = Int(String(decoding: parameter.value, as: UTF8.self)), range.contains(seconds) else {
+            throw .malformed(
+                "parameter \"\(parameter.name)\" is not a number of seconds from \(range.lowerBound) to "
+                    + "\(range.upperBound)")
+        }
+        return .seconds(seconds)
     }
 
     private static func decoded(
@@ -124,15 +140,7 @@ package struct WatchRequest {
     ) throws(HTTPFailure) -> [[UInt8]] {
         var keys: [[UInt8]] = []
         for text in texts {
-            let key: [UInt8]
-            do {
-                key = isBase64 ? try Base64.decode(text.span, .either) : text
-            } catch {
-                throw .malformed("parameter \"\(name)\" is not Base64, as encoding=base64 says: \(error.sentence)")
-            }
-            guard key.count <= GatewayLimits.readKey.value else {
-                throw .tooLarge("parameter \"\(name)\" is \(key.count) bytes", GatewayLimits.readKey)
-            }
+            let key = try KeyParameters.key(from: text, named: name, isBase64: isBase64)
             guard name == "prefix" || !key.isEmpty else { throw .malformed("parameter \"key\" is empty") }
             keys.append(key)
         }

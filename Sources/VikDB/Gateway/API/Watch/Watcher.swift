@@ -75,7 +75,7 @@ package struct Watcher {
     var isBetweenLines: Bool {
         switch phase {
         case .starting: true
-        case .listing(let position): position?.valueOffset ?? 0 == 0
+        case .listing(let position): (position?.valueOffset ?? 0) == 0
         case .following(_, let line): line == nil
         }
     }
@@ -99,7 +99,9 @@ package struct Watcher {
     package mutating func start(at position: LogIndex?, inCluster cluster: UInt64) -> Action {
         if let options = request.etcd, let position { return start(options, at: position) }
         self.cluster = cluster
-        let position = request.cluster ?? cluster == cluster ? position : nil
+        // A position in another cluster's log means nothing here.
+        let isSameCluster = request.cluster == nil || request.cluster == cluster
+        let position = isSameCluster ? position : nil
         if request.wantsState, position == nil || request.since == nil {
             phase = .listing(nil)
             return .none
@@ -130,14 +132,20 @@ package struct Watcher {
             encoder.created(at: index, isResumable: false)
             encoder.reset()
         }
-        for (place, item) in page.items.enumerated() {
-            if place > 0 || isBetweenLines { encoder.beginItem(item.key.span, hasValue: !request.isKeysOnly) }
+        // A large value may be cut between pages, so the first item may have begun and the last may continue.
+        let isLastCut = (page.next?.valueOffset ?? 0) > 0
+        for (number, item) in page.items.enumerated() {
+            if number > 0 || isBetweenLines { encoder.beginItem(item.key.span, hasValue: !request.isKeysOnly) }
             encoder.value(item.value.span)
-            let isCut = place == page.items.count - 1 && page.next?.valueOffset ?? 0 > 0
+            let isCut = isLastCut && number == page.items.count - 1
             if !isCut { encoder.finishItem(item) }
         }
-        if page.next == nil { encoder.synced(at: index) }
-        phase = page.next.map { .listing($0) } ?? .following(position: index, nil)
+        if let next = page.next {
+            phase = .listing(next)
+        } else {
+            encoder.synced(at: index)
+            phase = .following(position: index, nil)
+        }
         return send(encoder)
     }
 
@@ -165,27 +173,37 @@ package struct Watcher {
         _ matches: ArraySlice<Int>, of window: ChangeWindow, for options: EtcdWatchOptions, continuing line: OpenLine?,
         _ partBytes: Int, _ comparisons: inout Int
     ) -> Action {
-        var (encoder, rest, line) = (EtcdWatchEncoder(options, etcdHeader), matches, line)
-        while let index = rest.first.map({ window.indexes[$0] }) {
+        var encoder = EtcdWatchEncoder(options, etcdHeader)
+        var rest = matches
+        var line = line
+        while let firstMatch = rest.first {
+            let index = window.indexes[firstMatch]
             let entry = rest.prefix { window.indexes[$0] == index }
-            let (firstChange, firstWatch) = (window.firstChange(after: index - 1), line?.watch ?? 0)
+            let firstChange = window.firstChange(after: index - 1)
+            let firstWatch = line?.watch ?? 0
+            // Once any watch has been sent a part of this entry, the stream must not restart the entry.
             var isStarted = line != nil
             for (turn, watch) in options.watches.enumerated().dropFirst(firstWatch) {
-                let open = line.take().flatMap { $0.hasBegun ? $0 : nil }
-                let wanted = entry.filter {
-                    $0 >= firstChange + (open?.change ?? 0) && watch.wants(window.changes[$0], at: index)
-                }
+                // Only the first watch of this part can have a line to continue.
+                let open = line?.hasBegun == true ? line : nil
+                line = nil
+                let firstUnsent = firstChange + (open?.change ?? 0)
+                let wanted = entry.filter { $0 >= firstUnsent && watch.wants(window.changes[$0], at: index) }
                 comparisons += entry.count
-                // etcd's events cannot do without the metadata.
-                guard wanted.allSatisfy({ window.changes[$0].value == nil || window.changes[$0].metadata != nil })
-                else {
+                // etcd's event for a put needs the key's metadata. Without it the stream ends, after what precedes it.
+                let lacksMetadata = wanted.contains { match in
+                    window.changes[match].value != nil && window.changes[match].metadata == nil
+                }
+                guard !lacksMetadata else {
                     guard encoder.count > 0 else { return end(.gone, pause: 0) }
                     phase = .following(
                         position: index - 1, isStarted ? OpenLine(change: 0, watch: turn, hasBegun: false) : nil)
                     return send(encoder)
                 }
-                (encoder.watchID, encoder.writesPrevious) = (watch.id, watch.wantsPrevious)
+                encoder.watchID = watch.id
+                encoder.writesPrevious = watch.wantsPrevious
                 let next = write(wanted, of: window, continuing: open, partBytes: partBytes, to: &encoder)
+                // A position before this entry means that the part is full.
                 if case .following(index - 1, var stop) = next {
                     if stop == nil, isStarted { stop = OpenLine(change: 0, hasBegun: false) }
                     stop?.watch = turn
@@ -200,17 +218,24 @@ package struct Watcher {
         return send(encoder)
     }
 
+    /// Encodes the changes at the positions `matches`, until the part is full.
+    ///
     /// - Returns: the phase after the part.
     private func write(
         _ matches: [Int], of window: ChangeWindow, continuing line: OpenLine?, partBytes: Int,
         to encoder: inout some ChangeEncoder
     ) -> Phase {
-        // Most parts end between lines, where a stream can end properly.
-        let (wanted, limit) = isPoll ? (Self.pollBytes, Int.max / 2) : (partBytes / 4 * 3, partBytes)
-        var open = line == nil ? nil : matches.first.map { window.indexes[$0] }
+        // No line begins beyond `softLimit`, and a line is cut at `limit`. The gap lets most parts end between lines,
+        // where a stream can end properly. A long poll's lines are never cut.
+        let softLimit = isPoll ? Self.pollBytes : partBytes / 4 * 3
+        let limit = isPoll ? Int.max / 2 : partBytes
+        // The entry whose line has begun and not ended.
+        var open: LogIndex?
+        if line != nil, let first = matches.first { open = window.indexes[first] }
         var valueOffset = line?.valueOffset
-        for (place, match) in matches.enumerated() {
-            let (change, index) = (window.changes[match], window.indexes[match])
+        for (number, match) in matches.enumerated() {
+            let change = window.changes[match]
+            let index = window.indexes[match]
             func inLine(valueOffset: Int?) -> Phase {
                 let change = match - window.firstChange(after: index - 1)
                 return .following(position: index - 1, OpenLine(change: change, valueOffset: valueOffset))
@@ -218,26 +243,26 @@ package struct Watcher {
             let isFirst = open != index
             if isFirst {
                 if open != nil { encoder.finishEntry() }
-                guard encoder.count < wanted else { return .following(position: index - 1, nil) }
-                encoder.beginEntry(
-                    index, matches[place...].lazy.prefix { window.indexes[$0] == index }.map { window.changes[$0] })
+                guard encoder.count < softLimit else { return .following(position: index - 1, nil) }
+                let matchesOfEntry = matches[number...].lazy.prefix { window.indexes[$0] == index }
+                encoder.beginEntry(index, matchesOfEntry.map { window.changes[$0] })
                 open = index
             } else if encoder.count >= limit {
                 return inLine(valueOffset: nil)
             }
             let value = request.isKeysOnly ? nil : change.value
             if valueOffset == nil { encoder.beginChange(change, at: index, isFirst: isFirst, hasValue: value != nil) }
-            let (length, offset) = (value?.readableBytes ?? 0, valueOffset ?? 0)
-            if let value, offset <= length,
+            let length = value?.readableBytes ?? 0
+            let offset = valueOffset ?? 0
+            if let value, offset <= length {
                 let rest = encoder.value(value.readableBytesUInt8Span, from: offset, limit: limit)
-            {
-                return inLine(valueOffset: rest)
+                if let rest { return inLine(valueOffset: rest) }
             }
+            // Offsets beyond `length` are in the previous value.
             if encoder.writesPrevious, let previous = change.previous?.stored {
                 if offset <= length { encoder.beginPrevious(previous, of: change) }
-                if let rest = encoder.value(previous.bytes.span, from: max(0, offset - length), limit: limit) {
-                    return inLine(valueOffset: length + rest)
-                }
+                let rest = encoder.value(previous.bytes.span, from: max(0, offset - length), limit: limit)
+                if let rest { return inLine(valueOffset: length + rest) }
             }
             valueOffset = nil
             encoder.finishChange(change)
@@ -250,23 +275,23 @@ package struct Watcher {
     func wantsChange(in window: ChangeWindow, through index: LogIndex, comparisons: inout Int) -> Bool {
         guard let position, position < index, window.continues(position) else { return false }
         let first = window.firstChange(after: position)
-        let match = window.matches(request.filter, from: first, comparisons: &comparisons).first
-        return match.map { window.indexes[$0] <= index } ?? false
+        let matches = window.matches(request.filter, from: first, comparisons: &comparisons)
+        guard let match = matches.first else { return false }
+        return window.indexes[match] <= index
     }
 
     /// Whether it needs the previous versions of changes that `window` has without them. If so, it skips to those.
     mutating func needsPrevious(for window: ChangeWindow, comparisons: inout Int) -> Bool {
-        guard !window.hasPrevious, request.etcd?.wantsPrevious == true, let position, window.continues(position),
-            let first = window.matches(
-                request.filter, from: window.firstChange(after: position), comparisons: &comparisons
-            )
-            .first
-        else { return false }
-        skip(through: window.indexes[first] - 1)
+        guard !window.hasPrevious, request.etcd?.wantsPrevious == true else { return false }
+        guard let position, window.continues(position) else { return false }
+        let first = window.firstChange(after: position)
+        let matches = window.matches(request.filter, from: first, comparisons: &comparisons)
+        guard let match = matches.first else { return false }
+        skip(through: window.indexes[match] - 1)
         return true
     }
 
-    /// No entry up to `index` has changes that this watcher lacks.
+    /// Advances to `index`. The caller must know that no entry up to it has changes that this watcher lacks.
     package mutating func skip(through index: LogIndex) {
         if case .following(let position, nil) = phase { phase = .following(position: max(position, index), nil) }
     }
@@ -291,8 +316,9 @@ package struct Watcher {
     ///   - pause: milliseconds that the client should wait before it reconnects.
     ///   - failure: the response if no stream has begun.
     package func end(_ reason: WatchEnd, pause: Int, failure: HTTPFailure? = nil) -> Action {
-        // A browser would never reconnect after an error response.
-        guard hasBegun || request.format == .events && reason != .gone && reason != .forbidden else {
+        // A browser never reconnects after an error response, so it gets a stream if a retry could succeed.
+        let mayRetry = reason != .gone && reason != .forbidden
+        guard hasBegun || (request.format == .events && mayRetry) else {
             if reason == .gone {
                 return request.isHint ? .respond(WatchResult(id: 0, lines: ByteBuffer())) : .reject(.changesGone)
             }

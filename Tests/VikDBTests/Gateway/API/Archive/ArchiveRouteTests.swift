@@ -36,7 +36,8 @@ import VikWire
 
     @Test func theLagGrowsOnlyWhileAWriteIsNotArchived() throws {
         try withNode { node in
-            let (version, cluster) = (try node.put("k", "1"), try page(node).clusterID)
+            let version = try node.put("k", "1")
+            let cluster = try page(node).clusterID
             #expect(archive(node) == nil)
             try node.write("PUT", "/cluster/archive?cluster=\(cluster)&through=\(version)")
             _ = try poll(within: 20, for: "the report") { archive(node) }
@@ -61,8 +62,10 @@ import VikWire
         try withNode {
             $0.wallClock = { WallClock.now }
         } _: { node in
-            let (version, cluster) = (try node.put("k", "1"), try page(node).clusterID)
-            let (target, now) = ("/cluster/archive?cluster=\(cluster)&through=", WallClock.now.seconds)
+            let version = try node.put("k", "1")
+            let cluster = try page(node).clusterID
+            let target = "/cluster/archive?cluster=\(cluster)&through="
+            let now = WallClock.now.seconds
             try node.write("PUT", target + "\(version)&backup=2&backup_time=\(now - 500)&backup_due=\(now - 100)")
             try node.write("PUT", target + "\(version)&backup=1&backup_time=\(now - 9_000)")
             _ = try poll(within: 20, for: "the report") { archive(node) }

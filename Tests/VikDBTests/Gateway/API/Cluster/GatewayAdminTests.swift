@@ -223,7 +223,7 @@ import VikWire
                     isLeader: true),
                 MemberStatus(
                     id: MemberID(rawValue: 16), nodeName: "node\"4", address: "b:1", apiAddress: nil, role: .voterToBe,
-                    isLeader: false, match: 7, lag: 3, lastContactMilliseconds: 20, snapshotPercent: 42),
+                    isLeader: false, match: 7, lag: 3, sinceLastContact: .milliseconds(20), snapshotPercent: 42),
             ]
             gateway.service.status = status
             #expect(
@@ -246,7 +246,7 @@ import VikWire
             status.members = [
                 MemberStatus(
                     id: MemberID(rawValue: 16), nodeName: "node2", address: "b:1", apiAddress: nil, role: .voter,
-                    isLeader: false, match: 0, lag: 9, silentMilliseconds: 7_000)
+                    isLeader: false, match: 0, lag: 9, silence: .seconds(7))
             ]
             gateway.service.status = status
             let members = try #require(gateway.client().request("GET", "/cluster/members")).text
@@ -284,7 +284,7 @@ import VikWire
     @Test func metricsReportWriteSlowdownsAndStalls() async throws {
         var metrics = NodeMetrics()
         for pressure in [.slowdown, .slowdown, .none, .slowdown, .stall, .slowdown, .stall] as [WritePressure] {
-            metrics.pressure.tick(pressure, milliseconds: 10)
+            metrics.pressure.tick(pressure, lasting: .milliseconds(10))
         }
         try await GatewayHarness.run { [metrics] gateway in
             gateway.service.metrics = metrics
@@ -347,8 +347,16 @@ import VikWire
             }
             #expect(statuses { $0.isDiskFull = true } == [503, 200])
             #expect(statuses { $0.isMajorityFull = true } == [503, 200])
-            #expect(statuses { ($0.isDiskFull, $0.diskStall) = (true, "hangs") } == [503, 503])
-            #expect(statuses { ($0.isMajorityFull, $0.commitStall) = (true, "hangs") } == [503, 503])
+            #expect(
+                statuses {
+                    $0.isDiskFull = true
+                    $0.diskStall = "hangs"
+                } == [503, 503])
+            #expect(
+                statuses {
+                    $0.isMajorityFull = true
+                    $0.commitStall = "hangs"
+                } == [503, 503])
         }
     }
 
@@ -379,12 +387,12 @@ import VikWire
             #expect(client.request("GET", "/cluster/status")?.json["trouble"] as? String == "a write is out")
             var full = ScriptedService.leader
             full.isDiskFull = true
-            full.refusedFile = "/data/000007.sst"
+            full.rejectedFile = "/data/000007.sst"
             gateway.service.status = full
-            let refused = try #require(client.request("GET", "/readyz"))
-            #expect(refused.status == 503)
+            let rejected = try #require(client.request("GET", "/readyz"))
+            #expect(rejected.status == 503)
             #expect(
-                refused.text.contains(
+                rejected.text.contains(
                     "failed disk: the disk is full, writes are refused: no room for /data/000007.sst\n"))
             var failed = ScriptedService.leader
             failed.failure = "the disk is gone"

@@ -59,10 +59,10 @@ import VikWire
             #expect(client.isClosed)
             // If nothing has been sent yet, the client gets an error response.
             gateway.service.dictated = .notServed(.backupUnderWay)
-            let refusal = try #require(gateway.client().request("GET", "/cluster/backup"))
-            #expect(refusal.status == 503)
-            #expect(refusal.json["code"] as? String == "busy")
-            #expect(refusal.headers["retry-after"] == "1")
+            let rejection = try #require(gateway.client().request("GET", "/cluster/backup"))
+            #expect(rejection.status == 503)
+            #expect(rejection.json["code"] as? String == "busy")
+            #expect(rejection.headers["retry-after"] == "1")
         }
     }
 

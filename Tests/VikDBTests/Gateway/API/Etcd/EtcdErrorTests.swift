@@ -82,10 +82,11 @@ import VikWire
         (AnyOutcome.notApplied(.noQuorum), 14), (.unknown(.timedOut), 14), (.notApplied(.diskFull), 8),
         (.notApplied(.engineBehind), 8), (.notApplied(.notLeader(leader: APIAddress("10.0.0.7:8080"))), 14),
     ])
-    func refusalsAreNeverRedirects(outcome: AnyOutcome, expected: Int) throws {
+    func rejectionsAreNeverRedirects(outcome: AnyOutcome, expected: Int) throws {
         try EmbeddedGateway.run { gateway in
             gateway.service.status = ScriptedService.follower(of: "10.0.0.7:8080")
-            (gateway.service.status.level, gateway.service.dictated) = (.newest, outcome)
+            gateway.service.status.level = .newest
+            gateway.service.dictated = outcome
             let client = try gateway.client()
             client.send("POST /v3/kv/put HTTP/1.1\r\nHost: x\r\nContent-Length: 14\r\n\r\n" + Self.put)
             gateway.advance(by: .seconds(10))
@@ -93,10 +94,10 @@ import VikWire
         }
     }
 
-    @Test(arguments: [Refusal.overloaded, .engineBehind, .diskFull])
-    func keepAliveThatCannotBeServedIsUnavailable(refusal: Refusal) throws {
+    @Test(arguments: [Rejection.overloaded, .engineBehind, .diskFull])
+    func keepAliveThatCannotBeServedIsUnavailable(rejection: Rejection) throws {
         try withGateway { service, client throws in
-            service.dictated = .notApplied(refusal)
+            service.dictated = .notApplied(rejection)
             #expect(try code(of: client.request("POST", "/v3/lease/keepalive", #"{"ID":1}"#)) == 14)
         }
     }

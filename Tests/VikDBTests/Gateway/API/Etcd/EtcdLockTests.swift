@@ -13,7 +13,8 @@ import VikTestSupport
     /// Grants the lease, and asks for the lock `a` without waiting for the response.
     private func request(_ node: WatchedNode, lease: Int, thenWaiters count: Int) throws -> TestClient {
         try post(node, "lease/grant", #"{"TTL":600,"ID":\#(lease)}"#)
-        let (client, body) = (node.client(), #"{"name":"YQ==","lease":\#(lease)}"#)
+        let client = node.client()
+        let body = #"{"name":"YQ==","lease":\#(lease)}"#
         client.send("POST /v3/lock/lock HTTP/1.1\r\nHost: x\r\nContent-Length: \(body.utf8.count)\r\n\r\n" + body)
         try poll(within: 30, for: "\(count) waiters") { waiters(node) == count ? () : nil }
         return client
@@ -72,9 +73,8 @@ import VikTestSupport
 
     @Test func tokenCannotClaimTheLockOfAnotherTokensLease() throws {
         try TokenNode.run { node throws in
-            let (owner, other) = (
-                try node.create("one", "read:a", "write:a"), try node.create("two", "read:a", "write:a")
-            )
+            let owner = try node.create("one", "read:a", "write:a")
+            let other = try node.create("two", "read:a", "write:a")
             #expect(try node.status("POST", "/v3/lease/grant", #"{"TTL":600,"ID":5}"#, as: owner) == 200)
             #expect(try node.status("POST", "/v3/lock/lock", #"{"name":"YQ==","lease":5}"#, as: owner) == 200)
             #expect(try node.status("POST", "/v3/lock/lock", #"{"name":"YQ==","lease":5}"#, as: other) == 403)

@@ -11,7 +11,8 @@ import VikWire
     }
 
     private func requestWatch(_ node: WatchedNode, _ fields: String, protocol version: String) -> WatchingClient {
-        let (client, body) = (node.client(), #"{"create_request":{"key":"YQ=="\#(fields)}}"#)
+        let client = node.client()
+        let body = #"{"create_request":{"key":"YQ=="\#(fields)}}"#
         client.send("POST /v3/watch HTTP/\(version)\r\nHost: x\r\nContent-Length: \(body.utf8.count)\r\n\r\n" + body)
         return WatchingClient(client: client)
     }
@@ -26,7 +27,8 @@ import VikWire
     @Test(arguments: [(0, 25), (2, 2), (10, 10), (12, 12), (25, 25), (26, 25)], [1, 2])
     func rangeOfSeveralPagesHasOneResponseAndTheWholeCount(limit: (sent: Int, keys: Int), order: Int) throws {
         var limits = GatewayLimits()
-        (limits.maxRangeLimit, limits.defaultRangeLimit) = (10, 10)
+        limits.maxRangeLimit = 10
+        limits.defaultRangeLimit = 10
         try withNode(limits: limits) { node in
             let keys = (10..<35).map { "k\($0)" }
             for key in keys { try node.put(key, "v") }
@@ -41,7 +43,8 @@ import VikWire
 
     @Test func sortedRangeBeyondOnePageFailsInsteadOfBeingCut() throws {
         var limits = GatewayLimits()
-        (limits.maxRangeLimit, limits.defaultRangeLimit) = (1, 1)
+        limits.maxRangeLimit = 1
+        limits.defaultRangeLimit = 1
         try withNode(limits: limits) { node in
             for key in ["a", "b"] { try node.put(key, "") }
             #expect(
@@ -53,7 +56,8 @@ import VikWire
     /// A node has only four pins.
     @Test func failedRangeOfSeveralPagesReleasesItsPin() throws {
         var limits = GatewayLimits()
-        (limits.maxRangeLimit, limits.defaultRangeLimit) = (1, 1)
+        limits.maxRangeLimit = 1
+        limits.defaultRangeLimit = 1
         try withNode(limits: limits) { node in
             for key in ["a", "b"] { try node.put(key, "") }
             for _ in 0..<6 {
@@ -67,7 +71,8 @@ import VikWire
 
     @Test func onlyAWatchThatAsksForProgressGetsIt() throws {
         try withNode { node in
-            let (silent, chatty) = (try watch(node, ""), try watch(node, #","progress_notify":true"#))
+            let silent = try watch(node, "")
+            let chatty = try watch(node, #","progress_notify":true"#)
             let revision = try node.put("b", "")
             #expect(chatty.lines(2)[1].contains(#""revision":"\#(revision)","raft_term":"#))
             try node.put("a", "")

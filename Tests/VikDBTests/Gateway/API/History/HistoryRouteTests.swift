@@ -14,7 +14,8 @@ import VikWire
     private func list(_ node: WatchedNode, _ target: String) throws -> [String] {
         let response = try get(node, target)
         let items = try #require(response.json["items"] as? [[String: Any]], "\(response.text)").map { item in
-            let (key, value) = (item["key"] as? String, item["value"] as? String)
+            let key = item["key"] as? String
+            let value = item["value"] as? String
             return [key, value].compactMap { $0.flatMap { Data(base64Encoded: $0) } }
                 .map { String(decoding: $0, as: UTF8.self) }.joined(separator: "=")
         }
@@ -143,9 +144,8 @@ import VikWire
 
     @Test func historyNeedsItsOwnRightAndNamesDeletedTokens() throws {
         try TokenNode.run { node in
-            let (writer, auditor) = (
-                try node.create("ci", "read:a/", "write:a/"), try node.create("audit", "history:a/")
-            )
+            let writer = try node.create("ci", "read:a/", "write:a/")
+            let auditor = try node.create("audit", "history:a/")
             let version = try #require(try node.send("PUT", "/raw/a/k", "1", as: writer).json["version"] as? Int)
             for target in ["/history?prefix=a/", "/raw/a/k?at=\(version)", "/kv/range?prefix=a/&at=\(version)"] {
                 #expect(try [writer, auditor].map { try node.status("GET", target, as: $0) } == [403, 200])

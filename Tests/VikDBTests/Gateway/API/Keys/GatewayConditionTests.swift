@@ -52,10 +52,10 @@ import VikTestSupport
     @Test func wildcardPreconditionsTestWhetherTheKeyExists() async throws {
         try await Self.run { client in
             #expect(client.request("GET", Self.key, headers: ["If-Match: *"])?.status == 404)
-            let refused = try #require(client.request("PUT", Self.key, Self.body, headers: ["If-Match: *"]))
-            #expect(refused.status == 412)
-            #expect(refused.json["version"] is NSNull)
-            #expect(refused.headers["etag"] == nil)
+            let rejected = try #require(client.request("PUT", Self.key, Self.body, headers: ["If-Match: *"]))
+            #expect(rejected.status == 412)
+            #expect(rejected.json["version"] is NSNull)
+            #expect(rejected.headers["etag"] == nil)
             #expect(client.request("DELETE", Self.key, headers: ["If-None-Match: *"])?.status == 200)
             #expect(client.request("PUT", Self.key, Self.body, headers: ["If-None-Match: *"])?.status == 200)
             #expect(client.request("PUT", Self.key, Self.body, headers: ["If-None-Match: *"])?.status == 412)

@@ -96,9 +96,9 @@ import VikTestSupport
             try node.write("PUT", "/raw/lock?lease=\(id)", "me")
             #expect(node.client().request("GET", "/raw/lock")?.headers["vik-lease"] == "\(id)")
             // The second client learns who holds it.
-            let refused = node.client().request("PUT", "/raw/lock", "you", headers: ["If-None-Match: *"])
-            #expect(refused?.status == 412)
-            #expect(refused?.text.contains(#""lease":\#(id)"#) == true, "\(refused?.text ?? "")")
+            let rejected = node.client().request("PUT", "/raw/lock", "you", headers: ["If-None-Match: *"])
+            #expect(rejected?.status == 412)
+            #expect(rejected?.text.contains(#""lease":\#(id)"#) == true, "\(rejected?.text ?? "")")
             for _ in 0..<10 {
                 try clock.advance(milliseconds: 200)
                 let renewal = node.client().request("POST", "/lease/renew", #"{"ids":[\#(id),1]}"#)

@@ -8,7 +8,8 @@ import VikWire
 @Suite(.ownThreads) struct FolderTests {
     /// Follows `next_path`, and returns the keys and subfolders of each page in order.
     private func pages(_ node: WatchedNode, _ query: String) throws -> [[[UInt8]]] {
-        var (pages, next) = ([[[UInt8]]](), Optional("/kv/range?" + query))
+        var pages = [[[UInt8]]]()
+        var next = Optional("/kv/range?" + query)
         while let path = next {
             let json = try #require(node.client().request("GET", path)).json
             let keys = try #require(json["items"] as? [[String: Any]], "\(json)").compactMap { $0["key"] as? String }
@@ -37,7 +38,9 @@ import VikWire
                 try node.write("DELETE", "/raw/" + escaped(key))
             }
             for _ in 0..<60 {
-                let (prefix, separator, limit) = (bytes(0...2), bytes(1...2), Int.random(in: 1...9, using: &random))
+                let prefix = bytes(0...2)
+                let separator = bytes(1...2)
+                let limit = Int.random(in: 1...9, using: &random)
                 let names = keys.filter { $0.starts(with: prefix) }.map { key in
                     Array(key[..<(key[prefix.count...].firstRange(of: separator)?.upperBound ?? key.count)])
                 }

@@ -29,7 +29,8 @@ import VikWire
                       {"op": "get", "key": "Yw=="}],
              "else": [{"op": "delete_range", "start_key": "YQ==", "end_key": "Yg=="}]}
             """#)
-        let (a, b) = (Array("a".utf8), Array("b".utf8))
+        let a = Array("a".utf8)
+        let b = Array("b".utf8)
         #expect(
             request.transaction
                 == Transaction(
@@ -122,9 +123,9 @@ import VikWire
             #expect(second.json["more"] == nil, "\(second.text)")
             #expect(Set(gateway.service.contents.keys) == [[98]])
             for target in ["/kv/range", "/kv/range?prefix=", "/kv/range?start=&limit=3"] {
-                let refused = try #require(client.request("DELETE", target))
-                #expect(refused.status == 400, "\(refused.text)")
-                #expect(refused.json["outcome"] as? String == "not_applied", "\(refused.text)")
+                let rejected = try #require(client.request("DELETE", target))
+                #expect(rejected.status == 400, "\(rejected.text)")
+                #expect(rejected.json["outcome"] as? String == "not_applied", "\(rejected.text)")
             }
             #expect(client.request("DELETE", "/kv/range?all=true")?.json["deleted"] as? Int == 1)
         }
@@ -154,9 +155,9 @@ import VikWire
             #expect(client.request("POST", "/kv/txn", body)?.status == 200)
             var page = RangePage(items: [], next: [98])
             gateway.service.dictated = .served(.page(page), index: 5)
-            let refused = try #require(client.request("POST", "/kv/txn", body))
-            #expect(refused.status == 429, "\(refused.text)")
-            #expect(refused.json["outcome"] as? String == "not_applied", "\(refused.text)")
+            let rejected = try #require(client.request("POST", "/kv/txn", body))
+            #expect(rejected.status == 429, "\(rejected.text)")
+            #expect(rejected.json["outcome"] as? String == "not_applied", "\(rejected.text)")
             #expect(gateway.service.writes == 1)
             // With too many keys to delete, the transaction still proceeds, because the other branch may be taken.
             page.count = WireLimits.maxOperationsPerCommand + 1

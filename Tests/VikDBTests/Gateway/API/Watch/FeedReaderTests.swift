@@ -16,7 +16,7 @@ import VikWire
         #expect(reader.beginRead() == nil)
     }
 
-    @Test func readerStartsAtTheAppliedIndexAndLeavesOlderEntriesToHistory() {
+    @Test func readerStartsAtTheAppliedIndexAndLeavesOlderEntriesToTheCatchUpReader() {
         var reader = TailReader()
         reader.observe(applied: 9)
         #expect([reader.join(at: 5), reader.join(at: 9)] == [false, true])
@@ -58,8 +58,8 @@ import VikWire
     }
 }
 
-@Suite struct HistoryReaderTests {
-    private var reader = HistoryReader<String>()
+@Suite struct CatchUpReaderTests {
+    private var reader = CatchUpReader<String>()
 
     init() {
         for (client, position) in [("a", 10), ("b", 3), ("c", 12), ("d", 20)] as [(String, LogIndex)] {

@@ -23,7 +23,8 @@ import VikWire
             let fourth = try node.write("DELETE", "/kv/YWI=")
             let a1 = #"{"op":"put","key":"YTE=","value":"MQ=="}"#
             let ab = #"{"op":"put","key":"YWI=","value":"Mw=="}"#
-            let (b, c) = (#"{"op":"put","key":"Yg==","value":"NA=="}"#, #"{"op":"put","key":"Yw==","value":"NQ=="}"#)
+            let b = #"{"op":"put","key":"Yg==","value":"NA=="}"#
+            let c = #"{"op":"put","key":"Yw==","value":"NQ=="}"#
             let noAB = #"{"op":"delete","key":"YWI=","reason":"delete"}"#
             #expect(
                 all.lines(4) == [
@@ -99,7 +100,8 @@ import VikWire
             writer.start()
             _ = try watch.begin()
             #expect(watch.line() == #"{"type":"reset"}"#)
-            var (state, place): ([String: String], UInt64?) = ([:], nil)
+            var state: [String: String] = [:]
+            var place: UInt64? = nil
             while state["cC80OTk="] != "bmV3IDQ5OQ==" {
                 let line = try #require(watch.line())
                 let object = try #require(try JSONSerialization.jsonObject(with: Data(line.utf8)) as? [String: Any])
@@ -273,7 +275,23 @@ import VikWire
         }
     }
 
+    /// Without the parameter, three lines would take 24 seconds.
+    @Test func progressParameterShortensOnlyItsOwnStreamsInterval() throws {
+        try withNode { node in
+            let rare = node.watch("?prefix=x&progress=60")
+            let frequent = node.watch("?prefix=x&progress=1")
+            _ = try rare.begin()
+            _ = try frequent.begin()
+            let start = ContinuousClock.now
+            #expect(frequent.lines(3).allSatisfy { $0.contains(#""type":"progress""#) })
+            #expect(ContinuousClock.now - start < .seconds(15))
+            let id = try node.put("x", "1")
+            #expect(rare.line()?.hasPrefix(#"{"type":"change","id":\#(id),"#) == true)
+        }
+    }
+
     @Test(arguments: [
+        "progress=0", "progress=61", "progress=", "progress=1.5", "progress=5&wait=5",
         "since=x", "since=-1", "since=01", "wait=0", "wait=301", "wait=1&initial=true", "key=", "initial=1",
         "prefix=%zz",
         "cluster=xyz", "since=1@x", "prefix=a+b", "encoding=hex", "prefix=%25&encoding=base64", "sinc=1",

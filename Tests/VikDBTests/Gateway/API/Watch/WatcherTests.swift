@@ -25,7 +25,8 @@ import VikWire
 
     /// Renders the whole window.
     private static func parts(_ watcher: inout Watcher, _ window: ChangeWindow, of bytes: Int) -> [String] {
-        var (parts, comparisons) = ([String](), 0)
+        var parts = [String]()
+        var comparisons = 0
         while case .send(let part) = watcher.render(window, partBytes: bytes, comparisons: &comparisons) {
             parts.append(String(buffer: part))
         }

@@ -115,6 +115,17 @@ struct LayeringTests {
         #expect(NameRules(exceptions: ["Role": "a test"]).findings(in: [sources[0]]).count == 1)
     }
 
+    // MARK: Statements
+
+    @Test(arguments: [
+        ("    (count, cost) = (0, 1)", 1), ("let (first, last) = try (open(), close())", 1), ("(a.b, c) = (", 1),
+        ("(left, right) = (right, left)", 0), ("let (key, value) = entry", 0),
+    ])
+    func tupleAssignmentIsReportedUnlessItIsASwap(line: String, count: Int) {
+        let source = SwiftSource(RepositoryFile(path: "A.swift", text: line))
+        #expect(StatementRules.findings(in: source).count == count)
+    }
+
     // MARK: Documents
 
     private func findings(_ files: KeyValuePairs<String, String>) -> [String] {

@@ -31,7 +31,8 @@ package struct CertificateValidity: Sendable, Equatable {
 
     /// Formats seconds since 1970 as a UTC date and time.
     package static func date(_ seconds: Int) -> String {
-        var (seconds, fields) = (seconds, tm())
+        var seconds = seconds
+        var fields = tm()
         gmtime_r(&seconds, &fields)
         func digits(_ number: Int32) -> String { (number < 10 ? "0" : "") + String(number) }
         return "\(fields.tm_year + 1900)-\(digits(fields.tm_mon + 1))-\(digits(fields.tm_mday)) "

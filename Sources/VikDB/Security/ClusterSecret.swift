@@ -117,7 +117,13 @@ extension ClusterSecret {
         let digits = text.compactMap { Character(UnicodeScalar($0)).hexDigitValue }
         guard digits.count == text.count else { return decoded(base64: text) }
         guard digits.count % 2 == 0 else { return nil }
-        return stride(from: 0, to: digits.count, by: 2).map { UInt8(digits[$0] << 4 | digits[$0 + 1]) }
+        var bytes: [UInt8] = []
+        for position in stride(from: 0, to: digits.count, by: 2) {
+            let high: Int = digits[position]
+            let low: Int = digits[position + 1]
+            bytes.append(UInt8(high << 4 | low))
+        }
+        return bytes
     }
 
     /// Accepts the standard or the URL-safe alphabet, with or without padding.

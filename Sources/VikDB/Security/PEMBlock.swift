@@ -13,7 +13,8 @@ struct PEMBlock {
         let text = SavedText.plain(file)
         let markers = text.split(separator: PEMMarker.dash).compactMap { PEMMarker($0, in: text) }
         return markers.indices.filter { markers[$0].isBegin }.map { place in
-            let (begin, next) = (markers[place], markers.dropFirst(place + 1).first)
+            let begin = markers[place]
+            let next = markers.dropFirst(place + 1).first
             let body = text[begin.range.upperBound..<(next?.range.lowerBound ?? text.endIndex)]
             // A truncated block is returned too, because skipping it would hide the damage.
             let isWhole = next.map { !$0.isBegin && $0.label == begin.label && !body.contains(PEMMarker.dash) } ?? false

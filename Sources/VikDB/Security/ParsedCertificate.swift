@@ -53,7 +53,8 @@ final class ParsedCertificate: Sendable {
 
     /// The certificate's validity period, in seconds since 1970.
     var validity: ClosedRange<Int> {
-        let (start, end) = (Self.seconds(X509_get0_notBefore(pointer)), Self.seconds(X509_get0_notAfter(pointer)))
+        let start = Self.seconds(X509_get0_notBefore(pointer))
+        let end = Self.seconds(X509_get0_notAfter(pointer))
         return min(start, end)...end
     }
 

@@ -19,11 +19,20 @@ package enum SecretStrength {
         let text = String(decoding: secret, as: UTF8.self)
         let folded = text.lowercased()
         let hasBothCases = text != folded && text != text.uppercased()
-        var known = Set(runs.flatMap(triples))
-        let surprises = triples(of: Array(folded.utf8)).count { known.insert($0).inserted }
-        guard surprises >= minSurprises, Set(secret).count >= minDistinct else { return "it has repetitions or runs" }
+        guard surprises(in: Array(folded.utf8)) >= minSurprises, Set(secret).count >= minDistinct else {
+            return "it has repetitions or runs"
+        }
         let isMixed = hasBothCases || text.contains(where: \.isNumber)
-        return isMixed && !placeholders.contains(where: folded.contains) ? nil : "it consists of words"
+        let hasPlaceholder = placeholders.contains(where: folded.contains)
+        guard isMixed, !hasPlaceholder else { return "it consists of words" }
+        return nil
+    }
+
+    /// Counts the different sequences of three characters in `text`, except those from the alphabet, the digits or a
+    /// row of the keyboard.
+    private static func surprises(in text: [UInt8]) -> Int {
+        let predictable = Set(runs.flatMap(triples))
+        return Set(triples(of: text)).subtracting(predictable).count
     }
 
     private static func triples(of text: [UInt8]) -> [ArraySlice<UInt8>] {

@@ -32,6 +32,8 @@ package final class SecureChannel: ChannelDuplexHandler {
     private var isOpen = false
     private let isServer: Bool
     private var isClosing = false
+    /// Whether the first pieces of a large write are being flushed.
+    private var isSplitting: Bool = false
 
     private init(_ tls: NIOSSLHandler, _ verification: PeerVerification? = nil) {
         self.tls = tls
@@ -77,9 +79,18 @@ package final class SecureChannel: ChannelDuplexHandler {
         }
         var bytes = unwrapOutboundIn(data)
         while bytes.readableBytes > Self.maxPieceBytes, let piece = bytes.readSlice(length: Self.maxPieceBytes) {
+            isSplitting = true
             context.writeAndFlush(wrapOutboundOut(piece), promise: nil)
+            isSplitting = false
         }
         context.write(wrapOutboundOut(bytes), promise: promise)
+    }
+
+    /// A plain socket never becomes writable during a write. A handler that heard of it then would flush before the
+    /// last piece, or send its next message between two pieces.
+    package func channelWritabilityChanged(context: ChannelHandlerContext) {
+        guard isSplitting, context.channel.isWritable else { return context.fireChannelWritabilityChanged() }
+        context.eventLoop.assumeIsolated().execute { context.fireChannelWritabilityChanged() }
     }
 
     /// Sends close_notify and closes the socket without waiting for a reply. TLS would wait for seconds and keep

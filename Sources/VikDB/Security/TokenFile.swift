@@ -12,8 +12,14 @@ package enum TokenFile {
     /// Reads `-root-token-file`. Returns nil if it is empty, or has only comments.
     package static func rootToken(at path: String) throws(PrivateFile.Failure) -> Token? {
         let lines = SavedText.plain(try PrivateFile.read(path, maxBytes: maxBytes)).split { "\r\n".utf8.contains($0) }
-        let active = lines.filter { $0.first { !" \t".utf8.contains($0) } != UInt8(ascii: "#") }
-        return try word(in: Array(active.joined(separator: [UInt8(ascii: "\n")]))).map(rootToken)
+        let withoutComments = lines.filter { !isComment($0) }.joined(separator: [UInt8(ascii: "\n")])
+        guard let text = try word(in: Array(withoutComments)) else { return nil }
+        return try rootToken(text)
+    }
+
+    private static func isComment(_ line: some Sequence<UInt8>) -> Bool {
+        let firstVisible = line.first { !" \t".utf8.contains($0) }
+        return firstVisible == UInt8(ascii: "#")
     }
 
     package static func rootToken(_ text: [UInt8]) throws(PrivateFile.Failure) -> Token {
@@ -28,7 +34,7 @@ package enum TokenFile {
             throw PrivateFile.Failure(description: "the secret is not random; \(advice)")
         }
         return Token(
-            name: String(decoding: name, as: UTF8.self), id: Token.rootID, rights: Rights([.admin]),
+            name: String(decoding: name, as: UTF8.self), id: .root, rights: Rights([.admin]),
             secret: TokenSecret(text: secret).hashes)
     }
 
@@ -37,7 +43,7 @@ package enum TokenFile {
     package static func clientToken(at path: String?) throws(PrivateFile.Failure) -> String? {
         let file = clientFile(at: path)
         // The flag's value is not quoted, since it may be a token that was given by mistake.
-        let origin = path != nil ? "-token-file" : file == nil ? "VIKDB_TOKEN" : "VIKDB_TOKEN_FILE"
+        let origin = if path != nil { "-token-file" } else if file != nil { "VIKDB_TOKEN_FILE" } else { "VIKDB_TOKEN" }
         do throws(PrivateFile.Failure) {
             guard let file else { return try text(in: Array((variable("VIKDB_TOKEN") ?? "").utf8)) }
             guard let token = try text(in: PrivateFile.readUnchecked(file, maxBytes: maxBytes)) else {
@@ -51,7 +57,10 @@ package enum TokenFile {
 
     /// The file that ``clientToken(at:)`` reads, if it reads one.
     package static func clientFile(at path: String?) -> String? {
-        path ?? (variable("VIKDB_TOKEN") == nil ? variable("VIKDB_TOKEN_FILE") : nil)
+        if let path { return path }
+        // VIKDB_TOKEN takes precedence over VIKDB_TOKEN_FILE.
+        guard variable("VIKDB_TOKEN") == nil else { return nil }
+        return variable("VIKDB_TOKEN_FILE")
     }
 
     /// The one word in a file, as editors save it; nil if there is none.

@@ -34,7 +34,9 @@ struct TrustedAuthorities: Sendable {
         to chain: [ParsedCertificate], as role: CertificateUse, checksDates: Bool = true
     ) -> CertificateObjection? {
         guard let first = chain.first else { return .unreadable }
-        let (context, trusted, others) = (X509_STORE_CTX_new(), OPENSSL_sk_new_null(), OPENSSL_sk_new_null())
+        let context = X509_STORE_CTX_new()
+        let trusted = OPENSSL_sk_new_null()
+        let others = OPENSSL_sk_new_null()
         defer {
             X509_STORE_CTX_free(context)
             OPENSSL_sk_free(trusted)

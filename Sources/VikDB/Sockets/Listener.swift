@@ -158,7 +158,8 @@ private final class ListeningSocket: Sendable {
         let descriptor = socket(
             isIPv6 ? AF_INET6 : AF_INET, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
         guard descriptor >= 0 else { return .failure(IOError(errnoCode: errno, reason: "socket")) }
-        var (yes, no) = (Int32(1), Int32(0))
+        var yes = Int32(1)
+        var no = Int32(0)
         let size = socklen_t(MemoryLayout<Int32>.size)
         setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &yes, size)
         // Make the IPv6 wildcard address accept IPv4 too, regardless of the system default.

@@ -18,7 +18,7 @@ struct CloseReason: Error, Equatable {
     static let stopped = Self(cause: "stopped")
     static let tooManyStrangers = Self(cause: "too many connections have not said hello")
     static let unknownToPeer = Self(cause: "it says that this node is no member of the cluster, or no longer")
-    static let storeRefused = Self(cause: "it refuses this node's directories: others are on record for this member")
+    static let storeRejected = Self(cause: "it refuses this node's directories: others are on record for this member")
     static let otherStore = Self(cause: "it presented a different store from the one on record, which has dialled")
     static let joinAnswered = Self(cause: "asked for its member id")
 
@@ -29,14 +29,14 @@ struct CloseReason: Error, Equatable {
     var isViolation: Bool { cause == Self.violationCause }
 
     /// The node rejects a well-formed message from the peer.
-    static func refused(_ reason: String) -> Self {
-        Self(cause: refusalCause, detail: reason)
+    static func rejected(_ reason: String) -> Self {
+        Self(cause: rejectionCause, detail: reason)
     }
 
-    var isRefusal: Bool { cause == Self.refusalCause }
+    var isRejection: Bool { cause == Self.rejectionCause }
 
     private static let violationCause = "broke the protocol"
-    private static let refusalCause = "the peer's message is refused"
+    private static let rejectionCause = "the peer's message is refused"
 }
 
 /// The cluster's secret, and certificates.

@@ -35,7 +35,8 @@ package struct ListeningAddress {
     package func find(besides peers: [PeerAddress], _ found: @escaping (SocketAddress?) -> Void) {
         if let certain { return found(certain) }
         guard !peers.isEmpty else { return found(nil) }
-        var (unknown, isOver) = (peers.count, false)
+        var unknown = peers.count
+        var isOver = false
         for peer in peers {
             peer.find { [own] result in
                 guard !isOver else { return }

@@ -30,7 +30,7 @@ extension MemberIdentity {
 
     /// The reply to a dialler from another cluster, which reveals only that the clusters differ. The real cluster id is
     /// withheld, because anyone who knows it could pose as a former member.
-    package func refusal(to hello: Hello, _ local: LocalHello) -> Hello {
+    package func rejection(to hello: Hello, _ local: LocalHello) -> Hello {
         var system = SystemRandomNumberGenerator()
         let stranger = LocalHello(
             clusterID: ClusterID(using: &system), state: .entries, level: local.level, highestLevel: local.highestLevel)
@@ -41,31 +41,31 @@ extension MemberIdentity {
         return answer
     }
 
-    /// Why a well-formed Hello is refused; nil if it comes from a peer. The rules are in `proto-spec.md`.
+    /// Why a well-formed Hello is rejected; nil if it comes from a peer. The rules are in `proto-spec.md`.
     ///
     /// - Parameter dialled: the member and channel that this node dialled; nil if the other side dialled.
-    package func refusal(
+    package func rejection(
         of hello: Hello, _ local: LocalHello, dialled: (member: MemberID, channel: PeerChannel)?,
         isPeer: (MemberID) -> Bool
-    ) -> HelloRefusal? {
+    ) -> HelloRejection? {
         let who = "\(hello.nodeName) at \(hello.address)"
         let clusterID = local.clusterID
         let isOfOwnCluster = hello.clusterID == clusterID && clusterID != .zero
         if hello.member == id {
-            return HelloRefusal(cause: "\(who) has this node's own member id")
+            return HelloRejection(cause: "\(who) has this node's own member id")
         }
         if let dialled, hello.member != dialled.member {
-            return HelloRefusal(cause: "\(who) answers, which is another member")
+            return HelloRejection(cause: "\(who) answers, which is another member")
         }
         if let dialled, hello.channel != dialled.channel {
-            return HelloRefusal(cause: "\(who) replied for a different channel")
+            return HelloRejection(cause: "\(who) replied for a different channel")
         }
         if hello.clusterID != clusterID, hello.clusterID != .zero, clusterID != .zero {
-            return HelloRefusal(
+            return HelloRejection(
                 cause: "\(who) belongs to another cluster", isOfOtherCluster: dialled == nil && hello.peer == id)
         }
         if !isPeer(hello.member) {
-            return HelloRefusal(
+            return HelloRejection(
                 cause: "\(who) is not a member of this cluster",
                 isOfFormerMember: dialled == nil && isOfOwnCluster && hello.peer == id,
                 isOfNewcomer: dialled == nil && clusterID != .zero && hello.clusterID == .zero,
@@ -73,10 +73,10 @@ extension MemberIdentity {
                     && (isOfOwnCluster && hello.peer == id || clusterID == .zero))
         }
         if hello.nodeName == nodeName {
-            return HelloRefusal(cause: "\(who) has this node's own -node-id")
+            return HelloRejection(cause: "\(who) has this node's own -node-id")
         }
         if hello.maxVersion < local.level.rawValue {
-            return HelloRefusal(
+            return HelloRejection(
                 cause: "\(who) speaks version \(hello.maxVersion) of the protocol, and this cluster needs "
                     + "\(local.level): start it with a newer vikdb",
                 isOutdated: true)
@@ -84,19 +84,19 @@ extension MemberIdentity {
         if hello.peer != id {
             // The sender expects a founder at this address that has since become another member or been replaced by
             // this node.
-            return HelloRefusal(
+            return HelloRejection(
                 cause: "\(who) means to reach another member",
                 isOfNewcomer: dialled == nil && clusterID != .zero && hello.clusterID == .zero)
         }
         let isOfPresumedCluster =
             clusterID == .zero && hello.clusterID == local.presumedClusterID && hello.clusterID != .zero
-        if hello.isStoreRefused, !isOfOwnCluster, !isOfPresumedCluster {
-            return HelloRefusal(
+        if hello.isStoreRejected, !isOfOwnCluster, !isOfPresumedCluster {
+            return HelloRejection(
                 cause: "\(who) refuses this node's store, but may belong to another cluster",
                 isByStrangers: clusterID == .zero && local.presumedClusterID == .zero)
         }
         if hello.isPeerUnknown, !isOfOwnCluster, !isOfPresumedCluster {
-            return HelloRefusal(
+            return HelloRejection(
                 cause: "\(who) does not know this node, but may belong to another cluster",
                 isByStrangers: clusterID == .zero && local.presumedClusterID == .zero)
         }
@@ -105,7 +105,7 @@ extension MemberIdentity {
 }
 
 /// Why a Hello ends its connection.
-package struct HelloRefusal {
+package struct HelloRejection {
     /// The same text for the same cause.
     let cause: String
     /// The sender belongs to another cluster. The reply says so, so that both sides log the reason.

@@ -15,7 +15,7 @@ struct PeerAuthentication {
     enum Verdict {
         /// The other side knows this secret. Send the reply, if there is one; the handshake follows.
         case known(ClusterSecret, answer: ByteBuffer?)
-        case refused(CloseReason)
+        case rejected(CloseReason)
     }
 
     private let side: Side
@@ -41,10 +41,10 @@ struct PeerAuthentication {
         switch side {
         case .dialler:
             let isKnown = secrets[0].accepts(proof, of: .acceptor, dialler: dialler, acceptor: acceptor)
-            return isKnown ? .known(secrets[0], answer: nil) : .refused(.otherSecret)
+            return isKnown ? .known(secrets[0], answer: nil) : .rejected(.otherSecret)
         case .acceptor:
             let secret = secrets.first { $0.accepts(proof, of: .dialler, dialler: dialler, acceptor: acceptor) }
-            guard let secret else { return .refused(.otherSecret) }
+            guard let secret else { return .rejected(.otherSecret) }
             return .known(secret, answer: self.proof(of: .acceptor, by: secret))
         }
     }
@@ -66,7 +66,7 @@ struct PlainAuthentication {
         case send(ByteBuffer, next: FrameDecoder.Mode)
         /// The other side knows this secret. Send the reply, if there is one; the handshake follows.
         case known(ClusterSecret, answer: ByteBuffer?)
-        case refused(CloseReason)
+        case rejected(CloseReason)
     }
 
     private let side: PeerAuthentication.Side
@@ -107,7 +107,7 @@ struct PlainAuthentication {
 
     private func prove(to reply: AuthenticationReply) -> Step {
         let known = secrets.first { $0.accepts(reply.proof, of: .acceptor, dialler: nonce, acceptor: reply.nonce) }
-        guard let secret = known else { return .refused(.otherSecret) }
+        guard let secret = known else { return .rejected(.otherSecret) }
         var bytes = ByteBuffer()
         let proof = secret.proof(of: .dialler, dialler: nonce, acceptor: reply.nonce)
         FrameEncoder.write(AuthenticationProof(proof: proof), into: &bytes)
@@ -124,6 +124,6 @@ struct PlainAuthentication {
 
     private func judge(_ proof: AuthenticationProof) -> Step {
         let isKnown = secrets[0].accepts(proof.proof, of: .dialler, dialler: challenge!, acceptor: nonce)
-        return isKnown ? .known(secrets[0], answer: nil) : .refused(.otherSecret)
+        return isKnown ? .known(secrets[0], answer: nil) : .rejected(.otherSecret)
     }
 }

@@ -279,7 +279,8 @@ final class PeerConnection: ChannelInboundHandler {
             return false
         case .waiting:
             // A real ClientHello is much shorter.
-            let (count, limit) = (rest.readableBytes, TransportOptions.maxReadBytes)
+            let count = rest.readableBytes
+            let limit = TransportOptions.maxReadBytes
             if count > limit {
                 end(.violation(.tooLarge(field: "first message", value: UInt64(count), limit: UInt64(limit))))
             }
@@ -296,7 +297,7 @@ final class PeerConnection: ChannelInboundHandler {
         case .known(let secret, let answer):
             self.secret = secret
             beginHandshake(after: answer)
-        case .refused(let ending): end(ending)
+        case .rejected(let ending): end(ending)
         }
     }
 
@@ -325,7 +326,7 @@ final class PeerConnection: ChannelInboundHandler {
         case .known(let secret, let answer):
             self.secret = secret
             beginHandshake(after: answer)
-        case .refused(let ending): end(ending)
+        case .rejected(let ending): end(ending)
         }
     }
 

@@ -175,13 +175,13 @@ final class PeerLink: PeerConnectionOwner {
 
     private func retry(after ending: CloseReason, wasOpen: Bool = false) {
         if ending == .closedAtEncryption, transport.options.plainPeers != nil { return dial(at: target, isPlain: true) }
-        let wasTurnedAway = ending == .unknownToPeer || ending == .storeRefused
+        let wasTurnedAway = ending == .unknownToPeer || ending == .storeRejected
         // Failures at a second address are not logged, because the two causes would alternate.
         if wasOpen || target === configured {
-            // A refusal has already been logged where it was decided.
+            // A rejection has already been logged where it was decided.
             if wasUnreachable, .now() < quietUntil {
                 logger.debug("the peer is not up yet: \(ending)")
-            } else if trouble != ending.cause, !ending.isRefusal {
+            } else if trouble != ending.cause, !ending.isRejection {
                 trouble = ending.cause
                 logger.warning("not connected to the peer: \(ending)")
             }
@@ -213,13 +213,13 @@ final class PeerLink: PeerConnectionOwner {
 
     func connection(_ connection: PeerConnection, received frame: Frame) throws(WireError) {
         let hello = try Hello(from: frame)
-        if let refusal = transport.refusal(of: hello, dialled: (member, channel)) {
-            if refusal.isByStrangers { transport.delegate.transportIsUnknown(to: hello) }
-            return connection.end(CloseReason(cause: refusal.cause))
+        if let rejection = transport.rejection(of: hello, dialled: (member, channel)) {
+            if rejection.isByStrangers { transport.delegate.transportIsUnknown(to: hello) }
+            return connection.end(CloseReason(cause: rejection.cause))
         }
-        if hello.isStoreRefused {
-            connection.end(.storeRefused)
-            return transport.delegate.transportIsRefused(by: hello)
+        if hello.isStoreRejected {
+            connection.end(.storeRejected)
+            return transport.delegate.transportIsRejected(by: hello)
         }
         if hello.isPeerUnknown {
             connection.end(.unknownToPeer)
@@ -229,7 +229,8 @@ final class PeerLink: PeerConnectionOwner {
         target.reached(at: connection.remoteAddress)
         open = connection
         openedAt = .now()
-        (trouble, quietUntil) = (nil, .distantPast)
+        trouble = nil
+        quietUntil = .distantPast
         logger.info("connected to the peer", metadata: ["label": "\(hello.nodeName)"])
         transport.delegate.transportConnected(hello, channel, acknowledged: acknowledged)
     }

@@ -21,7 +21,7 @@ final class PeerListener: PeerConnectionOwner {
     }
 
     /// Several nodes may dial from one host and be rejected for different reasons.
-    private struct LoggedRefusal: Hashable {
+    private struct LoggedRejection: Hashable {
         let host: String
         let cause: String
     }
@@ -45,8 +45,8 @@ final class PeerListener: PeerConnectionOwner {
     private var accepted: [Key: PeerConnection] = [:]
     /// Whether the current read brought a message.
     private var hasMessages = false
-    /// Logged refusals, so that each cause is logged once for each host.
-    private var refusals: Set<LoggedRefusal> = []
+    /// Logged rejections, so that each cause is logged once for each host.
+    private var rejections: Set<LoggedRejection> = []
 
     init(of transport: PeerTransport) {
         self.transport = transport
@@ -191,7 +191,7 @@ final class PeerListener: PeerConnectionOwner {
     func connectionEnded(_ connection: PeerConnection, _ ending: CloseReason) {
         guard let peer = connection.peer else {
             forgetStranger(connection)
-            return logRefusal(of: connection, ending)
+            return logRejection(of: connection, ending)
         }
         for isOnRecord in [true, false] {
             let key = Key(member: peer.member, channel: peer.channel, isOnRecord: isOnRecord)
@@ -209,31 +209,31 @@ final class PeerListener: PeerConnectionOwner {
         let announced = try HostPort.parse(hello.address).host
         guard connection.isNamed(announced) else { return connection.end(.otherName(announced)) }
         var reply = transport.answer(to: hello)
-        if let refusal = transport.refusal(of: hello, dialled: nil) {
-            if refusal.mayBeNew, transport.delegate.transportAcquainted(hello) {
+        if let rejection = transport.rejection(of: hello, dialled: nil) {
+            if rejection.mayBeNew, transport.delegate.transportAcquainted(hello) {
                 // It is a peer from now on, and will redial in a moment.
                 return connection.end(CloseReason(cause: "\(hello.nodeName) was previously unknown"))
             }
-            if refusal.isOfFormerMember {
+            if rejection.isOfFormerMember {
                 reply.isPeerUnknown = true
                 send(reply, on: connection)
             }
-            if refusal.isOfNewcomer {
-                reply = transport.refusal(to: hello)
+            if rejection.isOfNewcomer {
+                reply = transport.rejection(to: hello)
                 reply.isPeerUnknown = true
                 send(reply, on: connection)
             }
-            if refusal.isOfOtherStore, reply.understands(.storeRefusal) {
-                reply.isStoreRefused = true
+            if rejection.isOfOtherStore, reply.understands(.storeRejection) {
+                reply.isStoreRejected = true
                 send(reply, on: connection)
             }
-            if refusal.isOutdated { send(reply, on: connection) }
-            if refusal.isOfOtherCluster { send(transport.refusal(to: hello), on: connection) }
-            return connection.end(CloseReason(cause: refusal.cause))
+            if rejection.isOutdated { send(reply, on: connection) }
+            if rejection.isOfOtherCluster { send(transport.rejection(to: hello), on: connection) }
+            return connection.end(CloseReason(cause: rejection.cause))
         }
         forgetStranger(connection)
         let host = connection.remoteHost
-        refusals = refusals.filter { $0.host != host }
+        rejections = rejections.filter { $0.host != host }
         connection.established(with: hello, allowing: .messages(hello.channel))
         let isOnRecord = transport.delegate.isOnRecord(hello)
         let key = Key(member: hello.member, channel: hello.channel, isOnRecord: isOnRecord)
@@ -290,14 +290,14 @@ final class PeerListener: PeerConnectionOwner {
         }
     }
 
-    private func logRefusal(of connection: PeerConnection, _ ending: CloseReason) {
+    private func logRejection(of connection: PeerConnection, _ ending: CloseReason) {
         let host = connection.remoteHost
         // Neither a probe that only connects nor an answered request is worth a line.
         let isNews = ending != .closedByPeer && ending != .stopped && ending != .joinAnswered
-        let refusal = LoggedRefusal(host: host, cause: ending.cause)
-        guard isNews, !refusals.contains(refusal) else { return }
-        if refusals.count >= TransportOptions.maxRememberedRefusals { refusals.removeAll(keepingCapacity: true) }
-        refusals.insert(refusal)
+        let rejection = LoggedRejection(host: host, cause: ending.cause)
+        guard isNews, !rejections.contains(rejection) else { return }
+        if rejections.count >= TransportOptions.maxRememberedRejections { rejections.removeAll(keepingCapacity: true) }
+        rejections.insert(rejection)
         logger.warning("refused a replication connection: \(ending)", metadata: ["from": "\(host)"])
     }
 }

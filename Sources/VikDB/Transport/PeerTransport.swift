@@ -204,8 +204,8 @@ package final class PeerTransport {
     }
 
     /// Ends all connections to and from a peer that sent an illegal message. Both sides redial after the usual pause.
-    package func refuse(_ member: MemberID, reason: String) {
-        let ending = CloseReason.refused(reason)
+    package func reject(_ member: MemberID, reason: String) {
+        let ending = CloseReason.rejected(reason)
         links[member]?.end(ending)
         listener.end(ending, ofMember: member)
     }
@@ -281,8 +281,8 @@ package final class PeerTransport {
     }
 
     /// The reply to a dialler from another cluster.
-    func refusal(to hello: Hello) -> Hello {
-        identity.refusal(to: hello, delegate.localHello(to: hello.member))
+    func rejection(to hello: Hello) -> Hello {
+        identity.rejection(to: hello, delegate.localHello(to: hello.member))
     }
 
     /// Ends links to other stores of `peer`'s member, because the store on record has dialled.
@@ -321,13 +321,13 @@ package final class PeerTransport {
         links[member]?.redial()
     }
 
-    func refusal(of hello: Hello, dialled: (member: MemberID, channel: PeerChannel)?) -> HelloRefusal? {
+    func rejection(of hello: Hello, dialled: (member: MemberID, channel: PeerChannel)?) -> HelloRejection? {
         let local = delegate.localHello(to: hello.member)
-        if let refusal = identity.refusal(of: hello, local, dialled: dialled, isPeer: { links[$0] != nil }) {
-            return refusal
+        if let rejection = identity.rejection(of: hello, local, dialled: dialled, isPeer: { links[$0] != nil }) {
+            return rejection
         }
-        return delegate.storeRefusal(of: hello).map {
-            HelloRefusal(cause: "\(hello.nodeName) at \(hello.address) \($0)", isOfOtherStore: true)
+        return delegate.storeRejection(of: hello).map {
+            HelloRejection(cause: "\(hello.nodeName) at \(hello.address) \($0)", isOfOtherStore: true)
         }
     }
 

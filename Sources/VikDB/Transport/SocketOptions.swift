@@ -11,8 +11,8 @@ private func replicationOptions(_ options: TransportOptions) -> [(ChannelOptions
     [
         (.tcpOption(.tcp_nodelay), 1),
         (.socketOption(.so_keepalive), 1),
-        (.tcpOption(.keepIdle), options.idleSecondsBeforeProbe),
-        (.tcpOption(.keepInterval), TransportOptions.secondsBetweenProbes),
+        (.tcpOption(.keepIdle), Int(options.idleTimeBeforeProbe.wholeSeconds)),
+        (.tcpOption(.keepInterval), Int(TransportOptions.probeInterval.wholeSeconds)),
         (KernelTimeout.option, KernelTimeout.postponed),
     ]
 }
@@ -53,7 +53,7 @@ extension Channel {
     /// Call this before closing a socket, so that the kernel keeps unsent bytes no longer than the node would. Its
     /// error no longer reaches NIO.
     func letKernelGiveUp(after limit: TimeAmount) {
-        try? syncOptions?.setOption(KernelTimeout.option, value: Int(limit.nanoseconds / 1_000_000))
+        try? syncOptions?.setOption(KernelTimeout.option, value: Int(limit.wholeMilliseconds))
     }
 
     /// Calls `body` synchronously on the channel's loop, or not at all if the socket is closed.

@@ -18,7 +18,8 @@ package struct TransportOptions: Sendable {
     package var unacknowledgedTimeout: TimeAmount = .seconds(5)
     /// How often this is checked.
     package var watchInterval: TimeAmount = .milliseconds(500)
-    package var idleSecondsBeforeProbe = 10
+    /// The kernel takes this and ``probeInterval`` in whole seconds.
+    package var idleTimeBeforeProbe: TimeAmount = .seconds(10)
     /// How long to wait for the lookup of a peer's name before dialling its last known addresses. ``handshakeTimeout``
     /// begins after that.
     package var lookUpTimeout: TimeAmount = .seconds(2)
@@ -54,7 +55,7 @@ package struct TransportOptions: Sendable {
     }
 
     /// Several probes fit into ``unacknowledgedTimeout``, so that a single lost one has no effect.
-    static let secondsBetweenProbes = 1
+    static let probeInterval: TimeAmount = .seconds(1)
     /// The interval between TLS handshakes, for peer addresses and for all others. Each handshake costs the node's loop
     /// a large fraction of a millisecond.
     static let peersTurn = TimeAmount.milliseconds(2)
@@ -63,8 +64,8 @@ package struct TransportOptions: Sendable {
     static let maxReadBytes = 256 << 10
     /// A send buffer that has grown beyond this is released after a flush.
     static let maxIdleBufferBytes = 256 << 10
-    /// Refusals to remember, so that each is logged once.
-    static let maxRememberedRefusals = 64
+    /// Rejections to remember, so that each is logged once.
+    static let maxRememberedRejections = 64
 
     func maxQueueBytes(_ channel: PeerChannel) -> Int {
         switch channel {
@@ -100,10 +101,10 @@ package protocol TransportDelegate: AnyObject {
     func transportIsUnknown(to peer: Hello)
     /// A peer of this cluster replied that another store is on record for this node. The transport keeps dialling it,
     /// with the longest pause.
-    func transportIsRefused(by peer: Hello)
+    func transportIsRejected(by peer: Hello)
     /// Called at each handshake. Returns why the peer's store is rejected for now, with the same text for the same
     /// cause, or nil if it is accepted.
-    func storeRefusal(of peer: Hello) -> String?
+    func storeRejection(of peer: Hello) -> String?
     /// Whether this node has the peer's store on record.
     func isOnRecord(_ peer: Hello) -> Bool
     /// Called when this node dials a peer, before it sends its Hello.

@@ -31,7 +31,8 @@ import VikTestSupport
 
     /// Peers would reject a node whose files do not match.
     @Test func ownCertificateMustBeSignedByAConfiguredAuthority() throws {
-        let (own, other) = (CertificateAuthority(), CertificateAuthority())
+        let own = CertificateAuthority()
+        let other = CertificateAuthority()
         let node = own.sign(names: ["a"], validDays: 1)
         func credentials(_ authorities: [UInt8]) throws -> PeerCredentials {
             try PeerCredentials(certificate: node.certificate, key: node.key, authorities: authorities, secrets: [])
@@ -78,7 +79,8 @@ import VikTestSupport
 
     /// Its file may hold other certificates, which are kept.
     @Test func renewedAuthorityStillVerifiesEarlierCertificates() throws {
-        let (former, other) = (CertificateAuthority(validDays: 1), CertificateAuthority())
+        let former = CertificateAuthority(validDays: 1)
+        let other = CertificateAuthority()
         let node = former.sign(names: ["a"], validDays: 1)
         let joined = CertificateAuthority.Files(
             certificate: other.files.certificate + former.files.certificate, key: former.files.key)

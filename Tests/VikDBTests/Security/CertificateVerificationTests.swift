@@ -14,7 +14,8 @@ import VikTestSupport
     /// - Returns: the errors on both sides; empty if the client's message arrived.
     private static func errors(server: @escaping Handlers, client: @escaping Handlers) async throws -> [String] {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-        let (atServer, atClient) = (ChannelRecorder(), ChannelRecorder())
+        let atServer = ChannelRecorder()
+        let atClient = ChannelRecorder()
         let listener = try await ServerBootstrap(group: group)
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
@@ -122,7 +123,8 @@ import VikTestSupport
                 "-untrusted", try file(chain.dropFirst() + ["other-authority.pem"], as: "untrusted"),
                 Certificates.path(chain[0]),
             ]
-            (openssl.standardOutput, openssl.standardError) = (FileHandle.nullDevice, FileHandle.nullDevice)
+            openssl.standardOutput = FileHandle.nullDevice
+            openssl.standardError = FileHandle.nullDevice
             try openssl.run()
             let errors = try await Self.errorsOfPeers(showing: chain, trusting: authorities)
             openssl.waitUntilExit()
@@ -135,7 +137,8 @@ import VikTestSupport
         let directory = TemporaryDirectory()
         defer { extendLifetime(directory) }
         try Data(Certificates.bytes("authority.pem")).write(to: URL(filePath: "\(directory.path)/d3008787.0"))
-        let (server, client) = (try APICredentials.test(), try APIClientCredentials(authorityFile: directory.path))
+        let server = try APICredentials.test()
+        let client = try APIClientCredentials(authorityFile: directory.path)
         #expect(
             try await Self.errors(server: { server.accepting() }, client: { try client.dialling(name: nil) }) == [])
     }

@@ -17,25 +17,37 @@ import VikTestSupport
     private static func days(_ ends: (_ day: Int) -> [CertificateValidity]) -> [(day: Int, cause: ExpiryWarnings.Cause)]
     {
         var warnings = ExpiryWarnings()
-        return (0..<365 * 48).flatMap { half in
-            warnings.due(ends(half / 48), at: start + half * 1_800 + 1).map { (half / 48, $0.cause) }
+        let checksPerDay: Int = 48
+        let interval: Int = Self.day / checksPerDay
+        var logged: [(day: Int, cause: ExpiryWarnings.Cause)] = []
+        for day in 0..<365 {
+            let midnight: Int = start + day * Self.day
+            for check in 0..<checksPerDay {
+                let now: Int = midnight + check * interval + 1
+                for warning in warnings.due(ends(day), at: now) { logged.append((day: day, cause: warning.cause)) }
+            }
         }
+        return logged
     }
 
     @Test func warningsBecomeMoreFrequentAsExpiryApproaches() {
         let words = Self.days { _ in [Self.end(after: 100)] }.prefix(9)
         #expect(words.map(\.day) == [70, 86, 93, 97, 98, 99, 100, 101, 102])
-        #expect(words.map(\.cause) == Array(repeating: .expiresSoon, count: 6) + Array(repeating: .expired, count: 3))
+        let before = [ExpiryWarnings.Cause](repeating: .expiresSoon, count: 6)
+        let after = [ExpiryWarnings.Cause](repeating: .expired, count: 3)
+        let causes: [ExpiryWarnings.Cause] = words.map(\.cause)
+        #expect(causes == before + after)
     }
 
     /// Files are also reloaded for other reasons.
     @Test func reloadingCertificatesDoesNotRepeatAWarning() {
         // A new two-day certificate is issued every day.
         let words = Self.days { day in
-            [
+            let expiry: Int = Self.start + (day + 2) * Self.day
+            return [
                 CertificateValidity(
                     source: .own, isAuthority: false, subject: "CN=\(day)",
-                    validity: Self.start...Self.start + (day + 2) * Self.day)
+                    validity: Self.start...expiry)
             ]
         }
         #expect(words.map(\.day) == [0])

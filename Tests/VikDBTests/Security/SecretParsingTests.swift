@@ -71,7 +71,7 @@ import VikTestSupport
             Self.base64, Self.urlSafe, Self.hex, "\(Self.base64)\n\n\(Self.short)==\n",
             " \t\(Self.hex.uppercased())\r\n",
         ]
-        Fuzzer.run(samples.map { Array($0.utf8) }, refusal: SecretError.self) { input, _ in
+        Fuzzer.run(samples.map { Array($0.utf8) }, rejection: SecretError.self) { input, _ in
             let count = try ClusterSecret.parse(input).count
             let lines = input.split(separator: UInt8(ascii: "\n")).map { try? ClusterSecret.parse(Array($0)).count }
             try #require((1...8).contains(count) && lines.reduce(0) { $0 + ($1 ?? 0) } == count)

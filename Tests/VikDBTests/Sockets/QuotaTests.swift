@@ -26,7 +26,9 @@ import VikWire
 
     /// One address may have everything, until another one wants some.
     @Test func newHolderEvictsTheOldestOfTheAddressWithTheLargestShare() throws {
-        let (a, b, c) = (try Self.source("10.0.0.1"), try Self.source("10.0.0.2"), try Self.source("10.0.0.3"))
+        let a = try Self.source("10.0.0.1")
+        let b = try Self.source("10.0.0.2")
+        let c = try Self.source("10.0.0.3")
         var budget = Quota<Int>(limit: 4)
         for holder in 1...4 { #expect(budget.admit(holder, of: a) == nil) }
         #expect(budget.admit(5, of: a) == 1, "an address with all places replaces its own")
@@ -44,7 +46,8 @@ import VikWire
     }
 
     @Test func takingAnAmountEvictsOnlyFromAddressesWithALargerShare() throws {
-        let (a, b) = (try Self.source("10.0.0.1"), try Self.source("10.0.0.2"))
+        let a = try Self.source("10.0.0.1")
+        let b = try Self.source("10.0.0.2")
         var budget = Quota<Int>(limit: 100)
         for holder in 1...3 { #expect(budget.take(30, for: holder, of: a) == []) }
         #expect(budget.take(20, for: 4, of: a) == nil)

@@ -111,7 +111,8 @@ import VikWire
     }
 
     @Test func joinRequestRequiresTheSameClusterSecret() async throws {
-        let (secret, other) = (TransportSecretTests.secret, TransportSecretTests.other)
+        let secret = TransportSecretTests.secret
+        let other = TransportSecretTests.other
         try await Self.member(secrets: [secret]) { node in
             let answer = try await Self.ask(node.port, secrets: [secret])
             #expect(answer.reply == Self.reply)

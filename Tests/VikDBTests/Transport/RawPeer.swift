@@ -1,3 +1,4 @@
+import Glibc
 import NIOCore
 import NIOPosix
 import Synchronization
@@ -99,14 +100,30 @@ final class RawPeer: Sendable {
         try await socket.setOption(.autoRead, value: false).get()
     }
 
+    /// Whether ``setDeaf(_:)`` works. Some kernels let only root attach a filter to a TCP socket.
+    static let canBeDeaf: Bool = {
+        let descriptor = Glibc.socket(AF_INET, streamType, 0)
+        defer { Glibc.close(descriptor) }
+        var filter = SocketFilter()
+        return withUnsafeMutablePointer(to: &filter) { instructions in
+            var program = FilterProgram(instructions: instructions)
+            let size = socklen_t(MemoryLayout<FilterProgram>.size)
+            return setsockopt(descriptor, SOL_SOCKET, attachFilter, &program, size) == 0
+        }
+    }()
+
+    // Linux's SOCK_STREAM, SO_ATTACH_FILTER and SO_DETACH_FILTER.
+    private static let streamType: Int32 = 1
+    private static let attachFilter: Int32 = 26
+    private static let detachFilter: Int32 = 27
+
     /// While the peer is deaf, the kernel drops all packets for this socket, like a network with total loss, so nothing
     /// is acknowledged.
     func setDeaf(_ isDeaf: Bool) async throws {
         let filter = UnsafeMutablePointer<SocketFilter>.allocate(capacity: 1)
         defer { filter.deallocate() }
         filter.initialize(to: SocketFilter())
-        // SO_ATTACH_FILTER and SO_DETACH_FILTER from Linux's <asm-generic/socket.h>.
-        let option = NIOBSDSocket.Option(rawValue: isDeaf ? 26 : 27)
+        let option = NIOBSDSocket.Option(rawValue: isDeaf ? Self.attachFilter : Self.detachFilter)
         let provider = socket as! any SocketOptionProvider
         try await provider.unsafeSetSocketOption(
             level: .socket, name: option, value: FilterProgram(instructions: filter)
@@ -167,7 +184,7 @@ extension TransportNode {
     /// Dials this node, which must not accept it.
     ///
     /// - Returns: what the node sends before it closes the connection, or nil if it sends nothing.
-    func refusal(of hello: Hello) async throws -> Hello? {
+    func rejection(of hello: Hello) async throws -> Hello? {
         let raw = try await RawPeer.dial(port)
         try await raw.send(hello.dialled)
         let answer = try await raw.next(.helloReply).map { try Hello(from: $0) }

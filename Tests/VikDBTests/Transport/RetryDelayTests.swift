@@ -23,7 +23,9 @@ import VikDB
     }
 
     @Test func jitterIsDeterminedByTheSeed() {
-        var (first, same, other) = (Self.delay(seed: 1), Self.delay(seed: 1), Self.delay(seed: 2))
+        var first = Self.delay(seed: 1)
+        var same = Self.delay(seed: 1)
+        var other = Self.delay(seed: 2)
         let pauses = Self.pauses(&first)
         #expect(Self.pauses(&same) == pauses)
         #expect(Self.pauses(&other) != pauses)

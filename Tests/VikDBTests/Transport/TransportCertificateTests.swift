@@ -118,10 +118,11 @@ import VikWire
 
     // MARK: Changes while nodes run
 
-    /// Rotating a secret as in docs/operations.md. Only the last step closes connections: those opened with the old
+    /// Rotating a secret as in docs/security.md. Only the last step closes connections: those opened with the old
     /// secret, which then reconnect.
     @Test func removingASecretClosesTheConnectionsThatUsedIt() async throws {
-        let (old, new) = (Self.secret, TransportSecretTests.other)
+        let old = Self.secret
+        let new = TransportSecretTests.other
         let credentials = [try #require(Rotating.knowing([old])), try #require(Rotating.knowing([old]))]
         try await Self.pair(credentials[0], credentials[1]) { nodes in
             try await Self.expectConnected(nodes)

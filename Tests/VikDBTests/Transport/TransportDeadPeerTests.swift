@@ -17,14 +17,15 @@ import VikWire
 
     @Sendable private static func probing(_ options: inout TransportOptions) {
         impatient(&options)
-        options.idleSecondsBeforeProbe = 1
+        options.idleTimeBeforeProbe = .seconds(1)
     }
 
     private static func gaveUp(_ node: TransportNode) -> Int {
         node.log.warnings.count { $0.contains("does not acknowledge what it is sent") }
     }
 
-    @Test func connectionWithUnacknowledgedBytesIsClosedAndRedialled() async throws {
+    @Test(.enabled(if: RawPeer.canBeDeaf, "socket filters need root here"))
+    func connectionWithUnacknowledgedBytesIsClosedAndRedialled() async throws {
         try await TransportNode.dialling(Self.impatient, answer: { Hello.from(3, to: 1, $0).answered }) { node, raws in
             try await eventually("both links") { node.seen.withLock { $0.up.count } == 2 }
             for raw in raws() { try await raw.setDeaf(true) }
@@ -36,7 +37,8 @@ import VikWire
         }
     }
 
-    @Test func probesDetectADeadPeerOnIdleOutboundConnections() async throws {
+    @Test(.enabled(if: RawPeer.canBeDeaf, "socket filters need root here"))
+    func probesDetectADeadPeerOnIdleOutboundConnections() async throws {
         try await TransportNode.dialling(Self.probing, answer: { Hello.from(3, to: 1, $0).answered }) { node, raws in
             try await node.openSnapshotConnection(to: Self.peer)
             try await eventually("all links") { node.seen.withLock { $0.up.count } == 3 }
@@ -48,7 +50,8 @@ import VikWire
     }
 
     /// It sends nothing on an inbound connection, so only probes can detect the loss.
-    @Test func probesDetectADeadPeerOnInboundConnections() async throws {
+    @Test(.enabled(if: RawPeer.canBeDeaf, "socket filters need root here"))
+    func probesDetectADeadPeerOnInboundConnections() async throws {
         let node = TransportNode(1, logLevel: .debug)
         try await TransportNode.running([node]) {
             try await node.start(configure: Self.probing)

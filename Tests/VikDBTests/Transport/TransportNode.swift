@@ -17,7 +17,7 @@ final class TransportNode: Sendable {
     /// The delay before the reply; nil means none.
     let joinDelay = Mutex<TimeAmount?>(nil)
     /// The stores that the delegate rejects, and those that it considers to be on record.
-    let stores = Mutex<(refused: StoreID?, onRecord: StoreID?)>((nil, nil))
+    let stores = Mutex<(rejected: StoreID?, onRecord: StoreID?)>((nil, nil))
     let seen = Mutex(Seen())
     let log: LogRecorder
     let loop: any EventLoop
@@ -43,7 +43,7 @@ final class TransportNode: Sendable {
         var unknownTo: [Hello] = []
         var joinRequests: [JoinRequest] = []
         /// Peers that said that another store is on record for this node.
-        var refusedBy: [Hello] = []
+        var rejectedBy: [Hello] = []
         /// What was recorded before each Hello that got a reply.
         var acknowledged: [AcknowledgedLog?] = []
 
@@ -103,12 +103,12 @@ final class TransportNode: Sendable {
             node.seen.withLock { $0.unknownTo.append(peer) }
         }
 
-        func transportIsRefused(by peer: Hello) {
-            node.seen.withLock { $0.refusedBy.append(peer) }
+        func transportIsRejected(by peer: Hello) {
+            node.seen.withLock { $0.rejectedBy.append(peer) }
         }
 
-        func storeRefusal(of peer: Hello) -> String? {
-            node.stores.withLock { $0.refused == peer.store ? "shows a store that the test refuses" : nil }
+        func storeRejection(of peer: Hello) -> String? {
+            node.stores.withLock { $0.rejected == peer.store ? "shows a store that the test refuses" : nil }
         }
 
         func isOnRecord(_ peer: Hello) -> Bool {
@@ -203,8 +203,8 @@ final class TransportNode: Sendable {
         try await onLoop { $0.endUntrustedConnections() }
     }
 
-    func refuse(_ member: MemberID) async throws {
-        try await onLoop { $0.refuse(member, reason: "a test") }
+    func reject(_ member: MemberID) async throws {
+        try await onLoop { $0.reject(member, reason: "a test") }
     }
 
     /// Simulates an accept that fails with this error.

@@ -12,7 +12,7 @@ import VikWire
     @Test func rejectedPeerIsDisconnectedInBothDirectionsAndReconnects() async throws {
         try await TransportNode.cluster(3) { nodes in
             let before = nodes[0].seen.withLock { $0.accepted.count { $0.member == nodes[1].member } }
-            try await nodes[0].refuse(nodes[1].member)
+            try await nodes[0].reject(nodes[1].member)
             try await eventually("the end of all, and new ones") {
                 let isBack = nodes[0].seen.withLock { seen in
                     seen.disconnected.count { $0.member == nodes[1].member } == 2 && seen.up.count == 4
@@ -36,8 +36,10 @@ import VikWire
     }
 
     @Test func peersAreAddedMovedAndRemovedWhileConnected() async throws {
-        let (node, steady) = (TransportNode(1), TransportNode(4))
-        let (before, after) = (TransportNode(2), TransportNode(2))
+        let node = TransportNode(1)
+        let steady = TransportNode(4)
+        let before = TransportNode(2)
+        let after = TransportNode(2)
         let all = [node, steady, before, after]
         try await TransportNode.running(all) {
             for one in all {
@@ -81,7 +83,8 @@ import VikWire
 
     /// A peer that dials in is up, so it is dialled immediately, whatever the remaining backoff.
     @Test func peerThatDialsIsDialledAtOnce() async throws {
-        let (node, peer) = (TransportNode(1), TransportNode(2))
+        let node = TransportNode(1)
+        let peer = TransportNode(2)
         try await TransportNode.running([node, peer]) {
             let port = Ports.take()
             try await node.start {
@@ -104,7 +107,9 @@ import VikWire
     /// unused or taken by another member.
     @Test(arguments: [false, true]) func peerThatMovedIsDialledAtItsAnnouncedAddress(isAddressTaken: Bool) async throws
     {
-        let (node, peer, other) = (TransportNode(1, logLevel: .notice), TransportNode(2), TransportNode(3))
+        let node = TransportNode(1, logLevel: .notice)
+        let peer = TransportNode(2)
+        let other = TransportNode(3)
         try await TransportNode.running([node, peer, other]) {
             let port = Ports.take()
             try await node.start()
@@ -155,7 +160,8 @@ import VikWire
     private static let clusterID = ClusterID(high: 1, low: 1)
 
     @Test func formerMemberLearnsThatItIsUnknownAndKeepsRetrying() async throws {
-        let (node, former) = (TransportNode(1), TransportNode(3))
+        let node = TransportNode(1)
+        let former = TransportNode(3)
         try await TransportNode.running([node, former]) {
             try await node.start(clusterID: Self.clusterID, state: .entries)
             try await former.start(clusterID: Self.clusterID, state: .entries)
@@ -185,7 +191,7 @@ import VikWire
             var hello = Hello.from(3, to: 1, .bulk)
             hello.clusterID = clusterID
             change(&hello)
-            answer = try await node.refusal(of: hello)
+            answer = try await node.rejection(of: hello)
         }
         return answer
     }

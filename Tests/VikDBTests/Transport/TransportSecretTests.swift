@@ -121,7 +121,7 @@ import VikWire
     }
 
     /// The node closes the connection without sending anything.
-    private static func expectRefused(_ raw: RawPeer, _ node: TransportNode, _ what: String) async throws {
+    private static func expectRejected(_ raw: RawPeer, _ node: TransportNode, _ what: String) async throws {
         try await eventually("the end of a connection with \(what)") { raw.isClosed }
         #expect(raw.received.readableBytes == 0, "\(what)")
         #expect(node.seen.withLock { $0.accepted.isEmpty && $0.joinRequests.isEmpty }, "\(what)")
@@ -163,7 +163,7 @@ import VikWire
                 let raw = try await RawPeer.dial(node.port, as: credentials)
                 if credentials != nil { _ = try await raw.certificate() }
                 try await raw.send(bytes)
-                try await Self.expectRefused(raw, node, what)
+                try await Self.expectRejected(raw, node, what)
             }
         }
     }
@@ -194,7 +194,7 @@ import VikWire
                 var bytes = make(try #require(try await raw.certificate())).frame
                 bytes.writeImmutableBuffer(Self.hello.dialled)
                 try await raw.send(bytes)
-                try await Self.expectRefused(raw, node, what)
+                try await Self.expectRejected(raw, node, what)
             }
         }
     }
@@ -326,14 +326,14 @@ import VikWire
     /// A man in the middle between two nodes, who encrypts both sides with a separate certificate.
     @Test func manInTheMiddleCannotRelayAProof() async throws {
         let far = TransportNode(3)
-        let refusals = Mutex(0)
+        let rejections = Mutex(0)
         let accepted: @Sendable (RawPeer) async throws -> Void = { near in
             guard let frame = try await near.next(.authenticationProof) else { return }
             let relayed = try await RawPeer.dial(far.port, as: Self.stranger)
             _ = try await relayed.certificate()
             try await relayed.send(try AuthenticationProof(from: frame).frame)
             try await eventually("the end of the far connection") { relayed.isClosed }
-            if relayed.received.readableBytes == 0 { refusals.withLock { $0 += 1 } }
+            if relayed.received.readableBytes == 0 { rejections.withLock { $0 += 1 } }
             try await near.close()
         }
         try await TransportNode.running([far]) {
@@ -341,7 +341,7 @@ import VikWire
             try await TransportNode.dialling(
                 { $0.credentials = .knowing([Self.secret]) }, as: Self.stranger, accepted: accepted
             ) { node, _ in
-                try await eventually("several refusals") { refusals.withLock { $0 } >= 4 }
+                try await eventually("several refusals") { rejections.withLock { $0 } >= 4 }
                 #expect(node.seen.withLock { $0.greeted.isEmpty })
             }
             #expect(far.log.warnings.contains { $0.contains("does not hold this node's secret") })

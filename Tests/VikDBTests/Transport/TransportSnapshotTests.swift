@@ -24,7 +24,8 @@ import VikWire
 
     @Test func snapshotConnectionIsOpenedAndClosedOnDemand() async throws {
         try await TransportNode.cluster(2) { nodes in
-            let (sender, receiver) = (nodes[0], nodes[1])
+            let sender = nodes[0]
+            let receiver = nodes[1]
             // Not connected, so dropped.
             try await sender.send([Self.offer(1)], to: receiver.member)
             try await sender.openSnapshotConnection(to: receiver.member)
@@ -70,9 +71,10 @@ import VikWire
                     node.seen.withLock { $0.disconnected.count { $0.channel == .snapshot } == round }
                 }
             }
-            try await node.closeSnapshotConnection(to: member)
-            try await Task.sleep(for: .milliseconds(50))
+            // Once the link is up, no attempt is on its way that could be mistaken for a later one.
+            try await eventually("the link, a last time") { node.seen.withLock { $0.up.count == 3 } }
             let count = connections().count
+            try await node.closeSnapshotConnection(to: member)
             try await Task.sleep(for: .milliseconds(200))
             #expect(connections().count == count, "what is closed is not dialled again")
             #expect(node.seen.withLock { $0.disconnected.allSatisfy { $0.channel == .snapshot } })

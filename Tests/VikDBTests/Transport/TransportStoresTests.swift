@@ -11,16 +11,17 @@ import VikWire
 
     /// Both sides log the reason once; the dialler is told, and keeps retrying.
     @Test func peerWithARejectedStoreIsNotifiedAndKeepsRetrying() async throws {
-        let (node, former) = (TransportNode(1), TransportNode(3))
+        let node = TransportNode(1)
+        let former = TransportNode(3)
         try await TransportNode.running([node, former]) {
             try await node.start(clusterID: Self.clusterID, state: .entries)
             try await former.start(clusterID: Self.clusterID, state: .entries)
-            node.stores.withLock { $0.refused = former.store }
+            node.stores.withLock { $0.rejected = former.store }
             try await node.setPeers([former])
             try await former.setPeers([node])
-            try await eventually("several answers") { former.seen.withLock { $0.refusedBy.count >= 6 } }
-            for hello in former.seen.withLock({ $0.refusedBy }) {
-                #expect(hello.member == node.member && hello.isStoreRefused && hello.clusterID == Self.clusterID)
+            try await eventually("several answers") { former.seen.withLock { $0.rejectedBy.count >= 6 } }
+            for hello in former.seen.withLock({ $0.rejectedBy }) {
+                #expect(hello.member == node.member && hello.isStoreRejected && hello.clusterID == Self.clusterID)
             }
             #expect(node.seen.withLock { $0.connected.isEmpty && $0.accepted.isEmpty })
             #expect(former.seen.withLock { $0.connected.isEmpty })
@@ -28,7 +29,7 @@ import VikWire
             // Two rejected links, and the inbound dialler.
             #expect(node.log.warnings.count { $0.contains("a store that the test refuses") } == 3)
 
-            node.stores.withLock { $0.refused = nil }
+            node.stores.withLock { $0.rejected = nil }
             try await eventually("its links") {
                 [node, former].allSatisfy { $0.seen.withLock { $0.up.count == 2 } }
             }
@@ -37,16 +38,17 @@ import VikWire
 
     /// What a raw dialler with a rejected store receives before the connection closes.
     private static func answer(_ change: (inout Hello) -> Void) async throws -> Hello? {
-        let (node, other) = (TransportNode(1), TransportNode(3))
+        let node = TransportNode(1)
+        let other = TransportNode(3)
         var answer: Hello?
         try await TransportNode.running([node]) {
             try await node.start(clusterID: clusterID, state: .entries)
-            node.stores.withLock { $0.refused = StoreID(high: 3, low: 3) }
+            node.stores.withLock { $0.rejected = StoreID(high: 3, low: 3) }
             try await node.setPeers([(other.member, try HostPort(host: "127.0.0.1", port: Ports.take()))])
             var hello = Hello.from(3, to: 1, .bulk)
             hello.clusterID = clusterID
             change(&hello)
-            answer = try await node.refusal(of: hello)
+            answer = try await node.rejection(of: hello)
         }
         return answer
     }
@@ -54,7 +56,7 @@ import VikWire
     /// An older build would disconnect on an unknown flag.
     @Test func storeRejectionIsSentOnlyToPeersThatSupportIt() async throws {
         let answer = try #require(try await Self.answer { $0.features = HelloFeatures.own.rawValue })
-        #expect(answer.isStoreRefused && answer.channel == .bulk && answer.peer == MemberID(rawValue: 3))
+        #expect(answer.isStoreRejected && answer.channel == .bulk && answer.peer == MemberID(rawValue: 3))
         #expect(try await Self.answer { _ in } == nil)
     }
 
@@ -62,7 +64,8 @@ import VikWire
     @Test func helloReplyUsesOnlyFeaturesThatTheDiallerSupports() async throws {
         let end = LogEnd(term: 3, durableIndex: 9, durableTerm: 2, commitIndex: 8, commitTerm: 2)
         for (features, isTold) in [(UInt64(0), false), (HelloFeatures.logEnd.rawValue, true), (.max, true)] {
-            let (node, other) = (TransportNode(1), TransportNode(3))
+            let node = TransportNode(1)
+            let other = TransportNode(3)
             try await TransportNode.running([node]) {
                 try await node.start(clusterID: Self.clusterID, state: .entries, logEnd: end)
                 try await node.setPeers([(other.member, try HostPort(host: "127.0.0.1", port: Ports.take()))])
@@ -93,7 +96,8 @@ import VikWire
 
     /// A connection from another store does not displace one from the store on record, but the reverse does happen.
     @Test func recordedStoreEvictsConnectionsOfOtherStores() async throws {
-        let (node, other) = (TransportNode(1), TransportNode(3))
+        let node = TransportNode(1)
+        let other = TransportNode(3)
         try await TransportNode.running([node]) {
             try await node.start(clusterID: Self.clusterID, state: .entries)
             try await node.setPeers([(other.member, try HostPort(host: "127.0.0.1", port: Ports.take()))])
@@ -128,7 +132,8 @@ import VikWire
 
     /// The store on record dials while this node is connected to another one at that address.
     @Test func linksToAnotherStoreCloseWhenTheRecordedStoreDials() async throws {
-        let (node, zombie) = (TransportNode(1), TransportNode(3))
+        let node = TransportNode(1)
+        let zombie = TransportNode(3)
         try await TransportNode.running([node, zombie]) {
             try await node.start(clusterID: Self.clusterID, state: .entries)
             try await zombie.start(clusterID: Self.clusterID, state: .entries)

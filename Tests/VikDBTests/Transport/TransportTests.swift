@@ -8,6 +8,10 @@ import VikWire
 
 /// Communication between transports that follow the protocol.
 @Suite struct TransportTests {
+    private static func messages(on channel: PeerChannel, in messages: [Message]) -> [Message] {
+        messages.filter { $0.channel == channel }
+    }
+
     @Test func handshakeIdentifiesEachSideToTheOther() async throws {
         let nodes = [TransportNode(1), TransportNode(2)]
         let clusterID = ClusterID(high: 5, low: 6)
@@ -69,9 +73,10 @@ import VikWire
             try await eventually("all messages") { nodes[1].seen.withLock { $0.messages.count } == 16 }
             try await eventually("all messages") { nodes[2].seen.withLock { $0.messages.count } == 8 }
             for sender in [nodes[0].member, nodes[2].member] {
-                let received = nodes[1].seen.withLock { $0.messages }.filter { $0.from == sender }.map(\.message)
-                #expect(received.filter { $0.channel == .control } == messages.filter { $0.channel == .control })
-                #expect(received.filter { $0.channel == .bulk } == messages.filter { $0.channel == .bulk })
+                let seen = nodes[1].seen.withLock { $0.messages }
+                let received: [Message] = seen.filter { $0.from == sender }.map(\.message)
+                #expect(Self.messages(on: .control, in: received) == Self.messages(on: .control, in: messages))
+                #expect(Self.messages(on: .bulk, in: received) == Self.messages(on: .bulk, in: messages))
             }
             #expect(nodes[0].seen.withLock { $0.messages.isEmpty })
         }
@@ -85,8 +90,9 @@ import VikWire
             try await eventually("all messages") { nodes[1].seen.withLock { $0.messages.count } == 20_300 }
             try await eventually("the end of the last read") { nodes[1].seen.withLock { $0.unfinished } == 0 }
             let seen = nodes[1].seen.withLock { $0 }
-            #expect(seen.messages.map(\.message).filter { $0.channel == .control } == heartbeats)
-            #expect(seen.messages.map(\.message).filter { $0.channel == .bulk } == appends)
+            let received: [Message] = seen.messages.map(\.message)
+            #expect(Self.messages(on: .control, in: received) == heartbeats)
+            #expect(Self.messages(on: .bulk, in: received) == appends)
             #expect(seen.batches < 2_000)
         }
     }
@@ -129,13 +135,13 @@ import VikWire
     }
 
     @Test func unreachablePeerIsLoggedOnce() async throws {
-        let (node, other) = (TransportNode(1), TransportNode(2))
+        let node = TransportNode(1)
         try await TransportNode.running([node]) {
-            try await other.start()
-            let address = try other.address
-            try await other.stop()
+            let address = try HostPort(host: "127.0.0.1", port: Ports.take())
             try await node.start()
-            try await node.setPeers([(other.member, address)])
+            try await node.setPeers([(MemberID(rawValue: 2), address)])
+            try await eventually("a warning for each channel") { node.log.warnings.count >= 2 }
+            // Each channel makes about ten more attempts.
             try await Task.sleep(for: .milliseconds(500))
             #expect(node.log.warnings.count == 2, "one line for each channel, not one for each attempt")
             #expect(node.log.warnings.allSatisfy { $0.contains("refused") })

@@ -7,7 +7,7 @@ import VikTestSupport
 import VikWire
 
 /// Connections that violate the protocol are closed without affecting others.
-@Suite struct TransportRefusalTests {
+@Suite struct TransportRejectionTests {
     /// Node 1, whose peers are 2 (which runs) and 3 (which the test plays).
     private static func pair(
         configure: @escaping @Sendable (inout TransportOptions) -> Void = { _ in },
@@ -53,7 +53,7 @@ import VikWire
         return hello.dialled
     }
 
-    static let refusedHellos: [String: ByteBuffer] = [
+    static let rejectedHellos: [String: ByteBuffer] = [
         "HTTP": ByteBuffer(string: "GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n"),
         "length 0": header(length: 0),
         "length 0x401": header(length: 0x401),
@@ -66,7 +66,8 @@ import VikWire
         "a bad checksum": Hello.from(3, to: 1, .control).dialled.damaged(at: 8),
         "another magic": Hello.from(3, to: 1, .control).dialled.damaged(at: 12),
         "a later version": hello {
-            ($0.minVersion, $0.maxVersion) = (Hello.currentVersion + 1, Hello.currentVersion + 2)
+            $0.minVersion = Hello.currentVersion + 1
+            $0.maxVersion = Hello.currentVersion + 2
         },
         "an unknown member": hello { $0.sender.member = MemberID(rawValue: 4) },
         "the node's own member id": hello { $0.sender.member = MemberID(rawValue: 1) },
@@ -77,11 +78,11 @@ import VikWire
         "a challenge that this node has no secret for": header(length: 44, type: 3),
     ]
 
-    @Test(arguments: refusedHellos.keys.sorted())
+    @Test(arguments: rejectedHellos.keys.sorted())
     func invalidHelloClosesOnlyItsOwnConnection(_ name: String) async throws {
         try await Self.pair { node, _ in
             let raw = try await RawPeer.dial(node.port)
-            try await raw.send(Self.refusedHellos[name]!)
+            try await raw.send(Self.rejectedHellos[name]!)
             try await eventually("the end of the connection") { raw.isClosed }
             // See `anotherClusterIsToldNoName` and `emptyNodeIsToldThatItIsUnknown`.
             let answered = ["another cluster", "an unknown member", "another member meant"]
@@ -97,12 +98,12 @@ import VikWire
             for _ in 0..<5 {
                 for name in ["an unknown member", "another cluster"] {
                     let raw = try await RawPeer.dial(node.port)
-                    try await raw.send(Self.refusedHellos[name]!)
+                    try await raw.send(Self.rejectedHellos[name]!)
                     try await eventually("the end of the connection") { raw.isClosed }
                 }
             }
-            let refusals = node.log.warnings.filter { $0.contains("refused a replication connection") }
-            #expect(refusals.count == 2 && node.log.warnings.count <= before + 4, "\(refusals)")
+            let rejections = node.log.warnings.filter { $0.contains("refused a replication connection") }
+            #expect(rejections.count == 2 && node.log.warnings.count <= before + 4, "\(rejections)")
         }
     }
 

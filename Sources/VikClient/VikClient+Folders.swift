@@ -38,14 +38,16 @@ extension VikClient {
                 return items.popFirst()
             }
 
+            /// The entries and folders of a page in one list, in the order of the scan.
             private func merged(_ page: RangeResponse) throws(VikError) -> [FolderItem] {
                 guard let entries = page.items, let prefixes = page.prefixes else { throw .unexpectedResponse() }
                 let hasValues = scan.parameters["keys_only"] == nil
-                let items =
-                    try entries.map { entry throws(VikError) in FolderItem.entry(try entry.entry(hasValue: hasValues)) }
-                    + prefixes.map { .folder($0.vikBytes) }
+                var items: [FolderItem] = []
+                for entry in entries { items.append(.entry(try entry.entry(hasValue: hasValues))) }
+                for prefix in prefixes { items.append(.folder(prefix.vikBytes)) }
                 let ascending = items.sorted { $0.key.data.lexicographicallyPrecedes($1.key.data) }
-                return scan.parameters["order"] == nil ? ascending : ascending.reversed()
+                let isDescending = scan.parameters["order"] != nil
+                return isDescending ? ascending.reversed() : ascending
             }
         }
     }

@@ -112,7 +112,9 @@ extension VikClient {
             private func longestHistory(_ path: String, known: HistoryResponse) async throws -> HistoryResponse {
                 var longest = known
                 var timeouts = 0
-                for _ in scan.client.endpoints.dropFirst() where longest.oldest > 0 && timeouts < 2 {
+                let maxTimeouts = 2
+                for _ in scan.client.endpoints.dropFirst() {
+                    guard longest.oldest > 0, timeouts < maxTimeouts else { break }
                     // After a timeout, the next attempt begins with the node after the silent one.
                     guard let result = await readQuickly(path + "&oldest=\(longest.oldest - 1)") else {
                         timeouts += 1
@@ -125,7 +127,8 @@ extension VikClient {
                 return longest
             }
 
-            /// Nil after a second: a frozen node must not hold up a page that another has already sent.
+            /// Reads a page, or returns nil after a second. A frozen node must not hold up a page that another has
+            /// already sent.
             private func readQuickly(_ path: String) async -> Result<HistoryResponse, any Error>? {
                 await withTaskGroup(of: Result<HistoryResponse, any Error>?.self) { group in
                     group.addTask {
@@ -199,7 +202,8 @@ extension VikClient {
         return version
     }
 
-    /// 0 for a token that may not forget anyway, so that it gets the error which says so.
+    /// The version of the latest write. If the token may not read it, the result is 0: such a token may not forget
+    /// history either, and the request to forget then gets the error that says so.
     private func currentVersion() async throws -> UInt64 {
         let request = APIRequest(.get, "/history?key=-&keys_only=true&limit=1&consistency=linearizable")
         let response = try await response(to: request)
@@ -261,8 +265,11 @@ private final class RevisionBody: Decodable, Sendable {
 
     func revision(key known: Data? = nil) throws(VikError) -> VikClient.Revision {
         guard let key = known ?? key else { throw .unexpectedResponse() }
+        // A put has no value in a response with keys only.
+        let putValue = value ?? Data()
+        let hasLifetime = expires == true || lease != nil
         return VikClient.Revision(
-            key: key.vikBytes, value: op == "delete" ? nil : (value ?? Data()).vikBytes, version: version,
-            author: token, expires: expires == true || lease != nil, timestamp: time)
+            key: key.vikBytes, value: op == "delete" ? nil : putValue.vikBytes, version: version, author: token,
+            expires: hasLifetime, timestamp: time)
     }
 }

@@ -48,7 +48,8 @@ extension VikClient {
 
         init?(created: UInt64?, writes: UInt64?) {
             guard let created, let writes else { return nil }
-            (firstVersion, writeCount) = (created, writes)
+            firstVersion = created
+            writeCount = writes
         }
     }
 

@@ -73,7 +73,8 @@ extension VikClient {
             let leases: [Item]
             let nextPath: String?
         }
-        var (leases, next): ([LeaseStatus], String?) = ([], "/lease")
+        var leases: [LeaseStatus] = []
+        var next: String? = "/lease"
         while let path = next {
             let page = try await send(APIRequest(.get, path), for: Page.self)
             for item in page.leases {

@@ -7,6 +7,9 @@ extension VikClient {
         public var ttl: Duration
         /// How long to wait for another holder before throwing ``VikError/Code/lockHeld``; nil for no limit.
         public var wait: Duration?
+        /// The value of the lock's key while this client holds it, such as a leader's address. By default it names the
+        /// host and the process.
+        public var value: VikBytes?
         /// If the body returns sooner than this, the lock stays held for the rest, even after this process exits.
         public var minimumHold = Duration.zero
         /// Whether the lock survives writes to its key that keep the key's lease, as ``Expiry/unchanged`` does.

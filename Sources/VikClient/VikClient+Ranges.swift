@@ -29,8 +29,9 @@ extension VikClient {
 
         package struct Totals: Sendable {
             package var count: Int = 0
-            /// Of the keys and their values, and of the keys alone.
+            /// The size of the keys and their values.
             package var bytes: Int = 0
+            /// The size of the keys alone.
             package var keyBytes: Int = 0
 
             package init() {}
@@ -40,7 +41,8 @@ extension VikClient {
 
         private func totals() async throws -> Totals {
             func add(_ number: Int?, to total: inout Int) throws {
-                guard let number, 0...Int.max - total ~= number else { throw VikError.unexpectedResponse() }
+                // A response from some other server must not cause an overflow.
+                guard let number, number >= 0, number <= Int.max - total else { throw VikError.unexpectedResponse() }
                 total += number
             }
             var scan = setting("count_only", "true")
@@ -171,7 +173,8 @@ extension VikClient {
         while let path = next {
             let step = try await send(APIRequest(.delete, path), for: DeletionResponse.self)
             guard 0...Int.max - count ~= step.deleted else { throw VikError.unexpectedResponse(toWrite: true) }
-            (count, next) = (count + step.deleted, step.nextPath)
+            count += step.deleted
+            next = step.nextPath
             progress(count)
         }
         return count

@@ -109,7 +109,8 @@ extension VikClient {
             let tokens: [TokenBody]
             let nextPath: String?
         }
-        var (tokens, next): ([TokenInfo], String?) = ([], "/auth/tokens")
+        var tokens: [TokenInfo] = []
+        var next: String? = "/auth/tokens"
         while let path = next {
             let page = try await send(APIRequest(.get, path), for: Page.self)
             tokens += page.tokens.compactMap(\.info)
@@ -126,7 +127,8 @@ extension VikClient {
             let unreachable: [String]
             let nextPath: String?
         }
-        var (usage, next): (TokenUsage, String?) = (TokenUsage(), "/auth/tokens?last_used=true")
+        var usage: TokenUsage = TokenUsage()
+        var next: String? = "/auth/tokens?last_used=true"
         while let path = next {
             var request = APIRequest(.get, path)
             // The node waits two seconds for each member that hangs.
@@ -134,8 +136,8 @@ extension VikClient {
             let page = try await send(request, for: Page.self)
             for token in page.tokens {
                 guard let info = token.info, let times = token.lastUsed else { throw VikError.unexpectedResponse() }
-                usage.tokens.append(
-                    .init(info: info, lastUsed: times.map { $0.map(Date.init(timeIntervalSince1970:)) }))
+                let dates: [Date?] = times.map { seconds in seconds.map(Date.init(timeIntervalSince1970:)) }
+                usage.tokens.append(TokenUsage.Token(info: info, lastUsed: dates))
             }
             usage.trackedSince = max(usage.trackedSince, Date(timeIntervalSince1970: page.trackedSince))
             usage.unreachable += page.unreachable.filter { !usage.unreachable.contains($0) }

@@ -149,7 +149,8 @@ extension VikClient {
         if conditions: [Condition] = [], then buildThen: (inout Operations) throws -> Void,
         else buildElse: (inout Operations) throws -> Void = { _ in }
     ) async throws -> TransactionResult {
-        var (then, otherwise) = (Operations(), Operations())
+        var then = Operations()
+        var otherwise = Operations()
         try buildThen(&then)
         try buildElse(&otherwise)
         let body = TransactionBody(if: conditions.map(\.body), then: then.list, else: otherwise.list)

@@ -65,9 +65,12 @@ extension VikClient {
                 case (_, "lease"): .leaseEnded
                 default: .delete
                 }
-            (key, value, self.version) = (change.key.vikBytes, change.value?.vikBytes, version)
+            key = change.key.vikBytes
+            value = change.value?.vikBytes
+            self.version = version
             history = History(created: change.created, writes: change.writes)
-            (expiresIn, lease) = (change.expiresIn.map { .seconds($0) }, change.lease.map(Lease.init))
+            expiresIn = change.expiresIn.map { .seconds($0) }
+            lease = change.lease.map(Lease.init)
         }
     }
 

@@ -169,9 +169,18 @@ public struct VikClient: Sendable {
         try await response(to: request).decoded(type, answering: request)
     }
 
-    /// Opens a connection outside the pool, for a response that is too large to hold in memory.
-    package func connect(to target: APITarget, _ limit: WaitLimit) async throws -> NodeConnection {
-        try await NodeConnection(to: target, pool.get().dialer, limit)
+    /// Sends a GET request to one node, outside the pool, for a response that is too large to hold in memory.
+    ///
+    /// - Returns: the connection, from which the caller reads the body piece by piece.
+    package func openStream(
+        _ path: String, at target: APITarget, connectLimit: WaitLimit, responseLimit: WaitLimit
+    ) async throws(StreamFailure) -> NodeConnection {
+        switch pool {
+        case .success(let pool):
+            return try await pool.dialer.openStream(
+                path, at: target, connectLimit: connectLimit, responseLimit: responseLimit)
+        case .failure(let error): throw .notConnected(ConnectionError("\(error)"))
+        }
     }
 
     package var endpoints: [APITarget] { (try? pool.get())?.dedicatedRouter().endpoints ?? [] }

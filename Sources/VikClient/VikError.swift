@@ -120,19 +120,21 @@ extension VikError {
 
     init(_ response: APIResponse, toWrite isWrite: Bool) {
         let outcome: Outcome = isWrite && response.leavesOutcomeOpen ? .unknown : .notApplied
-        guard let refusal = response.refusal else {
+        guard let rejection = response.rejection else {
             let text = String(decoding: response.body.readableBytesView.prefix(Self.quotedBytes), as: UTF8.self)
             self.init(
-                [429, 502, 503, 504].contains(response.status) ? .unavailable : .unexpectedResponse,
+                response.isTemporaryFailure ? .unavailable : .unexpectedResponse,
                 "not a VikDB response (\(response.status)): \(text.debugDescription)"
                     + (outcome == .unknown ? "; the write may have taken effect, or may still do so" : ""),
                 outcome: outcome)
             origin = .otherServer
             return
         }
-        let code = Self.transientCodes.contains(refusal.code) ? .unavailable : Code(rawValue: refusal.code)
-        self.init(code, refusal.error, outcome: outcome)
-        (currentVersion, currentLease, origin) = (refusal.version, refusal.lease, .node)
+        let code = Self.transientCodes.contains(rejection.code) ? .unavailable : Code(rawValue: rejection.code)
+        self.init(code, rejection.error, outcome: outcome)
+        currentVersion = rejection.version
+        currentLease = rejection.lease
+        origin = .node
     }
 
     package static func unexpectedResponse(toWrite isWrite: Bool = false) -> VikError {

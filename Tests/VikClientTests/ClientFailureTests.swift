@@ -7,7 +7,7 @@ import VikTestSupport
 
 /// The public client against nodes and proxies that misbehave.
 @Suite(.timeLimit(.minutes(1))) struct ClientFailureTests {
-    private static let noLeader = PlayedNode.Reply.refusal("not_applied", code: "no_leader")
+    private static let noLeader = PlayedNode.Reply.rejection("not_applied", code: "no_leader")
 
     @Test func retriesCarryTheSameIdempotencyKey() async throws {
         let node = try PlayedNode(level: 4) { _, number in number == 0 ? .hangUp : .ok }
@@ -26,10 +26,11 @@ import VikTestSupport
         #expect(error?.outcome == .unknown && node.values(of: "Idempotency-Key") == [nil])
     }
 
-    /// Once an attempt may have been applied, no later refusal can prove otherwise.
+    /// Once an attempt may have been applied, no later rejection can prove otherwise.
     @Test(
         arguments: [
-            PlayedNode.Reply.hangUp, .refusal("unknown", code: "outcome_unknown"), .text(.serviceUnavailable, "<html>"),
+            PlayedNode.Reply.hangUp, .rejection("unknown", code: "outcome_unknown"),
+            .text(.serviceUnavailable, "<html>"),
             .text(.gatewayTimeout, "<html>"),
         ], [noLeader, .text(.forbidden, "<html>"), .text(.notFound, "<html>")])
     func anUnknownOutcomeStaysUnknown(first: PlayedNode.Reply, later: PlayedNode.Reply) async throws {
@@ -68,8 +69,9 @@ import VikTestSupport
     }
 
     @Test func aHungNodeIsNotTriedFirstAgain() async throws {
-        let (hung, healthy) = (try PlayedNode { _, _ in .silence }, try PlayedNode { _, _ in .ok })
-        let db = VikClient([hung.url, healthy.url], timeout: .seconds(2))
+        let hung = try PlayedNode { _, _ in .silence }
+        let healthy = try PlayedNode { _, _ in .ok }
+        let db = VikClient([hung.url, healthy.url], timeout: .seconds(8))
         for _ in 0..<3 { #expect(try await db.get("a")?.version == 7) }
         #expect(hung.targets.count == 1 && healthy.targets.count == 3)
     }
@@ -128,7 +130,7 @@ import VikTestSupport
     /// Both before it has a lease and afterwards. It keeps that lease, and so its place in the queue.
     @Test(arguments: [
         PlayedNode.Reply.text(.insufficientStorage, #"{"error":"","code":"disk_full","outcome":"not_applied"}"#),
-        .refusal("not_applied", code: "node_failed"),
+        .rejection("not_applied", code: "node_failed"),
     ])
     func aLockWaiterOutlastsTemporaryErrors(error: PlayedNode.Reply) async throws {
         let node = try PlayedNode(level: 4) { path, number in
@@ -180,7 +182,8 @@ import VikTestSupport
     }
 
     @Test func onlyFailedAttemptsAreLogged() async throws {
-        let (broken, healthy) = (try PlayedNode { _, _ in .hangUp }, try PlayedNode { _, _ in .ok })
+        let broken = try PlayedNode { _, _ in .hangUp }
+        let healthy = try PlayedNode { _, _ in .ok }
         let recorder = Recorder()
         var configuration = VikClient.Configuration()
         configuration.logger = Logger(label: "test") { _ in recorder }

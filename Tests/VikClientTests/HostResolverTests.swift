@@ -25,10 +25,12 @@ import VikClient
 
     @Test(arguments: ["fast.test", "127.0.0.1"]) func slowDNSLookupDoesNotDelayOtherEndpoints(host: String) async throws
     {
-        let (node, names) = (try PlayedNode { _, _ in .ok }, NameServer())
+        let node = try PlayedNode { _, _ in .ok }
+        let names = NameServer()
         names.blocked.withLock { $0 = ["slow.test"] }
         defer { names.release.signal() }
-        let db = names.client(["slow.test", host].map { "http://\($0):\(node.target.port)" })
+        let urls: [String] = ["slow.test", host].map { "http://\($0):\(node.target.port)" }
+        let db = names.client(urls).withTimeout(.seconds(8))
         try await withThrowingDiscardingTaskGroup { group in
             for _ in 0..<50 { group.addTask { _ = try await db.get("a") } }
         }
@@ -47,7 +49,8 @@ import VikClient
     }
 
     @Test func knownAddressesAreUsedWhileTheNameServerHangs() async throws {
-        let (node, names) = (try PlayedNode { _, number in number == 1 ? .hangUp : .ok }, NameServer())
+        let node = try PlayedNode { _, number in number == 1 ? .hangUp : .ok }
+        let names = NameServer()
         let db = names.client(["http://node.test:\(node.target.port)"])
         _ = try await db.get("a")
         names.blocked.withLock { $0 = ["node.test"] }

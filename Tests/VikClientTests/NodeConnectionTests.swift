@@ -24,7 +24,8 @@ import VikTestSupport
         }
     }
 
-    private func answer(_ pieces: [String]) async throws -> (status: Int, text: String) {
+    /// The body that the client reads if a server sends these pieces. It throws unless the status is 200.
+    private func body(from pieces: [String]) async throws -> String {
         let server = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
@@ -35,20 +36,20 @@ import VikTestSupport
         defer { server.close(promise: nil) }
         let target = try APITarget(url: "127.0.0.1:\(server.localAddress!.port!)")
         let limit = WaitLimit(silence: .seconds(30))
-        let connection = try await VikClient([target.description]).connect(to: target, limit)
-        let answer = try await connection.send(APIRequest(.get, "/"), limit)
-        return (answer.status, String(buffer: try await connection.body(limit)))
+        let connection = try await VikClient([target.description])
+            .openStream("/", at: target, connectLimit: limit, responseLimit: limit)
+        return String(buffer: try await connection.body(limit))
     }
 
     /// The client keeps reading even when a read yields no complete part of the response.
     @Test(.timeLimit(.minutes(1))) func aResponseMayArriveInPiecesOfAnySize() async throws {
         let head = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
         let chunks = "5\r\nhello\r\n6\r\n there\r\n0\r\n\r\n"
-        let whole = try await answer([head + chunks])
-        #expect(whole.status == 200 && whole.text == "hello there")
-        let single = try await answer((head + chunks).map { String($0) })
-        #expect(single.status == 200 && single.text == "hello there")
-        #expect(try await answer([head, "5\r\nhello", "\r\n", "0\r\n", "\r\n"]).text == "hello")
+        let whole = try await body(from: [head + chunks])
+        #expect(whole == "hello there")
+        let single = try await body(from: (head + chunks).map { String($0) })
+        #expect(single == "hello there")
+        #expect(try await body(from: [head, "5\r\nhello", "\r\n", "0\r\n", "\r\n"]) == "hello")
     }
 
     /// The server completes the handshake, and then never reads again, so it sends no close_notify.
@@ -88,7 +89,16 @@ import VikTestSupport
 
     @Test func aTruncatedResponseIsAnError() async throws {
         let head = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
-        await #expect(throws: ConnectionError.self) { try await answer([head, "5\r\nhello\r\n"]) }
-        await #expect(throws: ConnectionError.self) { try await answer([]) }
+        await #expect(throws: ConnectionError.self) { try await body(from: [head, "5\r\nhello\r\n"]) }
+        let failure = await #expect(throws: StreamFailure.self) { try await body(from: []) }
+        #expect(failure?.isTemporary == true)
+    }
+
+    @Test(arguments: [400, 401, 403, 410, 429, 500, 501, 502, 503, 504])
+    func aRejectedStreamIsTemporaryOnlyIfTheServerIsBusy(status: Int) async throws {
+        let response = "HTTP/1.1 \(status) Rejected\r\nContent-Length: 0\r\n\r\n"
+        let failure = await #expect(throws: StreamFailure.self) { try await body(from: [response]) }
+        let busyStatuses: [Int] = [429, 502, 503, 504]
+        #expect(failure?.isTemporary == busyStatuses.contains(status))
     }
 }

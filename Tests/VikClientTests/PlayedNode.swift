@@ -9,7 +9,7 @@ final class PlayedNode: Sendable {
     enum Reply {
         case ok
         case redirect(APITarget)
-        case refusal(_ outcome: String, code: String)
+        case rejection(_ outcome: String, code: String)
         case text(HTTPResponseStatus, String)
         case silence
         case hangUp
@@ -104,7 +104,7 @@ private final class PlayedConnection: ChannelInboundHandler {
         switch script.reply(head.uri, number) {
         case .ok: write(.ok, #"{"value":"","version":7}"#, to: context)
         case .redirect(let leader): write(.temporaryRedirect, "", ["Location": "\(leader)\(head.uri)"], to: context)
-        case .refusal(let outcome, let code):
+        case .rejection(let outcome, let code):
             let fields: HTTPHeaders = code == "no_leader" ? ["Retry-After": "1"] : [:]
             write(.serviceUnavailable, #"{"error":"","code":"\#(code)","outcome":"\#(outcome)"}"#, fields, to: context)
         case .text(let status, let text): write(status, text, to: context)

@@ -33,7 +33,8 @@ import VikTestSupport
     /// A frozen node finds a buffered batch when it resumes. By then the client has retried it elsewhere and others may
     /// have overwritten the keys, so the node must not forward it.
     @Test func writeThatMayBeRetriedElsewhereForbidsForwarding() async throws {
-        let (frozen, leader) = (try PlayedNode { _, _ in .silence }, try PlayedNode { _, _ in .ok })
+        let frozen = try PlayedNode { _, _ in .silence }
+        let leader = try PlayedNode { _, _ in .ok }
         #expect(try await client(frozen, leader).response(to: Self.batch).status == 200)
         #expect(frozen.targets == [Self.direct(Self.batch)] && leader.targets == [Self.direct(Self.batch)])
     }
@@ -58,7 +59,7 @@ import VikTestSupport
         let request = mayRepeat ? Self.batch : Self.put
         let follower = try PlayedNode { path, _ in
             if path == Self.passedOn(request) { return .ok }
-            return announcesAddress ? .redirect(nowhere) : .refusal("not_applied", code: "leader_unreachable")
+            return announcesAddress ? .redirect(nowhere) : .rejection("not_applied", code: "leader_unreachable")
         }
         let client = client(follower, follower, patience: 1_000)
         for _ in 0..<2 { #expect(try await client.response(to: request).status == 200) }
@@ -86,7 +87,7 @@ import VikTestSupport
 
     /// Only a write that is safe to apply twice is retried. Both kinds are reported as having an unknown outcome.
     @Test func lostResponseIsRetriedOnlyForIdempotentWrites() async throws {
-        let node = try PlayedNode { _, number in number == 0 ? .hangUp : .refusal("not_applied", code: "no_leader") }
+        let node = try PlayedNode { _, number in number == 0 ? .hangUp : .rejection("not_applied", code: "no_leader") }
         #expect(await Self.isUnknown { try await client(node, node, patience: 100).response(to: Self.batch) })
         #expect(node.targets.count >= 2)
         let other = try PlayedNode { _, _ in .hangUp }
@@ -105,7 +106,7 @@ import VikTestSupport
             ("not_applied", 1, Self.batch, 200), ("not_applied", 1, Self.put, 200), ("not_applied", 2, Self.put, 200),
             ("unknown", 1, Self.batch, 503), ("unknown", 2, Self.batch, 200), ("unknown", 2, Self.put, 503),
         ] {
-            let node = try PlayedNode { _, number in number < 2 ? .refusal(outcome, code: "no_leader") : .ok }
+            let node = try PlayedNode { _, number in number < 2 ? .rejection(outcome, code: "no_leader") : .ok }
             let client = endpoints == 1 ? client(node) : client(node, node)
             #expect(
                 try await client.response(to: request).status == status, "\(outcome), \(endpoints), \(request.path)")

@@ -37,6 +37,17 @@ import VikTestSupport
         #expect(error?.code == .gone)
     }
 
+    @Test func watchWorksWithNodesThatRejectTheProgressParameter() async throws {
+        let node = try PlayedNode { target, _ in
+            target.contains("progress=")
+                ? .text(.badRequest, #"{"error":"unknown parameter","code":"malformed"}"#)
+                : .text(.ok, #"{"type":"progress","id":7}"# + "\n")
+        }
+        var events = VikClient([node.url]).watch(key: "a").events().makeAsyncIterator()
+        #expect(try await events.next() == .progress(.init(version: 7)))
+        #expect(node.targets.map { $0.contains("progress=") } == [true, false])
+    }
+
     @Test func aRunningWatchOutlastsAProxysErrors() async throws {
         let node = try PlayedNode { _, number in
             number == 1 ? .text(.notFound, "<html>") : .text(.ok, #"{"type":"progress","id":\#(number)}"# + "\n")

@@ -53,7 +53,7 @@ package struct APIRequest: Sendable {
 
 package struct APIResponse: Sendable {
     /// The body of a node's error response.
-    package struct Refusal: Decodable {
+    package struct Rejection: Decodable {
         package let error: String
         package let code: String
         package let outcome: String?
@@ -69,17 +69,20 @@ package struct APIResponse: Sendable {
     package var body = ByteBuffer()
 
     /// Nil for a success, and for an error that did not come from a node.
-    package var refusal: Refusal? { status == 200 ? nil : body.decoded() }
+    package var rejection: Rejection? { status == 200 ? nil : body.decoded() }
 
     /// The applied index at which a body that is not JSON was read.
     package var index: UInt64? { headers.first(name: "Vik-Index").flatMap { UInt64($0) } }
+
+    /// Whether the status means that a node or its proxy is overloaded, or cannot serve requests at the moment.
+    var isTemporaryFailure: Bool { status == 429 || (502...504).contains(status) }
 
     var endsConnection: Bool { headers.first(name: "Connection")?.lowercased() == "close" }
 
     /// The node that a redirect points to.
     var redirection: APITarget? {
-        guard status == 307, let location = headers.first(name: "Location"), let scheme = location.firstRange(of: "://")
-        else { return nil }
+        guard status == 307, let location = headers.first(name: "Location") else { return nil }
+        guard let scheme = location.firstRange(of: "://") else { return nil }
         let authority = location[scheme.upperBound...].prefix { $0 != "/" }
         return try? APITarget(url: location[..<scheme.upperBound] + authority)
     }

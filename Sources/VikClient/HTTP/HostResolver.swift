@@ -33,7 +33,8 @@ package final class HostResolver: Sendable {
     {
         if let address = Platform.address(literal: host) { return [address] }
         let isKnown = try join(lookupOf: host, wakeup)
-        let (id, end) = (ObjectIdentifier(wakeup), isKnown ? min(end, .now + Self.refreshTime) : end)
+        let id = ObjectIdentifier(wakeup)
+        let end = isKnown ? min(end, .now + Self.refreshTime) : end
         while names.withLock({ $0[host]?.waiters?[id] != nil }), await wakeup.wait(until: end) {}
         let (isPending, addresses) = names.withLock { names in
             (names[host]?.waiters?.removeValue(forKey: id) != nil, names[host]?.addresses ?? [])

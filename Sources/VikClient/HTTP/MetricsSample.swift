@@ -32,14 +32,16 @@ package struct MetricsSample {
         }.sorted { $0.bound < $1.bound }
         guard let total = buckets.last?.count, total > 0 else { return nil }
         let rank = part * total
-        var (lower, below) = (0.0, 0.0)
+        var lower = 0.0
+        var below = 0.0
         for bucket in buckets {
             guard bucket.count < rank else {
                 guard bucket.bound.isFinite else { return lower }
                 let within = bucket.count > below ? (rank - below) / (bucket.count - below) : 1
                 return lower + (bucket.bound - lower) * within
             }
-            (lower, below) = (bucket.bound, bucket.count)
+            lower = bucket.bound
+            below = bucket.count
         }
         return lower
     }

@@ -115,7 +115,7 @@ package final class NodeConnection: Sendable {
     }
 
     /// Sends a request and waits for the head of the response. The previous body must have been read.
-    package func send(_ request: APIRequest, _ limit: WaitLimit) async throws(ConnectionError) -> APIResponse {
+    func send(_ request: APIRequest, _ limit: WaitLimit) async throws(ConnectionError) -> APIResponse {
         var head = HTTPRequestHead(
             version: .http1_1, method: HTTPMethod(rawValue: request.method.rawValue), uri: request.path)
         head.headers.add(name: "Host", value: target.address)

@@ -55,7 +55,8 @@ private struct ItemScanner {
         item.version = version
         if skip(#","created":"#) {
             guard let created = number(), skip(#","writes":"#), let writes = number() else { return nil }
-            (item.created, item.writes) = (created, writes)
+            item.created = created
+            item.writes = writes
         }
         if skip(#","expires_in":"#) {
             guard let seconds = number() else { return nil }

@@ -40,6 +40,8 @@ final class SharedToken: Sendable {
     }
 
     /// A provider that ignores cancellation must not hold a request beyond its deadline, so it runs in its own task.
+    ///
+    /// - Returns: nil if the provider's token has been stored.
     private func callProvider(until deadline: Instant, on eventLoop: any EventLoop) async -> VikError? {
         guard let provider else { return nil }
         let call = state.withLock { state in
@@ -47,16 +49,20 @@ final class SharedToken: Sendable {
             state.call = call
             return call
         }
-        let (wakeup, result) = (Wakeup(on: eventLoop), CallResult())
+        let wakeup = Wakeup(on: eventLoop)
+        let result = CallResult()
         Task {
             let error = await call.value
-            result.error.withLock { $0 = .some(error) }
+            result.status.withLock { $0 = .finished(error) }
             wakeup.signal()
         }
-        while result.error.withLock({ $0 == nil }), await wakeup.wait(until: deadline) {}
+        while result.status.withLock({ $0 == .running }), await wakeup.wait(until: deadline) {}
         // A call that has missed a deadline may hang, so the next request makes a new one.
         state.withLock { if $0.call == call { $0.call = nil } }
-        return result.error.withLock { $0 } ?? VikError(.unavailable, "the tokenProvider did not return in time")
+        switch result.status.withLock({ $0 }) {
+        case .finished(let error): return error
+        case .running: return VikError(.unavailable, "the tokenProvider did not return in time")
+        }
     }
 
     private func store(from provider: Provider) async -> VikError? {
@@ -70,6 +76,11 @@ final class SharedToken: Sendable {
 }
 
 private final class CallResult: Sendable {
-    /// Nil while the call runs.
-    let error = Mutex<VikError??>(nil)
+    enum Status: Equatable {
+        case running
+        /// The error is nil after a success.
+        case finished(VikError?)
+    }
+
+    let status: Mutex<Status> = Mutex(.running)
 }

@@ -74,29 +74,3 @@ final class EventLoopTaskExecutor: TaskExecutor {
         eventLoop.execute { job.runSynchronously(on: self.asUnownedTaskExecutor()) }
     }
 }
-
-/// Growing pauses between retries.
-struct Backoff {
-    private var pauses = 0
-    private let dialer: Dialer
-
-    init(_ dialer: Dialer) {
-        self.dialer = dialer
-    }
-
-    /// - Parameter number: from 1.
-    static func pause(number: Int) -> Duration { .milliseconds(min(25 << min(number, 6), 1_000)) }
-
-    mutating func pause(notBeyond deadline: Instant? = nil) async {
-        pauses += 1
-        await dialer.pause(Self.pause(number: pauses), notBeyond: deadline)
-    }
-}
-
-extension Dialer {
-    /// Has jitter, so that clients do not all return at once. Returns early if the task is cancelled.
-    func pause(_ duration: Duration, notBeyond deadline: Instant?) async {
-        let end = Instant.now + duration * Double.random(in: 0.75...1)
-        await sleep(until: min(end, deadline ?? end))
-    }
-}

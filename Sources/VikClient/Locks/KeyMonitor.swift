@@ -8,8 +8,8 @@ struct KeyMonitor {
         case updated(VikClient.Entry)
     }
 
-    /// The length of one poll.
-    private static let pollSeconds = 5
+    /// The length of one poll, in whole seconds.
+    private static let pollTime: Duration = .seconds(5)
 
     private let routers: [RequestRouter]
 
@@ -18,7 +18,8 @@ struct KeyMonitor {
             routers = []
             return
         }
-        let (count, first) = (router.endpoints.count, router.route.position)
+        let count = router.endpoints.count
+        let first = router.route.position
         routers = (0..<min(count, 2)).map { half in
             let endpoints = stride(from: half, to: count, by: 2).map { router.endpoints[(first + $0) % count] }
             return RequestRouter(endpoints, router.dialer)
@@ -38,15 +39,16 @@ struct KeyMonitor {
         _ entry: VikClient.Entry, _ router: RequestRouter, until deadline: Instant?
     ) async -> Change? {
         guard var request = try? APIRequest.get(entry.key, .linearizable) else { return nil }
-        request.path += "&wait=\(pollSeconds)"
-        request.pollTime = .seconds(pollSeconds)
+        request.path += "&wait=\(pollTime.components.seconds)"
+        request.pollTime = pollTime
         request.fields = [("If-None-Match", "\"\(entry.version)\"")]
-        var (router, backoff) = (router, Backoff(router.dialer))
+        var router = router
+        var backoff = Backoff(router.dialer)
         while !Task.isCancelled, deadline.map({ .now < $0 }) ?? true {
             let end = Instant.now + request.pollTime + router.maxAttempt
             let response = try? await router.send(request, until: min(end, deadline ?? end))
             if response?.status == 304 { continue }
-            if response?.refusal?.code == "key_not_found" { return .deleted }
+            if response?.rejection?.code == "key_not_found" { return .deleted }
             // A proxy may drop the condition, so a 200 alone proves nothing.
             let current = try? response?.decoded(EntryBody.self, answering: request).entry(key: entry.key)
             if let current, current.version != entry.version { return .updated(current) }

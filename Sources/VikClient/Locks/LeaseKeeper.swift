@@ -76,7 +76,8 @@ final class LeaseKeeper: Sendable {
         while true {
             await router.dialer.sleep(until: time(at: 1 / 3))
             // A body that is still running needs time to stop.
-            let (sent, deadline) = (Instant.now, Task.isCancelled ? expiry : expiry - ttl / 5)
+            let sent = Instant.now
+            let deadline = Task.isCancelled ? expiry : expiry - ttl / 5
             guard sent < deadline else {
                 return "its lease could not be renewed" + (denial.map { ": " + $0.message } ?? " in time")
             }

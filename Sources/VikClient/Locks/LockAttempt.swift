@@ -6,7 +6,7 @@ import Synchronization
 /// The key alone decides who holds the lock. The ``LockQueue`` only decides who tries next, so clients that ignore it
 /// are still excluded.
 final class LockAttempt: Sendable {
-    /// The value of a lock's key, for anyone who wonders who holds it.
+    /// The value of a ticket, and by default of a lock's key, for anyone who wonders who holds it.
     static let holder = "\(Platform.hostName) \(Platform.processID)"
     /// A hung node delays each step by this much.
     private static let maxAttempt = Duration.seconds(1)
@@ -34,6 +34,7 @@ final class LockAttempt: Sendable {
 
     /// Whether the body has started. It never runs twice.
     var hasStarted: Bool { isStarted.load(ordering: .acquiring) }
+    var value: VikBytes { options.value ?? Self.holder.vikBytes }
     var isLate: Bool { deadline.map { $0 <= .now } ?? false }
 
     var endOfWait: any Error {
@@ -43,9 +44,9 @@ final class LockAttempt: Sendable {
 
     func start() { isStarted.store(true, ordering: .releasing) }
 
-    /// - Returns: the fencing token.
+    /// - Returns: the fence, a number that grows from each holder to the next.
     func acquire(with lease: VikClient.Lease) async throws -> UInt64 {
-        var queue = LockQueue(client, lock: key, lease: lease)
+        var queue = LockQueue(client, lock: key, value: value, lease: lease)
         var backoff = Backoff(try client.pool.get().dialer)
         // Set once the key may already be this lease's, in which case those ahead are waiting for this client.
         var skipsQueue = false
@@ -110,10 +111,10 @@ final class LockAttempt: Sendable {
     func detach(_ version: UInt64, from lease: VikClient.Lease, until end: Instant) async throws {
         let expiry = VikClient.Expiry.after(max(end - Instant.now, .seconds(1)))
         do {
-            try await client.put(key, Self.holder, expires: expiry, if: .version(version))
+            try await client.put(key, value, expires: expiry, if: .version(version))
         } catch let error as VikError where error.currentLease == lease.id {
             guard let current = error.currentVersion else { throw error }
-            try await client.put(key, Self.holder, expires: expiry, if: .version(current))
+            try await client.put(key, value, expires: expiry, if: .version(current))
         }
     }
 }

@@ -4,7 +4,7 @@
     import Foundation
 #endif
 
-/// One waiter's place in the queue for a lock.
+/// One waiter's place in the queue for a lock, as specified in docs/lock-queue.md.
 ///
 /// A waiter stores a ticket, which is a key attached to its lease, and watches only the ticket before its own. So a
 /// release wakes one client, however many wait. Tickets are ordered by lease id, which grows with time. They are not
@@ -27,13 +27,18 @@ struct LockQueue: Sendable {
     private var hasJoined = false
     private let client: VikClient
     private let lock: VikBytes
+    /// The value that the lock's key gets.
+    private let value: VikBytes
     private let lease: VikClient.Lease
     private let prefix: VikBytes
     /// The lock also works without a queue.
     private var isUsable = true
 
-    init(_ client: VikClient, lock: VikBytes, lease: VikClient.Lease) {
-        (self.client, self.lock, self.lease) = (client, lock, lease)
+    init(_ client: VikClient, lock: VikBytes, value: VikBytes, lease: VikClient.Lease) {
+        self.client = client
+        self.lock = lock
+        self.value = value
+        self.lease = lease
         // The length keeps the queue of "a" apart from that of "a/1".
         prefix = VikBytes(Array(".vikdb/waiters/\(lock.data.count):".utf8) + lock.data + "/".utf8)
         let digits = String(lease.id)
@@ -69,10 +74,10 @@ struct LockQueue: Sendable {
         }
         do {
             guard hasJoined, isUsable else {
-                return entry(try await client.put(lock, LockAttempt.holder, expires: .with(lease), if: .absent), lease)
+                return entry(try await client.put(lock, value, expires: .with(lease), if: .absent), lease)
             }
             let result = try await client.transaction(if: [.absent(lock)]) {
-                $0.put(lock, LockAttempt.holder, expires: .with(lease))
+                $0.put(lock, value, expires: .with(lease))
                 // Nodes remember a deleted range as empty, so later scans need not step over all past tickets.
                 if isFirst { $0.delete(from: prefix, to: ticket) }
                 $0.delete(ticket)

@@ -71,13 +71,17 @@ struct RequestRouter: Sendable {
         var isLate = false
 
         var isStrict: Bool { deadline != nil }
-        var isOver: Bool { Task.isCancelled || deadline.map { $0 <= .now } ?? false }
+        var isOver: Bool {
+            if Task.isCancelled { return true }
+            guard let deadline else { return false }
+            return deadline <= .now
+        }
 
         func limit(_ silence: Duration) -> WaitLimit { WaitLimit(silence: silence, deadline: deadline) }
     }
 
     private enum Attempt {
-        case answered(APIResponse)
+        case responded(APIResponse)
         /// The same request may succeed in a moment, or elsewhere.
         case busy(APIResponse)
         /// Nothing was sent, or the request can safely be retried.
@@ -118,8 +122,9 @@ struct RequestRouter: Sendable {
             idempotencyKey: request.idempotencyKey, deadline: isStrict ? deadline : nil,
             silence: isStrict ? firstAttempt(within: deadline - start) : maxAttempt)
         if let end = route.forwardsUntil, end <= start { route = Route(position: route.position, forwards: false) }
-        if call.idempotencyKey == nil, request.isRoutedByClient, choosesIdempotencyKeys, start >= keylessUntil {
-            call.idempotencyKey = (0..<2).map { _ in String(UInt64.random(in: 0 ... .max), radix: 36) }.joined()
+        let mayChooseKey = choosesIdempotencyKeys && start >= keylessUntil
+        if call.idempotencyKey == nil, request.isRoutedByClient, mayChooseKey {
+            call.idempotencyKey = Self.randomIdempotencyKey()
         }
         var schedule = RetrySchedule(
             endpointCount: endpoints.count, first: route.position, deadline: deadline, triesEveryEndpoint: !isStrict)
@@ -133,15 +138,15 @@ struct RequestRouter: Sendable {
             let now = Instant.now
             call.remaining = max(deadline - now, maxAttempt)
             call.isLast = schedule.hasTriedOthers && !isStrict
-            call.isLate = schedule.hasTriedOthers && now - start >= min((deadline - start) / 2, maxAttempt)
+            let timeForElection = min((deadline - start) / 2, maxAttempt)
+            call.isLate = schedule.hasTriedOthers && now - start >= timeForElection
             switch try await attempt(request, &call) {
-            case .answered(let response) where response.status == 410 && request.readsHistory: gone = response
-            case .answered(let response):
-                if response.status == 401, let rejected = token.take(),
-                    await dialer.token?.replace(rejected: rejected, until: tokenDeadline, on: dialer.group.any())
-                        == true
-                {
-                    continue
+            case .responded(let response) where response.status == 410 && request.readsHistory: gone = response
+            case .responded(let response):
+                if response.status == 401, let rejected = token.take(), let shared = dialer.token {
+                    let isReplaced = await shared.replace(
+                        rejected: rejected, until: tokenDeadline, on: dialer.group.any())
+                    if isReplaced { continue }
                 }
                 if response.status >= 500, isStrict { moveOn() }
                 guard !call.isLost || response.settlesEarlierAttempts(of: request) else {
@@ -151,7 +156,7 @@ struct RequestRouter: Sendable {
             case .busy(let response):
                 if !request.isPatient { return response }
                 busy = response
-                call.isLost = call.isLost || request.isWrite && response.leavesOutcomeOpen
+                if request.isWrite, response.leavesOutcomeOpen { call.isLost = true }
                 reason = "\(endpoint) cannot serve it yet"
             case .failed(let why), .misdirected(let why):
                 // An attempt that the deadline cut short says less than the one before it.
@@ -160,11 +165,13 @@ struct RequestRouter: Sendable {
             if !Task.isCancelled {
                 dialer.logger?.debug("request failed", metadata: ["endpoint": "\(endpoint)", "reason": "\(reason)"])
             }
-            // The request itself may be slow, wherever it goes.
-            if isStrict, .now - now >= call.silence { call.silence *= 2 }
-            guard !Task.isCancelled || .now - now >= Self.suspiciousSilence else { break }
+            let attemptTime = Instant.now - now
+            // The request itself may be slow, wherever it goes, so the next node gets longer.
+            if isStrict, attemptTime >= call.silence { call.silence *= 2 }
+            if Task.isCancelled, attemptTime < Self.suspiciousSilence { break }
             let step = schedule.fail(at: .now, isTemporary: request.isPatient)
-            (route.position, route.shortcut) = (schedule.position, nil)
+            route.position = schedule.position
+            route.shortcut = nil
             if gone != nil, schedule.hasTriedAll { break }
             switch step {
             case .retry: break
@@ -177,6 +184,12 @@ struct RequestRouter: Sendable {
         if call.isLost { throw .lost(reason) }
         guard let response = gone ?? busy else { throw unavailable(reason) }
         return response
+    }
+
+    /// 128 random bits, so that no two clients choose the same.
+    private static func randomIdempotencyKey() -> String {
+        let halves = (0..<2).map { _ in UInt64.random(in: 0 ... .max) }
+        return halves.map { String($0, radix: 36) }.joined()
     }
 
     private var endpoint: APITarget { endpoints[route.position] }
@@ -194,17 +207,17 @@ struct RequestRouter: Sendable {
         if let shortcut = route.shortcut {
             let outcome = try await follow(routed, from: shortcut, &call)
             switch outcome {
-            case .answered, .busy: return outcome
+            case .responded, .busy: return outcome
             case _ where call.isOver: return outcome
             case .failed, .misdirected: route.shortcut = nil
             }
         }
         let outcome = try await follow(routed, from: endpoint, &call)
+        guard case .misdirected = outcome, !call.isOver else { return outcome }
+        guard request.isRoutedByClient, !route.forwards else { return outcome }
         // During an election a redirect may point to the dead leader. A forwarded write cannot be retried after
         // silence, so writes that otherwise could be wait for the election before they fall back to forwarding.
-        guard case .misdirected = outcome, request.isRoutedByClient, !route.forwards, !call.isOver,
-            call.isLate || !request.mayRepeat
-        else { return outcome }
+        if request.mayRepeat, !call.isLate { return outcome }
         route.forwards = true
         if call.isStrict { route.forwardsUntil = .now + Self.fallbackTime }
         return try await follow(RoutedRequest(request, forwarded: true), from: endpoint, &call)
@@ -222,17 +235,18 @@ struct RequestRouter: Sendable {
             case .failure(let error): return target == first ? .failed("\(error)") : .misdirected("\(error)")
             }
             guard let next = response.redirection else {
-                let code = response.refusal?.code
+                let code = response.rejection?.code
                 if canForward, code == "leader_unreachable" {
                     return .misdirected("\(target) cannot redirect to the leader")
                 }
                 if target != first, routed.request.isWrite { route.shortcut = target }
                 if code == "too_many_idempotency_keys", routed.request.idempotencyKey == nil, !call.isLost {
-                    (call.idempotencyKey, keylessUntil) = (nil, .now + Self.fallbackTime)
+                    call.idempotencyKey = nil
+                    keylessUntil = .now + Self.fallbackTime
                     return .busy(response)
                 }
-                return routed.maySucceedLater(response, hasKey: idempotencyKey(routed, call) != nil)
-                    ? .busy(response) : .answered(response)
+                let hasKey = idempotencyKey(routed, call) != nil
+                return routed.maySucceedLater(response, hasKey: hasKey) ? .busy(response) : .responded(response)
             }
             guard next.isSecure == target.isSecure else {
                 return .misdirected("\(target) redirects to \(next): all nodes must use the same scheme")
@@ -266,9 +280,10 @@ struct RequestRouter: Sendable {
         }
         if let key { request.fields.append((name: "Idempotency-Key", value: key)) }
         let canRetry = routed.mayRepeat || key != nil
+        let canMoveOn = canRetry && !call.isLast
+        let silence = canMoveOn ? call.silence + request.pollTime : call.remaining
         do throws(ConnectionError) {
-            let response = try await connection.exchange(
-                request, call.limit(canRetry && !call.isLast ? call.silence + request.pollTime : call.remaining))
+            let response = try await connection.exchange(request, call.limit(silence))
             lastResponse = .now
             if !response.endsConnection { self.connection = connection }
             return .success(response)
@@ -277,7 +292,7 @@ struct RequestRouter: Sendable {
                 moveOn()
                 throw .lost("\(error)")
             }
-            call.isLost = call.isLost || request.isWrite
+            if request.isWrite { call.isLost = true }
             return .failure(error)
         }
     }
@@ -285,7 +300,9 @@ struct RequestRouter: Sendable {
     /// Nil if the request needs none, or the cluster would not honor it.
     private func idempotencyKey(_ routed: RoutedRequest, _ call: Call) -> String? {
         guard clusterHasIdempotencyKeys == true, routed.request.isRoutedByClient else { return nil }
-        return routed.request.idempotencyKey != nil || !routed.mayRepeat ? call.idempotencyKey : nil
+        let isChosenByCaller = routed.request.idempotencyKey != nil
+        guard isChosenByCaller || !routed.mayRepeat else { return nil }
+        return call.idempotencyKey
     }
 
     /// Takes the idle connection, or opens one.
@@ -307,7 +324,7 @@ struct RequestRouter: Sendable {
         guard probes else { return connection }
         let response = try await connection.exchange(APIRequest(.get, "/livez"), call.limit(call.silence))
         let level = response.headers.first(name: "Vik-Level").flatMap { Int($0) } ?? 0
-        // A proxy whose node is down.
+        // A server error without a level comes from a proxy whose node is down.
         if level == 0, response.status >= 500, call.isStrict {
             throw ConnectionError("\(target) responds with status \(response.status)")
         }

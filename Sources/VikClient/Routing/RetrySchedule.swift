@@ -23,8 +23,10 @@ package struct RetrySchedule: Sendable {
     ///   - deadline: nil to retry for ever.
     ///   - triesEveryEndpoint: whether the first round is completed even after the deadline.
     package init(endpointCount: Int, first: Int = 0, deadline: ContinuousClock.Instant?, triesEveryEndpoint: Bool) {
-        (self.endpointCount, position) = (endpointCount, first)
-        (self.deadline, self.triesEveryEndpoint) = (deadline, triesEveryEndpoint)
+        self.endpointCount = endpointCount
+        position = first
+        self.deadline = deadline
+        self.triesEveryEndpoint = triesEveryEndpoint
     }
 
     /// Whether all other endpoints were tried before the current attempt.
@@ -34,12 +36,20 @@ package struct RetrySchedule: Sendable {
 
     /// Ends the current attempt, and moves to the next endpoint.
     ///
-    /// - Parameter isTemporary: whether asking the same endpoint again could help.
+    /// - Parameter isTemporary: whether a retry at the same endpoint could succeed. Unless some failure was temporary,
+    ///   there is no second round.
     package mutating func fail(at now: ContinuousClock.Instant, isTemporary: Bool = true) -> Step {
-        (failures, position) = (failures + 1, (position + 1) % endpointCount)
+        failures += 1
+        position = (position + 1) % endpointCount
         hasTemporaryFailure = hasTemporaryFailure || isTemporary
-        let isLate = deadline.map { now >= $0 } ?? false
-        if hasTriedAll ? isLate || !hasTemporaryFailure : isLate && !triesEveryEndpoint { return .giveUp }
-        return failures % endpointCount == 0 ? .pause(Backoff.pause(number: failures / endpointCount)) : .retry
+        let isLate = if let deadline { now >= deadline } else { false }
+        if hasTriedAll {
+            if isLate || !hasTemporaryFailure { return .giveUp }
+        } else if isLate, !triesEveryEndpoint {
+            return .giveUp
+        }
+        guard failures.isMultiple(of: endpointCount) else { return .retry }
+        let completedRounds = failures / endpointCount
+        return .pause(Backoff.pause(number: completedRounds))
     }
 }

@@ -31,8 +31,8 @@ struct RoutedRequest {
     func maySucceedLater(_ response: APIResponse, hasKey: Bool) -> Bool {
         let isInvited = response.headers.contains(name: "Retry-After")
         if mayRepeat || hasKey { return isInvited || 502...504 ~= response.status }
-        guard isInvited, let refusal = response.refusal else { return false }
-        return refusal.outcome == "not_applied" || request.path.hasPrefix("/cluster/")
+        guard isInvited, let rejection = response.rejection else { return false }
+        return rejection.outcome == "not_applied" || request.path.hasPrefix("/cluster/")
     }
 }
 
@@ -44,14 +44,14 @@ extension APIRequest {
 
 extension APIResponse {
     /// Whether a write that got this error may have been applied. A proxy can give up before the node does.
-    var leavesOutcomeOpen: Bool { refusal.map { $0.outcome == "unknown" } ?? (status >= 500) }
+    var leavesOutcomeOpen: Bool { rejection.map { $0.outcome == "unknown" } ?? (status >= 500) }
 
     /// Whether this response to a retry also tells what became of earlier attempts. Only a verdict from the log does:
     /// a proxy, or a node with lower limits, can reject a write that another node has applied.
     func settlesEarlierAttempts(of request: APIRequest) -> Bool {
-        guard let refusal else { return status == 200 }
+        guard let rejection else { return status == 200 }
         guard request.isRoutedByClient else { return status < 500 && status != 401 && status != 403 }
         let verdicts = ["precondition_failed", "lease_not_found", "key_not_found", "conflict"]
-        return refusal.replayed == true || verdicts.contains(refusal.code)
+        return rejection.replayed == true || verdicts.contains(rejection.code)
     }
 }

@@ -1,58 +1,17 @@
 import Logging
 import NIOCore
 
-#if canImport(FoundationEssentials)
-    import FoundationEssentials
-#else
-    import Foundation
-#endif
-
-/// One line of `GET /kv/watch`.
-struct WatchLine: Sendable {
-    struct Content: Decodable, Sendable {
-        struct Change: Decodable, Sendable {
-            let op: String
-            let key: Data
-            let value: Data?
-            let reason: String?
-            let created: UInt64?
-            let writes: UInt64?
-            let expiresIn: UInt64?
-            let lease: UInt64?
-        }
-
-        let type: String
-        let id: UInt64?
-        let changes: [Change]?
-        let key: Data?
-        let value: Data?
-        let version: UInt64?
-        let created: UInt64?
-        let writes: UInt64?
-        let expiresIn: UInt64?
-        let lease: UInt64?
-        let cluster: String?
-        let retryMs: UInt64?
-    }
-
-    /// As received, including the newline.
-    let text: ByteBuffer
-    let content: Content
-
-    init(_ text: ByteBuffer) throws(VikError) {
-        guard let content: Content = text.decoded() else { throw .unexpectedResponse() }
-        self.text = text
-        self.content = content
-    }
-}
-
 /// Reads a watch without gaps or duplicates: when a stream ends, it resumes at the next endpoint.
 struct WatchReader: Sendable {
-    private static let maxRetryMilliseconds: UInt64 = 10_000
+    private static let maxRetryDelay: Duration = .seconds(10)
     /// Longer than a node waits for a majority, so that its own explanation arrives.
     private static let fullAttempt = Duration.seconds(6)
-    /// A healthy node sends a line at least every ten seconds.
-    private static let silence = WaitLimit(silence: .seconds(15))
+    /// An interrupted watch first tries each node briefly, because the next one may be frozen too, or the same.
+    private static let resumingAttempt: Duration = .seconds(1)
+    /// A healthy node sends a line at least this often if it is asked to, and otherwise every ten seconds.
+    private static let progressInterval: Duration = .seconds(2)
+    private static let shortSilence = WaitLimit(silence: .seconds(3))
+    private static let longSilence = WaitLimit(silence: .seconds(15))
 
     /// The caller has received everything up to here. Nil at first, and in the middle of the initial state.
     private(set) var position: VikClient.Position?
@@ -69,7 +28,10 @@ struct WatchReader: Sendable {
     private var connection: NodeConnection?
     /// The cluster of the current stream, which may differ from that of ``position`` until a reset.
     private var cluster: String?
+    /// Whether any node has accepted this watch. From then on, the client's timeout no longer applies.
     private var hasBegun = false
+    /// Whether the node of the current stream has accepted ``progressInterval``.
+    private var hasFrequentProgress: Bool = false
     private var backoff: Backoff
     private var received = ByteBuffer()
     /// How many bytes of ``received`` are known to contain no newline.
@@ -79,9 +41,15 @@ struct WatchReader: Sendable {
     init(_ client: VikClient, query: String, after position: VikClient.Position?, wantsState: Bool) throws(VikError) {
         let pool = try client.pool.get()
         let router = pool.dedicatedRouter()
-        (endpoints, dialer, current, observer) = (router.endpoints, pool.dialer, router.route.position, pool.observer)
-        (self.query, self.position, self.wantsState) = (query, position, wantsState)
-        (timeout, isStrict) = (client.timeout, client.attemptTimeouts.isStrict)
+        endpoints = router.endpoints
+        dialer = pool.dialer
+        current = router.route.position
+        observer = pool.observer
+        self.query = query
+        self.position = position
+        self.wantsState = wantsState
+        timeout = client.timeout
+        isStrict = client.attemptTimeouts.isStrict
         maxAttempt = isStrict ? router.firstAttempt(within: timeout) : Self.fullAttempt
         backoff = Backoff(router.dialer)
     }
@@ -102,20 +70,21 @@ struct WatchReader: Sendable {
         return line
     }
 
+    /// The next line for the caller. Whenever a stream ends, it continues at the next endpoint.
     private mutating func receive() async throws(VikError) -> WatchLine {
         while true {
             if connection == nil { try await connect() }
-            var pause: UInt64?
+            var pause: Duration?
             if let text = try await readLine() {
                 let line = try WatchLine(text)
                 if line.content.type != "end" { return line }
-                pause = line.content.retryMs
+                pause = line.content.retryMs.map { .milliseconds($0) }
             }
             connection.take()?.close()
             dialer.logger?.debug("watch interrupted", metadata: ["endpoint": "\(endpoints[current])"])
             current = (current + 1) % endpoints.count
-            if let pause, pause > 0 {
-                try? await Task.sleep(for: .milliseconds(min(pause, Self.maxRetryMilliseconds)))
+            if let pause, pause > .zero {
+                try? await Task.sleep(for: min(pause, Self.maxRetryDelay))
             } else {
                 await backoff.pause()
             }
@@ -131,7 +100,9 @@ struct WatchReader: Sendable {
             }
             searched = received.readableBytes
             guard searched <= NodeConnection.maxBodyBytes else { throw .unexpectedResponse() }
-            guard var piece = try? await connection?.nextPiece(Self.silence) else { return nil }
+            // A node may pause while it lists the state, which could not be resumed.
+            let limit = hasFrequentProgress && position != nil ? Self.shortSilence : Self.longSilence
+            guard var piece = try? await connection?.nextPiece(limit) else { return nil }
             if searched == 0 {
                 received = piece
             } else {
@@ -141,43 +112,46 @@ struct WatchReader: Sendable {
         }
     }
 
+    /// Tries the endpoints in turn until one of them serves the watch.
     private mutating func connect() async throws(VikError) {
         observer(.began)
         defer { observer(.ended) }
         let deadline = Instant.now + timeout
         // A node that has just installed a snapshot has no old entries, but others may.
-        var gone: Set<Int> = []
+        var endpointsWithoutEntries: Set<Int> = []
         var reason = "cancelled"
         var schedule = RetrySchedule(
             endpointCount: endpoints.count, first: current, deadline: hasBegun ? nil : deadline,
             triesEveryEndpoint: !isStrict)
+        // It is nil once it has been replaced, which happens at most once.
         var token = try await dialer.token?.obtain(until: max(deadline, .now + maxAttempt), on: dialer.group.any())
         while !Task.isCancelled {
-            // Later rounds allow for a slow network.
-            let silence = schedule.hasTriedAll ? max(maxAttempt, Self.fullAttempt) : maxAttempt
-            let limit = WaitLimit(silence: silence, deadline: isStrict && !hasBegun ? deadline : nil)
-            var refusal: VikError?
-            do throws(ConnectionError) {
-                guard let response = try await open(limit) else { return }
-                let error = VikError(response, toWrite: false)
-                reason = "\(endpoints[current]): \(error.message)"
-                if error.code == .gone { gone.insert(current) }
-                // A proxy that has served the watch before may be in the middle of a reload.
-                let isTemporary = hasBegun && error.origin == .otherServer || response.status >= 500
-                if !isTemporary, response.status != 429, error.code != .gone { refusal = error }
+            let limit = waitLimit(for: schedule, deadline: deadline)
+            do throws(StreamFailure) {
+                return try await open(limit)
             } catch {
-                if schedule.failures == 0 || limit.deadline.map({ .now < $0 }) ?? true { reason = "\(error)" }
+                switch error {
+                case .notConnected(let cause), .noResponse(let cause):
+                    // An attempt that the deadline cut short says less than the one before it.
+                    let wasCutShort = if let end = limit.deadline { Instant.now >= end } else { false }
+                    if schedule.failures == 0 || !wasCutShort { reason = "\(cause)" }
+                case .rejected(let response):
+                    let rejection = VikError(response, toWrite: false)
+                    reason = "\(endpoints[current]): \(rejection.message)"
+                    if rejection.code == .gone {
+                        endpointsWithoutEntries.insert(current)
+                    } else if !error.isTemporary, !outlasts(rejection, status: response.status) {
+                        guard rejection.code == .unauthorized, let rejected = token.take() else { throw rejection }
+                        guard await replaceToken(rejected) else { throw rejection }
+                        continue
+                    }
+                }
             }
-            if refusal?.code == .unauthorized, let rejected = token.take(),
-                await dialer.token?.replace(rejected: rejected, until: .now + maxAttempt, on: dialer.group.any())
-                    == true
-            {
-                continue
-            }
-            if let refusal { throw refusal }
             dialer.logger?.debug("watch failed to start", metadata: ["reason": "\(reason)"])
+            let isGoneEverywhere = endpointsWithoutEntries.count == endpoints.count
             // The other nodes may never return, as after `vikdb recover`.
-            if gone.count == endpoints.count || .now >= deadline && !gone.isEmpty && schedule.hasTriedOthers {
+            let hasWaitedForOthers = Instant.now >= deadline && schedule.hasTriedOthers
+            if !endpointsWithoutEntries.isEmpty, isGoneEverywhere || hasWaitedForOthers {
                 throw VikError(.gone, "the changes after entry \(position?.version ?? 0) are gone")
             }
             let step = schedule.fail(at: .now)
@@ -190,16 +164,53 @@ struct WatchReader: Sendable {
         throw VikError(.unavailable, reason)
     }
 
-    /// - Returns: the error response; nil if the node serves the watch.
-    private mutating func open(_ limit: WaitLimit) async throws(ConnectionError) -> APIResponse? {
-        let path = "/kv/watch?" + query + (position.map { "&since=\($0)" } ?? "") + (wantsState ? "&initial=true" : "")
-        let connection = try await NodeConnection(to: endpoints[current], dialer, limit)
-        var response = try await connection.send(APIRequest(.get, path), limit)
-        guard response.status == 200 else {
-            response.body = try await connection.body(limit)
-            return response
+    /// How long the current attempt may wait for its node.
+    private func waitLimit(for schedule: RetrySchedule, deadline: Instant) -> WaitLimit {
+        var silence = maxAttempt
+        if schedule.hasTriedAll {
+            // Later rounds allow for a slow network.
+            silence = max(silence, Self.fullAttempt)
+        } else if hasBegun {
+            silence = min(silence, Self.resumingAttempt)
         }
-        (self.connection, hasBegun, received, searched) = (connection, true, ByteBuffer(), 0)
-        return nil
+        let hasDeadline = isStrict && !hasBegun
+        return WaitLimit(silence: silence, deadline: hasDeadline ? deadline : nil)
+    }
+
+    /// Whether to retry after a rejection that is not known to be temporary. A watch is meant to run for ever, so it
+    /// also waits for a broken node to be repaired, and for a proxy that has served it before to finish a reload.
+    private func outlasts(_ rejection: VikError, status: Int) -> Bool {
+        let isFromKnownProxy = hasBegun && rejection.origin == .otherServer
+        return status >= 500 || isFromKnownProxy
+    }
+
+    /// - Returns: whether there is another token to try now.
+    private func replaceToken(_ rejected: String) async -> Bool {
+        guard let token = dialer.token else { return false }
+        return await token.replace(rejected: rejected, until: .now + maxAttempt, on: dialer.group.any())
+    }
+
+    /// Begins a stream at the current endpoint.
+    private mutating func open(_ limit: WaitLimit) async throws(StreamFailure) {
+        var path = "/kv/watch?" + query
+        if let position { path += "&since=\(position)" }
+        if wantsState { path += "&initial=true" }
+        do throws(StreamFailure) {
+            try await open(path + "&progress=\(Self.progressInterval.components.seconds)", limit)
+            hasFrequentProgress = true
+        } catch {
+            // Nodes before 0.6.0 reject the parameter. Any other mistake is reported again without it.
+            guard case .rejected(let response) = error, response.status == 400 else { throw error }
+            try await open(path, limit)
+            hasFrequentProgress = false
+        }
+    }
+
+    private mutating func open(_ path: String, _ limit: WaitLimit) async throws(StreamFailure) {
+        connection = try await dialer.openStream(
+            path, at: endpoints[current], connectLimit: limit, responseLimit: limit)
+        hasBegun = true
+        received = ByteBuffer()
+        searched = 0
     }
 }

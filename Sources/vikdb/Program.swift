@@ -12,23 +12,27 @@ enum Program {
         fillStandardStreams()
         StandardError.answerForOutput()
         guard !Arguments.all.isEmpty else {
-            refuse("cannot read the arguments: start without LD_PRELOAD, or with /proc mounted", status: EX_USAGE)
+            reject("cannot read the arguments: start without LD_PRELOAD, or with /proc mounted", status: EX_USAGE)
         }
         var arguments = Arguments.all.dropFirst().map { String(decoding: $0, as: UTF8.self) }
         if Arguments.all[0].elementsEqual(Supervisor.processName.utf8) { Supervisor.main(arguments) }
-        let signals = AllCommands.areForNode(arguments) ? TerminationSignals() : nil
-        if signals == nil {
+        let isNode = AllCommands.areForNode(arguments)
+        let signals = isNode ? TerminationSignals() : nil
+        if !isNode {
             Signals.actNormallyAsFirstProcess()
             // Before anything is opened.
             _ = Launch.ownDescriptors
         }
         do throws(Misuse) {
             try requireText(arguments)
-            let settings = signals == nil ? nil : try SettingSources(commandLine: arguments)
+            let settings = isNode ? try SettingSources(commandLine: arguments) : nil
             let repeated = try RepeatedFlags.warnings(in: arguments)
             if let settings { arguments = settings.arguments }
             let command = try AllCommands.read(arguments, settings)
-            if signals == nil { for warning in repeated { StandardError.warn(arguments[0], warning) } }
+            // A node logs these warnings once it has a logger.
+            if !isNode {
+                for warning in repeated { StandardError.warn(arguments[0], warning) }
+            }
             if let flags = command as? Flags {
                 if flags.version {
                     print("vikdb \(version)")
@@ -43,7 +47,7 @@ enum Program {
                 AllCommands.runLibrary(command)
             }
         } catch {
-            refuse(error.sentence, status: EX_USAGE)
+            reject(error.sentence, status: EX_USAGE)
         }
     }
 
@@ -62,15 +66,21 @@ enum Program {
         let runsProgram = [LockCommand.configuration, WatchCommand.configuration].contains {
             $0.commandName == arguments.first
         }
-        let own = runsProgram ? arguments.prefix { $0 != "--" }.count : arguments.count
-        for (position, argument) in Arguments.all.enumerated().dropFirst().prefix(own)
+        let ownCount = runsProgram ? arguments.prefix { $0 != "--" }.count : arguments.count
+        for (position, argument) in Arguments.all.enumerated().dropFirst().prefix(ownCount)
         where String(validating: argument, as: UTF8.self) == nil {
-            throw Misuse(
-                sentence: "argument \(position) is not UTF-8: give a key with -key-encoding hex, a value with -file")
+            throw Misuse(sentence: "argument \(position) is not UTF-8: \(adviceOnBytes(for: arguments.first))")
         }
     }
 
-    static func refuse(_ sentence: String, status: Int32) -> Never {
+    private static func adviceOnBytes(for command: String?) -> String {
+        let forKeys = "give a key with -key-encoding hex"
+        if command == PutCommand.configuration.commandName { return forKeys + ", a value with -file" }
+        if command == LockCommand.configuration.commandName { return forKeys + "; -value takes only text" }
+        return forKeys
+    }
+
+    static func reject(_ sentence: String, status: Int32) -> Never {
         StandardError.end("vikdb: \(sentence)", status: status)
     }
 }

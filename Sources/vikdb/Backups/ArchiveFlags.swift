@@ -5,45 +5,49 @@ import VikWire
 
 /// The flags of `vikdb backup -follow`.
 struct FollowFlags: ParsableArguments {
-    private static let day: UInt64 = 86_400_000
+    private static let day: Duration = .seconds(86_400)
 
     @Flag(name: .both("follow"), help: "Keep an archive up to date until stopped.")
     var isOn: Bool = false
 
     @Option(
-        name: .both("interval"), help: .value("time", "How long -follow collects writes for one file.", default: "10s"),
-        transform: FlagValues.duration(1_000...3_600_000))
-    private var interval: UInt64?
+        name: .both("interval"),
+        help: .value("time", "How long -follow collects writes for one file. From 1s to 1h.", default: "10s"),
+        transform: FlagValues.duration(.seconds(1) ... .seconds(3_600)))
+    private var interval: Duration?
 
     @Option(
         name: .both("full-every"),
         help: .value(
-            "time", "Time between the full backups of -follow. Restores replay from the last one.", default: "24h"),
-        transform: FlagValues.duration(1_000...365 * day))
-    private var fullEvery: UInt64?
+            "time", "Time between the full backups of -follow. Restores replay from the last one. From 1s to 365d.",
+            default: "24h"),
+        transform: FlagValues.duration(.seconds(1)...day * 365))
+    private var fullEvery: Duration?
 
     @Option(
-        name: .both("keep"), help: .value("time", "How far back -follow keeps every state restorable.", default: "14d"),
+        name: .both("keep"),
+        help: .value("time", "How far back -follow keeps every state restorable. From 1s to 36500d.", default: "14d"),
         transform: FollowFlags.retention)
-    private var keep: UInt64?
+    private var keep: Duration?
 
-    /// Whoever writes `-keep 14` means days or backups, and would keep seconds.
-    @Sendable private static func retention(_ text: String) throws -> UInt64 {
+    /// Requires a unit. Whoever writes `-keep 14` means 14 days or 14 backups, but a bare number would be seconds.
+    @Sendable private static func retention(_ text: String) throws -> Duration {
         guard text.last?.isLetter == true else { throw ValidationError("expected a time with a unit, such as 14d") }
-        return try FlagValues.duration(1_000...36_500 * day)(text)
+        return try FlagValues.duration(.seconds(1)...day * 36_500)(text)
     }
 
     func validate() throws {
-        guard isOn || interval == nil && fullEvery == nil && keep == nil else {
+        let hasSchedule = interval != nil || fullEvery != nil || keep != nil
+        if hasSchedule, !isOn {
             throw ValidationError("-interval, -full-every and -keep are for -follow")
         }
     }
 
     var options: ArchiveOptions {
         var options = ArchiveOptions()
-        if let interval { options.interval = .milliseconds(interval) }
-        if let fullEvery { options.backupInterval = .milliseconds(fullEvery) }
-        if let keep { options.retention = .milliseconds(keep) }
+        if let interval { options.interval = interval }
+        if let fullEvery { options.backupInterval = fullEvery }
+        if let keep { options.retention = keep }
         return options
     }
 }
@@ -57,7 +61,8 @@ struct OriginFlag: ParsableArguments {
 
     /// - Throws: unless at least one cluster matches.
     func matches(in catalogs: [ArchiveCatalog]) throws(CommandFailure) -> [ArchiveCatalog] {
-        let matches = catalogs.filter { $0.cluster.description.hasPrefix(prefix?.lowercased() ?? "") }
+        let start = prefix?.lowercased() ?? ""
+        let matches = catalogs.filter { $0.cluster.description.hasPrefix(start) }
         guard !matches.isEmpty else {
             throw CommandFailure("-from matches none of the archive's clusters: \(Self.text(of: catalogs))", status: 2)
         }

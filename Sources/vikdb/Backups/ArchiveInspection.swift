@@ -45,13 +45,16 @@ struct ArchiveInspection {
 
     private static func json(of catalog: ArchiveCatalog) -> [String] {
         catalog.periods.map { period in
-            let times =
-                period.firstTime <= period.lastTime
-                ? #","first_time":"\#(WallClock.text(of: period.firstTime))","#
-                    + #""last_time":"\#(WallClock.text(of: period.lastTime))""#
-                : ""
-            return #"{"cluster":"\#(catalog.cluster)","first":\#(period.first),"last":\#(period.last.index)\#(times),"#
-                + #""full_backups":\#(period.backups.count)}"#
+            JSONWriter.text { json in
+                json.field("cluster", "\(catalog.cluster)")
+                json.field("first", period.first)
+                json.field("last", period.last.index)
+                if period.firstTime <= period.lastTime {
+                    json.field("first_time", WallClock.text(of: period.firstTime))
+                    json.field("last_time", WallClock.text(of: period.lastTime))
+                }
+                json.field("full_backups", period.backups.count)
+            }
         }
     }
 

@@ -7,9 +7,11 @@ struct ArchiveLocation {
     static let rclonePrefix: String = "rclone:"
 
     /// For copies that may be as large as the database. `/tmp` is often in memory.
-    static let scratchDirectory: String =
-        getenv("TMPDIR").map { String(cString: $0) }.flatMap { $0.isEmpty ? nil : $0 }
-        ?? (access("/var/tmp", W_OK) == 0 ? "/var/tmp" : "/tmp")
+    static let scratchDirectory: String = {
+        if let directory = TemporaryStorage.configuredDirectory { return directory }
+        return access("/var/tmp", W_OK) == 0 ? "/var/tmp" : "/tmp"
+    }()
+    private static let maxListingRetries: Int = 3
 
     let storage: any ArchiveStorage
     /// Nil for rclone.
@@ -20,7 +22,8 @@ struct ArchiveLocation {
     /// Nil if nothing has that name.
     private static func isDirectory(_ path: String) -> Bool? {
         var status = stat()
-        return stat(path, &status) == 0 ? status.st_mode & S_IFMT == S_IFDIR : nil
+        guard stat(path, &status) == 0 else { return nil }
+        return status.st_mode & S_IFMT == S_IFDIR
     }
 
     /// - Parameter silence: how long a server behind rclone may be silent.
@@ -28,14 +31,15 @@ struct ArchiveLocation {
         func misuse(_ sentence: String) -> CommandFailure { CommandFailure(sentence, status: 2) }
         if text.hasPrefix(Self.rclonePrefix) {
             let remote = String(text.dropFirst(Self.rclonePrefix.count))
-            // rclone would take it for a local path.
+            // Without a colon, rclone would take the text for a local path.
             guard Self.namesRemote(remote) else {
                 throw misuse("expected rclone:REMOTE:PATH, as in rclone:s3:my-bucket")
             }
             guard (try? Launch.locate(Array(RcloneProcess.program.utf8))) != nil else {
                 throw misuse("rclone is not installed, or not on the PATH; on Debian, run apt install rclone")
             }
-            (storage, directory) = (RcloneStorage(remote, silence: silence), nil)
+            storage = RcloneStorage(remote, silence: silence)
+            directory = nil
             return
         }
         guard text != "-", Self.isDirectory(text) != false else {
@@ -61,9 +65,11 @@ struct ArchiveLocation {
         }
     }
 
+    /// Whether rclone would read the text as REMOTE:PATH, because it has a colon before any slash.
     private static func namesRemote(_ text: String) -> Bool { text.prefix { $0 != "/" }.contains(":") }
 
-    /// Those with complete files; at least one. Call it once.
+    /// The catalogs of the clusters that have complete files; at least one. Call it only once, because it installs
+    /// signal handlers.
     func catalogs() throws(CommandFailure) -> [ArchiveCatalog] {
         if let directory, Self.isDirectory(directory) == nil {
             throw CommandFailure("\(directory): \(errorText(errno))", status: 2)
@@ -71,7 +77,7 @@ struct ArchiveLocation {
         if directory == nil { try RcloneStorage.cleanUpAtSignals() }
         let catalogs: [ArchiveCatalog]
         do throws(ArchiveError) {
-            catalogs = try retrying(listAll).filter { !$0.files.isEmpty }
+            catalogs = try listAllWithRetries().filter { !$0.files.isEmpty }
         } catch {
             throw CommandFailure("\(error)", status: 2)
         }
@@ -88,13 +94,13 @@ struct ArchiveLocation {
         try storage.clusters().sorted { $0.description < $1.description }.map(storage.catalog)
     }
 
-    /// A wrong password is reported after a few seconds, and a server that fails for a moment is not.
-    private func retrying<Value>(_ call: () throws(ArchiveError) -> Value) throws(ArchiveError) -> Value {
-        for failures in 1...3 {
-            if let value = try? call() { return value }
+    /// The retries outlast a server that fails for a moment, and still report a wrong password within seconds.
+    private func listAllWithRetries() throws(ArchiveError) -> [ArchiveCatalog] {
+        for failures in 1...Self.maxListingRetries {
+            if let catalogs = try? listAll() { return catalogs }
             storage.pause(afterFailures: failures)
         }
-        return try call()
+        return try listAll()
     }
 
     /// A reader that shows its progress as that of `command`.

@@ -1,3 +1,4 @@
+import NIOCore
 import Synchronization
 import VikDB
 import VikWire
@@ -7,25 +8,26 @@ final class ArchiverLog: Sendable {
     private struct State {
         var cluster: ClusterID?
         /// When each failing activity was last logged.
-        var warnedAt: [Archiver.Activity: UInt64] = [:]
+        var warnedAt: [Archiver.Activity: MonotonicInstant] = [:]
         var hasWarnedOfRetention: Bool = false
         var isExiting: Bool = false
     }
 
-    private static let reminderNanoseconds: UInt64 = 300_000_000_000
+    private static let reminderInterval: TimeAmount = .minutes(5)
     private let state: Mutex<State> = Mutex(State())
 
     static func write(_ level: String, _ text: String) {
         StandardError.write(line: "\(WallClock.timestamp) \(level) \(LogText.escaped(text))")
     }
 
-    /// For a program that ends its rclone processes in order to exit. That makes their steps fail.
+    /// Call it before ending the rclone processes in order to exit. Their steps then fail, which is no news.
     func ignoreFailures() { state.withLock { $0.isExiting = true } }
 
     @Sendable func note(_ event: Archiver.Event) {
         switch event {
         case .following(let cluster):
-            guard state.withLock({ exchange(&$0.cluster, with: cluster) }) != cluster else { return }
+            let previous = state.withLock { exchange(&$0.cluster, with: cluster) }
+            guard previous != cluster else { return }
             Self.write("info", "following cluster \(cluster)")
         case .gap(let index):
             Self.write(
@@ -40,21 +42,26 @@ final class ArchiverLog: Sendable {
             state.withLock { $0.hasWarnedOfRetention = false }
             Self.write("info", "deleted \(count) files that -keep no longer needs")
         case .cannotDelete(let error):
-            guard !state.withLock({ exchange(&$0.hasWarnedOfRetention, with: true) || $0.isExiting }) else { return }
+            let mustWarn = state.withLock { state in
+                let hasWarned = exchange(&state.hasWarnedOfRetention, with: true)
+                return !hasWarned && !state.isExiting
+            }
+            guard mustWarn else { return }
             Self.write(
                 "warning",
                 "cannot delete expired files, so the archive will grow beyond -keep; "
                     + "this is expected with keys that may not delete: \(error)")
         case .failed(let activity, let error):
-            let now = MonotonicClock.nanoseconds
+            let now = MonotonicClock.now
             state.withLock { state in
-                let isDue = state.warnedAt[activity].map { now - $0 >= Self.reminderNanoseconds } ?? true
-                guard isDue, !state.isExiting else { return }
+                guard !state.isExiting else { return }
+                if let last = state.warnedAt[activity], now - last < Self.reminderInterval { return }
                 state.warnedAt[activity] = now
                 Self.write("warning", "cannot \(Self.text(of: activity)), will retry: \(error)")
             }
         case .succeeded(let activity):
-            guard state.withLock({ $0.warnedAt.removeValue(forKey: activity) }) != nil else { return }
+            let lastWarning = state.withLock { $0.warnedAt.removeValue(forKey: activity) }
+            guard lastWarning != nil else { return }
             Self.write("info", "can \(Self.text(of: activity)) again")
         }
     }

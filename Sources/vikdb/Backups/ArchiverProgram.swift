@@ -1,4 +1,5 @@
 @preconcurrency import Glibc
+import NIOCore
 import Synchronization
 import VikDB
 import VikWire
@@ -6,9 +7,9 @@ import VikWire
 /// `vikdb backup -follow`: runs an ``Archiver`` on three threads until a signal stops it.
 enum ArchiverProgram {
     /// How long a thread sleeps when nothing is due.
-    private static let idleMicroseconds: UInt32 = 50_000
+    private static let idlePause: TimeAmount = .milliseconds(50)
     /// How long the last entries may take to be stored.
-    private static let stopSeconds: UInt32 = 20
+    private static let stopLimit: TimeAmount = .seconds(20)
     private static let isStopping: Atomic<Bool> = Atomic(false)
     private static let log: ArchiverLog = ArchiverLog()
 
@@ -21,12 +22,13 @@ enum ArchiverProgram {
         }
         let archiver = Archiver(
             from: source, to: location.storage, options: options, seed: .random(in: .min ... .max),
-            clock: { (.nanoseconds(MonotonicClock.nanoseconds), WallClock.now) }, notify: log.note)
+            clock: { (.nanoseconds(MonotonicClock.now.nanoseconds), WallClock.now) }, notify: log.note)
         try Signals.handle([SIGINT, SIGTERM, SIGHUP]) { _ in stop(archiver, at: location) }
         for worker in [Archiver.Worker.fetching, .upkeep] {
-            guard DetachedThread.run({ while true { work(worker, of: archiver, at: location) } }) else {
-                throw CommandFailure("cannot start a thread", status: EX_OSERR)
+            let isStarted = DetachedThread.run {
+                while true { work(worker, of: archiver, at: location) }
             }
+            guard isStarted else { throw CommandFailure("cannot start a thread", status: EX_OSERR) }
         }
         while !archiver.hasStopped { work(.storing, of: archiver, at: location) }
         abandonWork(at: location)
@@ -38,7 +40,8 @@ enum ArchiverProgram {
 
     private static func work(_ worker: Archiver.Worker, of archiver: Archiver, at location: ArchiveLocation) {
         do throws(ArchiveError) {
-            if try !archiver.takeStep(of: worker) { usleep(idleMicroseconds) }
+            let didWork = try archiver.takeStep(of: worker)
+            if !didWork { sleepThread(for: idlePause) }
         } catch {
             fail("\(error)", at: location)
         }
@@ -60,11 +63,13 @@ enum ArchiverProgram {
             + (archiver.restorable.map { "; it reaches version \($0)" } ?? "")
     }
 
+    /// Handles a signal. The first one lets the archiver finish within ``stopLimit``, and a second ends the program.
     private static func stop(_ archiver: Archiver, at location: ArchiveLocation) {
-        guard !isStopping.exchange(true, ordering: .relaxed) else { return fail(shortfall(of: archiver), at: location) }
+        let wasStopping = isStopping.exchange(true, ordering: .relaxed)
+        if wasStopping { return fail(shortfall(of: archiver), at: location) }
         archiver.stop()
         _ = DetachedThread.run {
-            sleep(stopSeconds)
+            sleepThread(for: stopLimit)
             fail(shortfall(of: archiver), at: location)
         }
     }

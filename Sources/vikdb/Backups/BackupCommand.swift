@@ -70,16 +70,18 @@ struct BackupCommand: Subcommand {
             throw ValidationError("expected only one of -follow, -list and -verify")
         }
         guard output == nil || list else { throw ValidationError("-output is for -list") }
-        guard origin.prefix == nil || list || verify else { throw ValidationError("-from is for -list and -verify") }
+        guard origin.prefix == nil || onlyReads else { throw ValidationError("-from is for -list and -verify") }
         guard !follow.isOn || !stale else { throw ValidationError("an archive cannot be -stale") }
-        guard follow.isOn || list || verify || !file.hasPrefix(ArchiveLocation.rclonePrefix) else {
+        let writesOneFile = !follow.isOn && !onlyReads
+        if writesOneFile, file.hasPrefix(ArchiveLocation.rclonePrefix) {
             throw ValidationError("rclone is for archives: add -follow, or pipe \"vikdb backup -\" into rclone rcat")
         }
     }
 
     func execute() -> Int32 {
         CommandFailure.report(as: "backup") { () throws(CommandFailure) in
-            if list || verify, stale || rate != nil || cluster.endpoints != nil {
+            let hasDownloadFlags = stale || rate != nil || cluster.endpoints != nil
+            if onlyReads, hasDownloadFlags {
                 let flag = list ? "-list" : "-verify"
                 StandardError.warn(
                     "backup", "\(flag) only reads the file, so -stale, -rate and -endpoints have no effect")
@@ -103,7 +105,15 @@ struct BackupCommand: Subcommand {
         get throws(CommandFailure) { try ArchiveLocation(file, silence: longestSilence, isReadOnly: !follow.isOn) }
     }
 
-    private var longestSilence: Duration { .milliseconds(max(cluster.timeout ?? 60_000, 3_000)) }
+    /// Whether the command inspects an existing file or archive, and contacts no node.
+    private var onlyReads: Bool { list || verify }
+
+    /// How long a node or rclone's server may be silent. As in other commands, it gets 3 seconds however short
+    /// `-timeout` is.
+    private var longestSilence: Duration {
+        let timeout = cluster.timeout ?? .seconds(60)
+        return max(timeout, .seconds(3))
+    }
 
     private func verifyFile() throws(CommandFailure) {
         guard origin.prefix == nil else {
@@ -118,14 +128,12 @@ struct BackupCommand: Subcommand {
     private func write() throws(CommandFailure) {
         if isStandardOutput(file) { try StandardOutput.requireOpen() }
         let db = try cluster.client(for: "backup")
-        let (targets, deadline) = (db.endpoints, ContinuousClock.now + db.timeout)
-        let (longest, short) = (longestSilence, BackupDownload.shortSilence)
+        let targets = db.endpoints
+        let deadline = ContinuousClock.now + db.timeout
         var schedule = RetrySchedule(endpointCount: targets.count, deadline: deadline, triesEveryEndpoint: true)
         var output = try OutputStream(file)
         while true {
-            let silence: BackupDownload.Silence =
-                schedule.hasTriedOthers && !schedule.hasTriedAll || targets.count == 1
-                ? (longest, longest) : (min(short.atFirst, longest), min(short.later, longest))
+            let silence = allowedSilence(in: schedule, endpointCount: targets.count)
             var written = 0
             let summary: String
             do throws(BackupDownload.Failure) {
@@ -134,23 +142,26 @@ struct BackupCommand: Subcommand {
                     written += piece.readableBytes
                 }
             } catch {
-                let (failure, isTemporary): (CommandFailure, Bool) =
-                    switch error {
-                    case .temporary(let failure): (failure, true)
-                    case .rejected(let failure): (failure, false)
-                    case .final(let failure): throw failure
-                    }
-                let step = schedule.fail(at: .now, isTemporary: isTemporary)
-                guard step != .giveUp, output.isHidden || written == 0 else { throw failure }
+                let step: RetrySchedule.Step
+                switch error {
+                case .temporary: step = schedule.fail(at: .now, isTemporary: true)
+                case .rejected: step = schedule.fail(at: .now, isTemporary: false)
+                case .final: step = .giveUp
+                }
+                // What has been written to a pipe cannot be taken back.
+                let canStartOver = output.isHidden || written == 0
+                guard step != .giveUp, canStartOver else { throw error.cause }
                 StandardError.writeProgress("")
+                // Only the failures of the first round are reported.
                 if schedule.failures <= targets.count {
                     let next =
                         step == .retry ? "starting over with \(targets[schedule.position])" : "retrying until -timeout"
-                    StandardError.write(line: "vikdb backup: \(LogText.escaped(failure.sentence)); \(next)")
+                    StandardError.write(line: "vikdb backup: \(LogText.escaped(error.cause.sentence)); \(next)")
                 }
                 if written > 0 { output = try OutputStream(file) }
                 if case .pause(let time) = step {
-                    try? blockingWait { try await Task.sleep(until: min(.now + time, deadline)) }
+                    let end = min(ContinuousClock.now + time, deadline)
+                    try? blockingWait { try await Task.sleep(until: end) }
                 }
                 continue
             }
@@ -161,12 +172,23 @@ struct BackupCommand: Subcommand {
         }
     }
 
+    /// How long the node of the current attempt may be silent. The command waits long only if it has no other node to
+    /// try: for its only one, or for the last one of the first round.
+    private func allowedSilence(in schedule: RetrySchedule, endpointCount: Int) -> BackupDownload.Silence {
+        let longest = longestSilence
+        let isLastOfFirstRound = schedule.hasTriedOthers && !schedule.hasTriedAll
+        if endpointCount == 1 || isLastOfFirstRound { return (atFirst: longest, later: longest) }
+        let short = BackupDownload.shortSilence
+        return (atFirst: min(short.atFirst, longest), later: min(short.later, longest))
+    }
+
     /// Whether `file` is "-" or a name such as /dev/stdout, in which case nothing may be printed after the backup.
     private func isStandardOutput(_ file: String) -> Bool {
-        var (named, output) = (stat(), stat())
-        return file == "-"
-            || stat(file, &named) == 0 && fstat(STDOUT_FILENO, &output) == 0
-                && (named.st_dev, named.st_ino) == (output.st_dev, output.st_ino)
+        if file == "-" { return true }
+        var named = stat()
+        var output = stat()
+        guard stat(file, &named) == 0, fstat(STDOUT_FILENO, &output) == 0 else { return false }
+        return named.st_dev == output.st_dev && named.st_ino == output.st_ino
     }
 
     /// Streams a node's backup to `write`, verifying it along the way.
@@ -177,17 +199,18 @@ struct BackupCommand: Subcommand {
         _ write: @escaping (ByteBuffer) throws(CommandFailure) -> Void
     ) throws(BackupDownload.Failure) -> String {
         let download = try BackupDownload(from: target, db, silence, stale ? .stale : nil, rate: rate)
+        // The reader cannot carry these errors. It sees the input end early instead, and fails for that reason.
         var cause: BackupDownload.Failure?
         do throws(CommandFailure) {
             return try read { () throws(BackupError) in
-                var piece: ByteBuffer?
+                var isDownloaded = false
                 do throws(CommandFailure) {
-                    let received = try download.next()
-                    piece = received
-                    try write(received)
-                    return received
+                    let piece = try download.next()
+                    isDownloaded = true
+                    try write(piece)
+                    return piece
                 } catch {
-                    cause = piece == nil ? .temporary(error) : .final(error)
+                    cause = isDownloaded ? .final(error) : .temporary(error)
                     return ByteBuffer()
                 }
             }
@@ -200,8 +223,7 @@ struct BackupCommand: Subcommand {
     private func read(_ source: @escaping BackupReader.Source) throws(CommandFailure) -> String {
         do throws(BackupError) {
             var reader = try BackupReader(source)
-            while let records = try reader.next() {
-                _ = records
+            while try reader.next() != nil {
                 StandardError.writeProgress("vikdb backup: \(reader.keyCount) keys, \(reader.bytesRead >> 20) MiB")
             }
             return Self.summary(of: reader)

@@ -1,6 +1,5 @@
 import Glibc
 import NIOCore
-import NIOPosix
 import VikClient
 import VikDB
 
@@ -14,7 +13,7 @@ final class BackupDownload {
         case temporary(CommandFailure)
         /// Another node may succeed.
         case rejected(CommandFailure)
-        /// No node would.
+        /// The backup cannot be written, whichever node provides it.
         case final(CommandFailure)
 
         var cause: CommandFailure {
@@ -24,7 +23,8 @@ final class BackupDownload {
         }
     }
 
-    /// For a node that is not the last to try. One that is waiting for a majority responds sooner.
+    /// The limits for a node while there are others to try. A node that is waiting for a majority reports that in less
+    /// than the first of them.
     static let shortSilence: Silence = (.seconds(6), .seconds(20))
     private static let maxConnectTime: Duration = .seconds(5)
 
@@ -36,33 +36,22 @@ final class BackupDownload {
     init(from target: APITarget, _ db: VikClient, _ silence: Silence, _ consistency: ReadConsistency?, rate: Int?)
         throws(Failure)
     {
-        let firstLimit = WaitLimit(silence: silence.atFirst)
         let connectLimit = WaitLimit(silence: min(silence.atFirst, Self.maxConnectTime))
-        let node: NodeConnection
-        let refusal: (status: UInt, body: ByteBuffer)?
-        do {
-            node = try blockingWait { try await db.connect(to: target, connectLimit) }
-        } catch {
-            throw .temporary(CommandFailure("\(error)", status: 2))
-        }
-        do {
-            let request = APIRequest(
-                .get, "/cluster/backup" + (consistency.map { "?consistency=\($0.rawValue)" } ?? ""))
-            refusal = try blockingWait {
-                let status = UInt(try await node.send(request, firstLimit).status)
-                return status == 200 ? nil : (status, try await node.body(firstLimit))
+        let responseLimit = WaitLimit(silence: silence.atFirst)
+        let query = if let consistency { "?consistency=\(consistency.rawValue)" } else { "" }
+        do throws(StreamFailure) {
+            node = try blockingWait { () throws(StreamFailure) in
+                try await db.openStream(
+                    "/cluster/backup" + query, at: target, connectLimit: connectLimit, responseLimit: responseLimit)
             }
         } catch {
-            throw .temporary(CommandFailure("\(error)"))
+            // No rejection is final. The code `forbidden` may be about this machine's address, which the next node may
+            // accept.
+            let cause = CommandFailure(error, at: target)
+            throw error.isTemporary ? .temporary(cause) : .rejected(cause)
         }
-        if let (status, body) = refusal {
-            let reason = body.decoded(as: APIResponse.Refusal.self)?.error ?? String(buffer: body)
-            let failure = CommandFailure("\(target) rejected the request: \(reason)", status: 2)
-            if status == 429 || 502...504 ~= status { throw .temporary(failure) }
-            // A token has the same rights at every node, whereas the next one may accept this machine's address.
-            throw reason.hasPrefix("token \"") ? .final(failure) : .rejected(failure)
-        }
-        (self.node, limit, pace) = (node, WaitLimit(silence: silence.later), Pace(bytesPerSecond: rate))
+        limit = WaitLimit(silence: silence.later)
+        pace = Pace(bytesPerSecond: rate)
     }
 
     /// The next bytes; empty at the end.
@@ -77,28 +66,36 @@ final class BackupDownload {
     }
 }
 
-/// Runs a client's request from a thread that may block.
-func blockingWait<Value: Sendable>(_ body: @escaping @Sendable () async throws -> Value) throws -> Value {
-    try ClusterFlags.eventLoops.next().makeFutureWithTask(body).wait()
+extension CommandFailure {
+    /// Exit status 2 means that the node has not begun a backup. After silence, it may have.
+    fileprivate init(_ failure: StreamFailure, at target: APITarget) {
+        switch failure {
+        case .notConnected(let error): self.init("\(error)", status: 2)
+        case .noResponse(let error): self.init("\(error)")
+        case .rejected(let response):
+            let reason = response.rejection?.error ?? String(buffer: response.body)
+            self.init("\(target) rejected the request: \(reason)", status: 2)
+        }
+    }
 }
 
 /// Limits the average rate of a transfer, measured from its start.
 private struct Pace {
     private let bytesPerSecond: Int?
-    private let start = MonotonicClock.nanoseconds
+    private let start = MonotonicClock.now
     private var bytes = 0
 
     init(bytesPerSecond: Int?) {
         self.bytesPerSecond = bytesPerSecond
     }
 
+    /// Counts `count` more bytes, and sleeps until the average is within the rate again.
     mutating func wait(after count: Int) {
         guard let bytesPerSecond else { return }
         bytes += count
-        let due = UInt64(Double(bytes) / Double(bytesPerSecond) * 1e9)
-        let passed = MonotonicClock.nanoseconds - start
-        guard due > passed else { return }
-        var pause = timespec(tv_sec: Int((due - passed) / 1_000_000_000), tv_nsec: Int((due - passed) % 1_000_000_000))
-        nanosleep(&pause, nil)
+        let secondsAtRate = Double(bytes) / Double(bytesPerSecond)
+        let due = TimeAmount.nanoseconds(Int64(secondsAtRate * 1e9))
+        let passed = MonotonicClock.now - start
+        if due > passed { sleepThread(for: due - passed) }
     }
 }

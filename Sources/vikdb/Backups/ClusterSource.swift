@@ -18,22 +18,30 @@ final class ClusterSource: ArchiveSource {
     ///   - silence: how long a node may be silent during a backup.
     ///   - rate: the bytes per second of a backup.
     init(_ db: VikClient, silence: Duration, rate: Int?) {
-        (self.db, self.silence, self.rate) = (db, silence, rate)
+        self.db = db
+        self.silence = silence
+        self.rate = rate
     }
 
     func entries(after index: LogIndex?) throws(ArchiveError) -> (page: EntryRun, newest: LogIndex)? {
         // A linearizable read waits for the writes in flight, so under load it would fetch more slowly than clients
         // write. Any node's entries are committed; only the claim that there are no more needs a majority.
-        if isBehind.load(ordering: .relaxed), let result = try entries(after: index, .stale),
-            result.page.last.index < result.newest
-        {
-            return result
+        if isBehind.load(ordering: .relaxed) {
+            let stale = try entries(after: index, .stale)
+            if Self.hasMoreEntries(stale) { return stale }
         }
         let result = try entries(after: index, .linearizable)
-        isBehind.store(result.map { $0.page.last.index < $0.newest } ?? false, ordering: .relaxed)
+        isBehind.store(Self.hasMoreEntries(result), ordering: .relaxed)
         return result
     }
 
+    /// Whether there is a page, and its node has entries after it.
+    private static func hasMoreEntries(_ result: (page: EntryRun, newest: LogIndex)?) -> Bool {
+        guard let result else { return false }
+        return result.page.last.index < result.newest
+    }
+
+    /// Nil if every node responds with 410, because none has those entries any more.
     private func entries(after index: LogIndex?, _ consistency: ReadConsistency) throws(ArchiveError)
         -> (page: EntryRun, newest: LogIndex)?
     {
@@ -50,20 +58,16 @@ final class ClusterSource: ArchiveSource {
         }
     }
 
+    /// Tries each node once. The archiver's own schedule retries later.
     func backup() throws(ArchiveError) -> ArchiveStorage.Bytes {
-        let (targets, first) = (db.endpoints, backupCount.add(1, ordering: .relaxed).oldValue)
+        let targets = db.endpoints
+        let first = backupCount.add(1, ordering: .relaxed).oldValue
+        let limits = (atFirst: min(BackupDownload.shortSilence.atFirst, silence), later: silence)
         var reasons: [String] = []
-        for target in targets.indices.map({ targets[(first + $0) % targets.count] }) {
-            let limits = (min(BackupDownload.shortSilence.atFirst, silence), silence)
+        for offset in targets.indices {
+            let target = targets[(first + offset) % targets.count]
             do throws(BackupDownload.Failure) {
-                let download = try BackupDownload(from: target, db, limits, .linearizable, rate: rate)
-                return { () throws(ArchiveError) in
-                    do throws(CommandFailure) {
-                        return try download.next()
-                    } catch {
-                        throw .cluster(error.sentence)
-                    }
-                }
+                return Self.bytes(of: try BackupDownload(from: target, db, limits, .linearizable, rate: rate))
             } catch {
                 reasons.append(error.cause.sentence)
             }
@@ -71,20 +75,28 @@ final class ClusterSource: ArchiveSource {
         throw .cluster(reasons.joined(separator: "; "))
     }
 
-    func archivedIndex() throws(ArchiveError) -> LogIndex? {
-        do {
-            return try blockingWait { [db] in try await db.archiveStatus() }.map { LogIndex(rawValue: $0.version) }
-        } catch {
-            throw .cluster((error as? VikError)?.message ?? "\(error)")
+    private static func bytes(of download: BackupDownload) -> ArchiveStorage.Bytes {
+        { () throws(ArchiveError) in
+            do throws(CommandFailure) {
+                return try download.next()
+            } catch {
+                throw .cluster(error.sentence)
+            }
         }
+    }
+
+    func archivedIndex() throws(ArchiveError) -> LogIndex? {
+        guard let status = try call({ try await $0.archiveStatus() }) else { return nil }
+        return LogIndex(rawValue: status.version)
     }
 
     func send(_ report: ArchiveReport) throws(ArchiveError) {
         let query = "cluster=\(report.cluster)&through=\(report.index)"
         let due = report.backup.nextDue.map { "&backup_due=\($0)" } ?? ""
         let backup = "&backup=\(report.backup.index)&backup_time=\(report.backup.time)\(due)"
-        guard try put(query + backup, accepting: [200] + Self.unsupported) != 200 else { return }
-        try put(query, accepting: [200])
+        let status = try put(query + backup, accepting: [200] + Self.unsupported)
+        // An older cluster still takes the report without the details of the backup.
+        if Self.unsupported.contains(status) { try put(query, accepting: [200]) }
     }
 
     func withdrawReports(of cluster: ClusterID) throws(ArchiveError) {
@@ -103,18 +115,26 @@ final class ClusterSource: ArchiveSource {
     }
 
     private func send(_ request: APIRequest, accepting statuses: [Int]) throws(ArchiveError) -> APIResponse {
-        let response: APIResponse
-        do {
-            response = try blockingWait { [db] in try await db.response(to: request) }
-        } catch {
-            throw .cluster((error as? VikError)?.message ?? "\(error)")
-        }
-        guard !statuses.contains(response.status) else { return response }
+        let response = try call { try await $0.response(to: request) }
+        if statuses.contains(response.status) { return response }
         // This machine may be an admin only to another node, and that one may run a newer version.
         db.moveOn()
         guard response.status != 404 else {
             throw .cluster("a node has no continuous backup; upgrade all members to 0.5.0 or later")
         }
-        throw .cluster(response.refusal?.error ?? "the node responded with status \(response.status)")
+        throw .cluster(response.rejection?.error ?? "the node responded with status \(response.status)")
+    }
+
+    /// Runs a request of the client, and waits for its result.
+    private func call<Value: Sendable>(_ request: @escaping @Sendable (VikClient) async throws -> Value)
+        throws(ArchiveError) -> Value
+    {
+        do {
+            return try blockingWait { [db] in try await request(db) }
+        } catch let error as VikError {
+            throw .cluster(error.message)
+        } catch {
+            throw .cluster("\(error)")
+        }
     }
 }

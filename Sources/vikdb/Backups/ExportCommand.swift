@@ -43,28 +43,25 @@ struct ExportCommand: Subcommand {
                 }
             }
             let output = try OutputStream("-")
-            var failure: CommandFailure?
-            do throws(BackupError) {
+            do {
                 var reader = try open()
-                while true {
-                    var lines = ByteBuffer()
-                    let records = try reader.next { key, value, expiration in
-                        if key.starts(with: prefix) {
-                            PairLines.write(key: key, value: value, expiration, into: &lines)
-                        }
-                    }
-                    guard records != nil else { return }
-                    do throws(CommandFailure) {
-                        try ClusterStatus.local { () throws(CommandFailure) in try output.write(lines) }
-                    } catch {
-                        failure = error
-                        break
-                    }
+                while let lines = try Self.nextLines(from: &reader, prefix: prefix) {
+                    try ClusterStatus.local { () throws(CommandFailure) in try output.write(lines) }
                 }
+            } catch let failure as CommandFailure {
+                throw failure
             } catch {
                 throw CommandFailure("\(error)")
             }
-            if let failure { throw failure }
         }
+    }
+
+    /// The lines for those keys of the backup's next chunk that have the prefix; nil at the end of the backup.
+    private static func nextLines(from reader: inout BackupReader, prefix: [UInt8]) throws(BackupError) -> ByteBuffer? {
+        var lines = ByteBuffer()
+        let records = try reader.next { key, value, expiration in
+            if key.starts(with: prefix) { PairLines.write(key: key, value: value, expiration, into: &lines) }
+        }
+        return records == nil ? nil : lines
     }
 }

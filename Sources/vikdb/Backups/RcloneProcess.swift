@@ -8,22 +8,32 @@ final class RcloneProcess {
     static let program: String = "rclone"
     private static let pieceBytes: Int = 256 << 10
     private static let maxErrorBytes: Int = 8 << 10
+    /// How much of a long message's start and end is quoted. The cause comes last, after paths and URLs.
+    private static let quotedCharacters: (head: Int, tail: Int) = (200, 400)
+    /// How often a wait checks its timeout, in milliseconds.
+    private static let pollTimeout: Int32 = 500
+    /// Without these flags, the user's settings could make rclone wait for a person, print elsewhere, hide files, or
+    /// only pretend to work.
+    private static let fixedFlags: [String] = [
+        "--ask-password=false", "--interactive=false", "--progress=false", "--dry-run=false", "--log-file=",
+        "--min-age=off", "--max-age=off",
+    ]
     /// After SIGTERM it has this long to abort a multipart upload, whose parts a bucket would otherwise keep.
     private static let timeToCleanUp: Duration = .seconds(5)
     /// What a `crypt` remote says about a damaged file. Its exit status is the same as for a broken connection. It
     /// also calls a file too short, but says that of a broken download too.
     private static let decryptionErrors: [String] = ["failed to authenticate decrypted block", "bad magic string"]
-    /// Nil once the program is exiting.
+    /// The processes that have not been reaped; nil once the program is exiting, when no more may start.
     private static let running: Mutex<Set<pid_t>?> = Mutex([])
 
     struct Settings {
         /// For rclone's environment, where a version ignores what it does not know. The user's own take precedence.
         var variables: [String: String]
         /// How long it may take to accept or produce the next bytes, or to exit; nil for no limit.
-        var patience: Duration?
+        var timeout: Duration?
     }
 
-    private let patience: Duration?
+    private let timeout: Duration?
     private let command: String
     private var process: pid_t?
     /// Sockets, to which a write never raises SIGPIPE. One is standard input and output, the other standard error.
@@ -38,24 +48,22 @@ final class RcloneProcess {
     init(_ command: String, flags: [String] = [], paths: [String], input: SpoolFile? = nil, _ settings: Settings)
         throws(ArchiveError)
     {
-        var (data, errors): ([Int32], [Int32]) = ([-1, -1], [-1, -1])
+        // Of each pair of sockets, this process keeps the first and rclone gets the second.
+        var data: [Int32] = [-1, -1]
+        var errors: [Int32] = [-1, -1]
         let kind = Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue)
         defer { for end in [data[1], errors[1]] { close(end) } }
         do throws(Launch.Failure) {
             guard socketpair(AF_UNIX, kind, 0, &data) == 0, socketpair(AF_UNIX, kind, 0, &errors) == 0 else {
                 throw Launch.Failure(code: errno)
             }
-            // Each of these settings would make it wait for a person, print elsewhere, hide files, or pretend.
-            let fixed = [
-                "--ask-password=false", "--interactive=false", "--progress=false", "--dry-run=false", "--log-file=",
-                "--min-age=off", "--max-age=off",
-            ]
+            var arguments = [Self.program, command] + Self.fixedFlags
+            arguments += flags + ["--"] + paths
+            let unsetVariables = settings.variables.filter { getenv($0.key) == nil }
+            let standardInput = input?.descriptor ?? data[1]
             let launch = Launch(
-                arguments: ([Self.program, command] + fixed + flags + ["--"] + paths).map { Array($0.utf8) },
-                variables: settings.variables.filter { getenv($0.key) == nil }.mapValues { Array($0.utf8) },
-                descriptors: [
-                    (input?.descriptor ?? data[1], STDIN_FILENO), (data[1], STDOUT_FILENO), (errors[1], STDERR_FILENO),
-                ],
+                arguments: arguments.map { Array($0.utf8) }, variables: unsetVariables.mapValues { Array($0.utf8) },
+                descriptors: [(standardInput, STDIN_FILENO), (data[1], STDOUT_FILENO), (errors[1], STDERR_FILENO)],
                 hasOwnGroup: true)
             process = try Self.running.withLock { running throws(Launch.Failure) in
                 guard running != nil else { throw Launch.Failure(code: ECANCELED) }
@@ -70,7 +78,7 @@ final class RcloneProcess {
         self.command = command
         self.data = data[0]
         self.errors = errors[0]
-        patience = settings.patience
+        timeout = settings.timeout
     }
 
     deinit {
@@ -86,6 +94,7 @@ final class RcloneProcess {
         running.withLock { terminate(Array($0.take() ?? [])) }
     }
 
+    /// Sends SIGTERM to the group of each process, and SIGKILL to those that have not exited after ``timeToCleanUp``.
     private static func terminate(_ processes: [pid_t]) {
         for process in processes { kill(-process, SIGTERM) }
         let deadline = ContinuousClock.now + timeToCleanUp
@@ -93,7 +102,7 @@ final class RcloneProcess {
         for process in processes where !hasExited(process) { kill(-process, SIGKILL) }
     }
 
-    /// Does not reap it.
+    /// Whether the process has exited. It is not reaped, so its id stays reserved.
     private static func hasExited(_ process: pid_t) -> Bool {
         var info = siginfo_t()
         return waitid(P_PID, id_t(process), &info, WEXITED | WNOHANG | WNOWAIT) != 0 || info.si_signo != 0
@@ -107,6 +116,7 @@ final class RcloneProcess {
                 send(data, $0.baseAddress, $0.count, Int32(MSG_NOSIGNAL | MSG_DONTWAIT))
             }
             guard count >= 0 || errno == EAGAIN || errno == EINTR else {
+                // If rclone has failed, its own message is the better error.
                 try finish()
                 throw failure("ended before it had read its input")
             }
@@ -124,7 +134,7 @@ final class RcloneProcess {
         return piece
     }
 
-    /// Ends its input, passes on its output, and waits for it to exit.
+    /// Closes rclone's input, calls `onLine` for each line of its output, and waits for it to exit.
     ///
     /// - Returns: its exit status.
     /// - Throws: unless that is 0 or one of `accepted`.
@@ -147,30 +157,39 @@ final class RcloneProcess {
         return status
     }
 
-    /// Collects its messages meanwhile.
+    /// Waits until the data socket is ready. Meanwhile it reads rclone's standard error, which would otherwise fill up.
     ///
-    /// - Parameter events: of the data socket; nil to wait for the end of the messages.
+    /// - Parameter events: the `poll` events to wait for; nil to wait until rclone closes its standard error instead.
     private func wait(for events: Int32?) throws(ArchiveError) {
         let start = ContinuousClock.now
         while events != nil || areErrorsOpen {
-            if let patience, .now - start >= patience {
-                throw failure("did not respond for \(patience.components.seconds) s")
+            if let timeout, .now - start >= timeout {
+                throw failure("did not respond for \(timeout.components.seconds) s")
             }
+            // `poll` ignores a negative descriptor.
             var watched = [
                 pollfd(fd: events == nil ? -1 : data, events: Int16(events ?? 0), revents: 0),
                 pollfd(fd: areErrorsOpen ? errors : -1, events: Int16(POLLIN), revents: 0),
             ]
-            guard poll(&watched, 2, 500) > 0 else { continue }
-            if watched[1].revents != 0 {
-                var bytes = [UInt8](repeating: 0, count: Self.maxErrorBytes)
-                let count = recv(errors, &bytes, bytes.count, Int32(MSG_DONTWAIT))
-                areErrorsOpen = count > 0
-                errorText = (errorText + bytes.prefix(max(count, 0))).suffix(Self.maxErrorBytes)
-            }
-            if watched[0].revents != 0 { return }
+            guard poll(&watched, 2, Self.pollTimeout) > 0 else { continue }
+            let isDataReady = watched[0].revents != 0
+            let areErrorsReady = watched[1].revents != 0
+            if areErrorsReady { readErrors() }
+            if isDataReady { return }
         }
     }
 
+    /// Reads from rclone's standard error, and keeps the last ``maxErrorBytes``.
+    private func readErrors() {
+        var bytes = [UInt8](repeating: 0, count: Self.maxErrorBytes)
+        let count = recv(errors, &bytes, bytes.count, Int32(MSG_DONTWAIT))
+        areErrorsOpen = count > 0
+        guard areErrorsOpen else { return }
+        errorText += bytes.prefix(count)
+        errorText = errorText.suffix(Self.maxErrorBytes)
+    }
+
+    /// Waits for the process to exit, and returns its exit status; 0 if it was reaped before.
     private func reap() -> Int32 {
         guard let process = process.take() else { return 0 }
         var status: Int32 = 0
@@ -179,18 +198,28 @@ final class RcloneProcess {
         return Launch.exitStatus(status)
     }
 
-    /// Quotes its last message, which may have several lines. Each message begins with the date and time.
+    /// An error that says what happened, and quotes rclone's last message.
     private func failure(_ what: String) -> ArchiveError {
         let lines = String(decoding: errorText, as: UTF8.self).split(whereSeparator: \.isNewline)
-        let stamp = #/[0-9]{4}/[0-9]{2}/[0-9]{2} [0-9:.]+ /#
-        let start = lines.lastIndex { $0.starts(with: stamp) } ?? max(lines.count - 1, 0)
-        let message = lines[start...].joined(separator: " ").trimmingPrefix(stamp).split(whereSeparator: \.isWhitespace)
-        // The cause comes last, after paths and URLs.
-        let text = message.joined(separator: " ")
-        let quote = text.count > 600 ? "\(text.prefix(200)) … \(text.suffix(400))" : text
-        let reason = "rclone \(command) \(what)" + (quote.isEmpty ? "" : ": \(quote)")
+        var reason = "rclone \(command) \(what)"
+        let message = Self.lastMessage(in: lines)
+        if !message.isEmpty { reason += ": \(Self.shortened(message))" }
         let cannotDecrypt = Self.decryptionErrors.contains { error in lines.contains { $0.contains(error) } }
-        return command == "cat" && cannotDecrypt
-            ? .wrongBytes("\(reason); if all files fail like this, check the password") : .storage(reason)
+        guard command == "cat", cannotDecrypt else { return .storage(reason) }
+        return .wrongBytes("\(reason); if all files fail like this, check the password")
+    }
+
+    /// Joins the lines of rclone's last message, and drops the date and time with which each message begins.
+    private static func lastMessage(in lines: [Substring]) -> String {
+        let timestamp = #/[0-9]{4}/[0-9]{2}/[0-9]{2} [0-9:.]+ /#
+        let lastLine = max(lines.count - 1, 0)
+        let start = lines.lastIndex { $0.starts(with: timestamp) } ?? lastLine
+        let message = lines[start...].joined(separator: " ").trimmingPrefix(timestamp)
+        return message.split(whereSeparator: \.isWhitespace).joined(separator: " ")
+    }
+
+    private static func shortened(_ message: String) -> String {
+        guard message.count > quotedCharacters.head + quotedCharacters.tail else { return message }
+        return "\(message.prefix(quotedCharacters.head)) … \(message.suffix(quotedCharacters.tail))"
     }
 }

@@ -15,9 +15,10 @@ final class RcloneStorage: ArchiveStorage {
     private static let notFound: [Int32] = [3, 4]
     /// Starting rclone costs more than reading a small file, so they are downloaded or deleted in batches.
     private static let batchFiles: Int = 64
+    /// The directory of the batch that is being downloaded, so that a signal can remove it.
     private static let downloadDirectory: Mutex<String?> = Mutex(nil)
-    /// It doubles with each failure, so the attempts at one read span about eight seconds.
-    private static let firstPauseMicroseconds: UInt32 = 500_000
+    /// With these pauses, the attempts at one read span about eight seconds.
+    private static let backoff: ExponentialBackoff = ExponentialBackoff(first: .milliseconds(500), longest: .seconds(4))
     /// How rclone can open its standard input as a file.
     private static let standardInput: String = ":local,copy_links:/proc/self/fd/0"
 
@@ -37,7 +38,8 @@ final class RcloneStorage: ArchiveStorage {
     func prepareForWriting() throws(ArchiveError) {
         _ = try SpoolFile { ByteBuffer() }
         let listing = try RcloneProcess("lsf", flags: ["--dirs-only"], paths: [remote], settings.forSmallJobs)
-        guard try listing.finish(accepting: Self.notFound) != 0 else { return }
+        let status = try listing.finish(accepting: Self.notFound)
+        guard Self.notFound.contains(status) else { return }
         do throws(ArchiveError) {
             try RcloneProcess("mkdir", paths: [remote], settings.forCreatingBucket).finish()
         } catch {
@@ -45,6 +47,7 @@ final class RcloneStorage: ArchiveStorage {
         }
     }
 
+    /// Whether the remote is an object store, as opposed to a backend with real directories. rclone is asked once.
     private func isBucket() throws(ArchiveError) -> Bool {
         struct Backend: Decodable {
             enum CodingKeys: String, CodingKey { case features = "Features" }
@@ -76,7 +79,8 @@ final class RcloneStorage: ArchiveStorage {
         // Without limits, rclone prints a bucket's pages as they arrive. Elsewhere it holds whole folders, one for each
         // checker, and would fail at a folder that is not ours and cannot be read.
         let limits = ["--max-depth", "2", "--checkers", "2", "--include", "/*", "--include", "/????-??-??/*"]
-        let flags = Self.sizesAndPaths + ["--fast-list=false"] + (try isBucket() ? [] : limits)
+        var flags = Self.sizesAndPaths + ["--fast-list=false"]
+        if try !isBucket() { flags += limits }
         let folder = "\(cluster)/"
         let rclone = try RcloneProcess("lsf", flags: flags, paths: [remote + folder], settings.forSmallJobs)
         try rclone.finish(accepting: Self.notFound) { line in
@@ -93,6 +97,7 @@ final class RcloneStorage: ArchiveStorage {
         return sizes
     }
 
+    /// Makes `lsf` print one line for each file: its size, a space, and its path.
     private static let sizesAndPaths: [String] = ["--files-only", "--recursive", "--format", "sp", "--separator", " "]
 
     private static func sizeAndPath(in line: String) -> (size: Int, path: String)? {
@@ -104,8 +109,9 @@ final class RcloneStorage: ArchiveStorage {
 
     func create(_ path: String, from next: Bytes) throws(ArchiveError) {
         let name = remote + path
-        guard try !isBucket() else { return try upload(try SpoolFile(from: next), to: name) }
+        let showsOnlyCompleteFiles = try isBucket()
         let file = try SpoolFile(from: next)
+        if showsOnlyCompleteFiles { return try upload(file, to: name) }
         let partial = name + ArchiveFile.partialSuffix
         do throws(ArchiveError) {
             try upload(file, to: partial)
@@ -163,7 +169,7 @@ final class RcloneStorage: ArchiveStorage {
         return try open(path, from: 0)
     }
 
-    func pause(afterFailures count: Int) { usleep(Self.firstPauseMicroseconds << UInt32(count - 1)) }
+    func pause(afterFailures count: Int) { sleepThread(for: TimeAmount(Self.backoff.pause(afterFailures: count))) }
 
     func open(_ path: String, from offset: Int) throws(ArchiveError) -> Bytes {
         let flags = ["--no-traverse", "--offset", "\(offset)"]
@@ -176,17 +182,20 @@ final class RcloneStorage: ArchiveStorage {
         }
     }
 
-    /// Returns open files without names; none if anything fails, since reading them one by one will tell why.
+    /// Downloads a batch, and returns open files that no longer have names. If anything fails, it returns none, since
+    /// reading them one by one will show the cause.
     private func download(_ paths: ArraySlice<String>) -> [String: any File] {
+        // A single file is streamed, which needs no copy.
+        guard paths.count > 1 else { return [:] }
         let disk = PosixFileSystem()
-        var template = Array("\(disk.canonicalPath(ArchiveLocation.scratchDirectory))/vikdb-XXXXXX".utf8CString)
-        guard paths.count > 1, let directory = mkdtemp(&template).map({ _ in Self.text(of: template) }) else {
-            return [:]
-        }
+        let parent = disk.canonicalPath(ArchiveLocation.scratchDirectory)
+        guard let directory = try? TemporaryStorage.createDirectory(in: parent, prefix: "vikdb") else { return [:] }
         Self.downloadDirectory.withLock { $0 = directory }
         defer { Self.removeDownloads() }
         guard (try? run("copy", on: paths, paths: [remote, directory])) != nil else { return [:] }
-        return paths.reduce(into: [:]) { $0[$1] = try? disk.open("\(directory)/\($1)", .read) }
+        var files: [String: any File] = [:]
+        for path in paths { files[path] = try? disk.open("\(directory)/\(path)", .read) }
+        return files
     }
 
     /// Makes a signal end rclone too, and remove what it has downloaded.
@@ -206,13 +215,12 @@ final class RcloneStorage: ArchiveStorage {
     }
 
     private static func removeTree(_ directory: String) {
-        for name in (try? PosixFileSystem().list(directory)) ?? [] where unlink("\(directory)/\(name)") != 0 {
-            removeTree("\(directory)/\(name)")
+        let names = (try? PosixFileSystem().list(directory)) ?? []
+        for name in names {
+            let path = "\(directory)/\(name)"
+            // Unlinking fails for a directory.
+            if unlink(path) != 0 { removeTree(path) }
         }
         rmdir(directory)
-    }
-
-    private static func text(of name: [CChar]) -> String {
-        String(decoding: name.dropLast().map(UInt8.init(bitPattern:)), as: UTF8.self)
     }
 }

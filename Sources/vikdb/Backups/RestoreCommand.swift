@@ -56,21 +56,19 @@ struct RestoreCommand: Subcommand {
             guard file != "-" else {
                 throw CommandFailure("the backup is read several times: save it in a file first", status: 2)
             }
-            let places = cluster.map { $0.enumerated().map { place(number: $0 + 1, address: $1.description) } }
-            let restoration = BackupRestoration(
-                places ?? [.init(logDirectory: directories.walPath, tableDirectory: directories.sstableDir)],
-                fileSystem: PosixFileSystem()
-            ) { pass, bytes in
-                StandardError.writeProgress(
-                    "vikdb restore: \(pass == 0 ? "verifying" : "writing node \(pass)"), \(bytes >> 20) MiB")
+            let restoration = BackupRestoration(places, fileSystem: PosixFileSystem()) { pass, bytes in
+                let activity = pass == 0 ? "verifying" : "writing node \(pass)"
+                StandardError.writeProgress("vikdb restore: \(activity), \(bytes >> 20) MiB")
             }
             do throws(StorageError) {
+                // Replaying an archive takes long, so unusable directories are reported first.
                 if ArchiveLocation.isArchive(file) { try restoration.checkDirectories() }
             } catch {
                 throw CommandFailure("\(error)")
             }
             let replayed = try point.state(in: file, for: "restore")
-            let (state, lastIndex) = (replayed?.state, replayed?.lastIndex ?? 0)
+            let state = replayed?.state
+            let lastIndex = replayed?.lastIndex ?? 0
             var system = SystemRandomNumberGenerator()
             do throws(BackupError) {
                 let outcome = try restoration.run(
@@ -78,13 +76,7 @@ struct RestoreCommand: Subcommand {
                 ) {
                     () throws(BackupError) in
                     if let state { return try state.backupReader() }
-                    let input: InputStream
-                    do throws(CommandFailure) {
-                        input = try InputStream(file)
-                    } catch {
-                        throw .storage(.incompatible(path: file, reason: error.sentence))
-                    }
-                    return try BackupReader { () throws(BackupError) in try input.nextOfBackup() }
+                    return try readerOfFile()
                 }
                 StandardError.writeProgress("")
                 let version = state.map { " as of version \($0.last.index)" } ?? ""
@@ -99,6 +91,24 @@ struct RestoreCommand: Subcommand {
                 throw CommandFailure("\(error)")
             }
         }
+    }
+
+    private func readerOfFile() throws(BackupError) -> BackupReader {
+        let input: InputStream
+        do throws(CommandFailure) {
+            input = try InputStream(file)
+        } catch {
+            throw .storage(.incompatible(path: file, reason: error.sentence))
+        }
+        return try BackupReader { () throws(BackupError) in try input.nextOfBackup() }
+    }
+
+    /// The directories of each node of the new cluster.
+    private var places: [BackupRestoration.Place] {
+        guard let cluster else {
+            return [BackupRestoration.Place(logDirectory: directories.walPath, tableDirectory: directories.sstableDir)]
+        }
+        return zip(1..., cluster).map { number, address in place(number: number, address: address.description) }
     }
 
     private func place(number: Int, address: String) -> BackupRestoration.Place {

@@ -9,11 +9,11 @@ final class SpoolFile {
     private(set) var size: Int = 0
 
     init(from next: ArchiveStorage.Bytes) throws(ArchiveError) {
-        var name = Array("\(ArchiveLocation.scratchDirectory)/vikdb-XXXXXX".utf8CString)
-        let descriptor = mkstemp(&name)
-        guard descriptor >= 0 else { throw Self.failure(errno) }
-        self.descriptor = descriptor
-        unlink(name)
+        do throws(SystemCallFailure) {
+            descriptor = try TemporaryStorage.createUnnamedFile(in: ArchiveLocation.scratchDirectory)
+        } catch {
+            throw Self.failure(error.code)
+        }
         while case let piece = try next(), piece.readableBytes > 0 { try append(piece) }
     }
 
@@ -23,9 +23,12 @@ final class SpoolFile {
         var rest = piece
         while rest.readableBytes > 0 {
             let count = rest.withUnsafeReadableBytes { pwrite(descriptor, $0.baseAddress, $0.count, size) }
-            guard count >= 0 || errno == EINTR else { throw Self.failure(errno) }
-            rest.moveReaderIndex(forwardBy: max(count, 0))
-            size += max(count, 0)
+            guard count >= 0 else {
+                if errno == EINTR { continue }
+                throw Self.failure(errno)
+            }
+            rest.moveReaderIndex(forwardBy: count)
+            size += count
         }
     }
 

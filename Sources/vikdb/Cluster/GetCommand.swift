@@ -4,7 +4,6 @@ import Glibc
 import NIOCore
 import VikClient
 import VikDB
-import VikWire
 
 /// `vikdb get`: prints the value of a key.
 struct GetCommand: RemoteCommand {
@@ -31,9 +30,10 @@ struct GetCommand: RemoteCommand {
     var stale = false
 
     @Option(
-        name: .both("wait"), help: .value("time", "Wait this long for a missing key to appear, such as 30s or 5m."),
-        transform: FlagValues.duration(WireLimits.lifetimes))
-    var wait: UInt64?
+        name: .both("wait"),
+        help: .time("Wait this long for a missing key to appear, such as 30s or 5m.", in: FlagValues.lifetimes),
+        transform: FlagValues.duration(FlagValues.lifetimes))
+    var wait: Duration?
 
     @Option(name: .both("at"), help: .point("Read the key as it was then."), transform: FlagValues.point)
     var at: VikClient.Point?
@@ -46,31 +46,33 @@ struct GetCommand: RemoteCommand {
     }
 
     func run(_ db: VikClient) async throws {
-        let (key, consistency): (Data, VikClient.Consistency) = (try keys.key(key), stale ? .stale : .linearizable)
-        let wait = wait.map { Duration.milliseconds($0) }
+        let key: Data = try keys.key(key)
         let notFound = CommandFailure("key not found", status: ClusterStatus.notFound)
         if output == .json {
-            let body: ByteBuffer? =
-                if let wait { try await db.body(of: key, waitingUpTo: wait) } else if let at {
-                    try await db.send(.get(key, consistency, at: at))
-                } else {
-                    try await db.send(.get(key, consistency))
-                }
-            guard let body else { throw notFound }
+            guard let body = try await responseBody(for: key, db) else { throw notFound }
             return try StandardOutput.write(line: String(buffer: body))
         }
-        let entry =
-            if let wait { try await db.get(key, waitingUpTo: wait) } else if let at {
-                try await db.get(key, at: at, consistency: consistency)
-            } else {
-                try await db.get(key, consistency: consistency)
-            }
-        guard let value = entry?.value.data else { throw notFound }
+        guard let value = try await entry(for: key, db)?.value.data else { throw notFound }
         switch output {
         case .raw: try StandardOutput.write(value)
         // Values are escaped only on a terminal, where control characters could spoof other output.
         case .text where isatty(STDOUT_FILENO) == 0: try StandardOutput.write(value + Data("\n".utf8))
         case .text, .json, .base64, .hex: try StandardOutput.write(line: output.encoding.text(of: value))
         }
+    }
+
+    private var consistency: VikClient.Consistency { stale ? .stale : .linearizable }
+
+    /// The node's JSON response, as it was sent.
+    private func responseBody(for key: Data, _ db: VikClient) async throws -> ByteBuffer? {
+        if let wait { return try await db.body(of: key, waitingUpTo: wait) }
+        if let at { return try await db.send(.get(key, consistency, at: at)) }
+        return try await db.send(.get(key, consistency))
+    }
+
+    private func entry(for key: Data, _ db: VikClient) async throws -> VikClient.Entry? {
+        if let wait { return try await db.get(key, waitingUpTo: wait) }
+        if let at { return try await db.get(key, at: at, consistency: consistency) }
+        return try await db.get(key, consistency: consistency)
     }
 }

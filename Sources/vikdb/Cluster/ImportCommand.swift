@@ -30,50 +30,67 @@ struct ImportCommand: RemoteCommand {
     @OptionGroup var cluster: ClusterFlags
 
     @Option(
-        name: .both("max-batch-pairs"),
-        help: .value(
-            "pairs", "Keys per batch. Must not exceed the node's -max-batch-pairs.", default: "1000"),
-        transform: FlagValues.number(1...1_000))
-    var maxBatchPairs = 1_000
+        number: "max-batch-pairs", in: 1...1_000, valueName: "pairs",
+        help: "Keys per batch. Must not exceed the node's -max-batch-pairs.")
+    var maxBatchPairs: Int = 1_000
+
+    /// Counts of the keys in the batches that have been written.
+    private struct Totals {
+        var imported: Int = 0
+        /// Keys that were not imported, because they are attached to a lease.
+        var skipped: Int = 0
+        var withConsulFlags: Int = 0
+        var withoutValue: Int = 0
+
+        mutating func add(_ batch: PairBatch) {
+            imported += batch.count
+            skipped += batch.leftOut
+            withConsulFlags += batch.flagged
+            withoutValue += batch.valueless
+        }
+    }
 
     func run(_ db: VikClient) async throws {
         let input = try ClusterStatus.local { () throws(CommandFailure) in try InputStream(file) }
-        var (imported, leftOut, flagged, valueless) = (0, 0, 0, 0)
-        var batch = PairBatch()
-        func send() async throws {
-            guard batch.count + batch.leftOut > 0 else { return }
-            for (path, body) in batch.requests { try await write(body, to: path, db, after: imported) }
-            imported += batch.count
-            leftOut += batch.leftOut
-            flagged += batch.flagged
-            valueless += batch.valueless
-            batch = PairBatch()
-            StandardError.writeProgress("vikdb import: \(imported) keys")
-        }
         var reader = try ImportReader(input)
-        while true {
+        var totals = Totals()
+        var batch = PairBatch()
+        var hasMore = true
+        while hasMore {
             do throws(CommandFailure) {
-                guard try reader.addNext(to: &batch) else { break }
+                hasMore = try reader.addNext(to: &batch)
             } catch {
-                throw CommandFailure("\(error.sentence). \(imported) keys were imported before this error")
+                throw CommandFailure("\(error.sentence). \(totals.imported) keys were imported before this error")
             }
-            if !batch.hasRoom || batch.count >= maxBatchPairs { try await send() }
+            let isFull = !batch.hasRoom || batch.count >= maxBatchPairs
+            let isEmpty = batch.count == 0 && batch.leftOut == 0
+            guard isFull || !hasMore, !isEmpty else { continue }
+            for (path, body) in batch.requests { try await write(body, to: path, db, after: totals.imported) }
+            totals.add(batch)
+            batch = PairBatch()
+            StandardError.writeProgress("vikdb import: \(totals.imported) keys")
         }
-        try await send()
-        StandardError.writeProgress("")
-        let others = leftOut == 0 ? "" : "; skipped \(leftOut) attached to a lease"
-        try StandardOutput.write(line: "imported \(imported) keys" + others)
-        if flagged > 0 { StandardError.warn("import", "the Consul flags of \(flagged) keys were not kept") }
-        if imported > 0, valueless == imported {
-            StandardError.warn(
-                "import", "no key had a value, so all are now empty; was the export made with --keys-only?")
-        }
+        try report(totals)
         if reader.isPartial {
             throw CommandFailure(
                 "the input has \"more\":true, so it lacks some of etcd's keys: export them without --limit")
         }
     }
 
+    private func report(_ totals: Totals) throws(CommandFailure) {
+        StandardError.writeProgress("")
+        let skipped = totals.skipped == 0 ? "" : "; skipped \(totals.skipped) attached to a lease"
+        try StandardOutput.write(line: "imported \(totals.imported) keys" + skipped)
+        if totals.withConsulFlags > 0 {
+            StandardError.warn("import", "the Consul flags of \(totals.withConsulFlags) keys were not kept")
+        }
+        if totals.imported > 0, totals.withoutValue == totals.imported {
+            StandardError.warn(
+                "import", "no key had a value, so all are now empty; was the export made with --keys-only?")
+        }
+    }
+
+    /// - Parameter imported: the number of keys in earlier batches, for the error message.
     private func write(_ body: ByteBuffer, to path: String, _ db: VikClient, after imported: Int) async throws {
         var request = APIRequest(.post, path, body: body)
         // Writing a batch twice is harmless.

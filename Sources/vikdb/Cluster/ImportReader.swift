@@ -3,27 +3,38 @@ import VikDB
 
 /// Reads the keys of `vikdb import` from JSON lines, or from another store's document.
 struct ImportReader {
-    /// The format is told from this many bytes that are not white space. A line has more, so a slow stream never waits.
-    private static let telltaleBytes = 16
-    private static let startBytes = 256
+    /// This many bytes that are not white space show the format. Any valid line has more, so the first line of a slow
+    /// stream is enough.
+    private static let bytesForFormat: Int = 16
+    /// The format is decided after this many bytes, even if most of them are white space.
+    private static let maxStartBytes: Int = 256
 
     private let input: InputStream
+    /// Nil if the input is JSON lines.
     private var document: DocumentSplitter?
     private var lines = 0
+    /// Bytes that have been read but not yet parsed.
     private var pending: ArraySlice<UInt8> = []
     private var isAtEnd = false
 
     init(_ input: InputStream) throws(CommandFailure) {
         self.input = input
-        while !isAtEnd, pending.count < Self.startBytes, pending.count(where: { $0 > 0x20 }) < Self.telltaleBytes {
-            try readMore()
-        }
-        document = DocumentSplitter.Format(start: Array(pending.prefix(Self.startBytes))).map(DocumentSplitter.init)
+        while !isAtEnd, !showsFormat { try readMore() }
+        let start = Array(pending.prefix(Self.maxStartBytes))
+        document = DocumentSplitter.Format(start: start).map(DocumentSplitter.init)
+    }
+
+    private var showsFormat: Bool {
+        if pending.count >= Self.maxStartBytes { return true }
+        let visibleBytes = pending.count { $0 > UInt8(ascii: " ") }
+        return visibleBytes >= Self.bytesForFormat
     }
 
     /// Whether the input says that it lacks keys.
     var isPartial: Bool { document?.isPartial == true }
 
+    /// Parses the next line or object into `batch`.
+    ///
     /// - Returns: false at the end of the input.
     mutating func addNext(to batch: inout PairBatch) throws(CommandFailure) -> Bool {
         let problem: String?
@@ -48,6 +59,7 @@ struct ImportReader {
         pending = (Array(pending) + piece.readableBytesView)[...]
     }
 
+    /// The JSON text of the document's next key; nil at its end.
     private mutating func nextObject() throws(CommandFailure) -> [UInt8]? {
         while true {
             do throws(DocumentSplitter.Failure) {
@@ -65,20 +77,25 @@ struct ImportReader {
         }
     }
 
-    /// Without its newline.
+    /// The next line without its newline; nil at the end of the input.
     private mutating func nextLine() throws(CommandFailure) -> [UInt8]? {
         lines += 1
         while true {
             if let end = pending.firstIndex(of: UInt8(ascii: "\n")) {
-                defer { pending = pending[(end + 1)...] }
-                return Array(pending[..<end])
+                let line = Array(pending[..<end])
+                pending = pending[(end + 1)...]
+                return line
             }
             // A line that is too long may be many lines that end in carriage returns, which the batch reports.
             let isTooLong = pending.count > DocumentSplitter.maxObjectBytes
             if isTooLong, !pending.contains(UInt8(ascii: "\r")) {
                 throw CommandFailure("line \(lines) is too long, expected one key and value per line")
             }
-            guard !isAtEnd, !isTooLong else { return pending.isEmpty ? nil : Array(exchange(&pending, with: [])) }
+            if isAtEnd || isTooLong {
+                let rest = Array(pending)
+                pending = []
+                return rest.isEmpty ? nil : rest
+            }
             try readMore()
         }
     }

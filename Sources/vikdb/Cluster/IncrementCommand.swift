@@ -1,7 +1,6 @@
 import ArgumentParser
 import FoundationEssentials
 import VikClient
-import VikWire
 
 /// `vikdb increment`: adds to a counter.
 struct IncrementCommand: RemoteCommand {
@@ -26,9 +25,9 @@ struct IncrementCommand: RemoteCommand {
 
     @Option(
         name: .both("ttl"),
-        help: .value("time", "If this creates the key, delete it after this time.", default: "never"),
-        transform: FlagValues.duration(WireLimits.lifetimes))
-    var ttl: UInt64?
+        help: .time("If this creates the key, delete it after this time.", in: FlagValues.lifetimes, default: "never"),
+        transform: FlagValues.duration(FlagValues.lifetimes))
+    var ttl: Duration?
 
     @OptionGroup var repetition: RepetitionFlags
     @OptionGroup var keys: KeyFlags
@@ -36,7 +35,7 @@ struct IncrementCommand: RemoteCommand {
 
     func run(_ db: VikClient) async throws {
         let number = try await repetition.apply(to: db)
-            .increment(keys.key(key), by: amount, expiresAfter: ttl.map { .milliseconds($0) })
+            .increment(keys.key(key), by: amount, expiresAfter: ttl)
         try StandardOutput.write(line: "\(number)")
     }
 }

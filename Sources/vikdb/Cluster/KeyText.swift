@@ -19,13 +19,29 @@ enum KeyEncoding: String, CaseIterable, ExpressibleByArgument {
             }
             return bytes
         case .hex:
-            let digits = text.compactMap(\.hexDigitValue)
-            let bytes = stride(from: 0, to: digits.count - 1, by: 2).map { UInt8(digits[$0] << 4 | digits[$0 + 1]) }
-            guard text.utf8.count == 2 * bytes.count else {
+            guard let bytes = Self.bytes(ofHex: text) else {
                 throw CommandFailure("\"\(LogText.escaped(text))\" is not hexadecimal", status: EX_USAGE)
             }
-            return Data(bytes)
+            return bytes
         }
+    }
+
+    /// Nil unless the text consists of pairs of ASCII hexadecimal digits.
+    private static func bytes(ofHex text: String) -> Data? {
+        var digits: ArraySlice<Int> = text.compactMap(\.hexDigitValue)[...]
+        // The counts differ if there is any other character, or a digit that is not ASCII.
+        guard digits.count == text.utf8.count, digits.count.isMultiple(of: 2) else { return nil }
+        var bytes = Data()
+        while let high = digits.popFirst(), let low = digits.popFirst() {
+            let byte: Int = high * 16 + low
+            bytes.append(UInt8(byte))
+        }
+        return bytes
+    }
+
+    private static func hex(of byte: UInt8) -> String {
+        let digits = String(byte, radix: 16)
+        return byte < 16 ? "0" + digits : digits
     }
 
     /// Encodes bytes as a single line. The text encoding escapes invalid UTF-8 and characters that could mislead a
@@ -34,7 +50,7 @@ enum KeyEncoding: String, CaseIterable, ExpressibleByArgument {
         switch self {
         case .text: Self.line(of: bytes)
         case .base64: bytes.base64EncodedString()
-        case .hex: bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+        case .hex: bytes.map(Self.hex).joined()
         }
     }
 
@@ -47,6 +63,7 @@ enum KeyEncoding: String, CaseIterable, ExpressibleByArgument {
         }
     }
 
+    /// Whether all bytes are printable ASCII that needs no escape.
     private static func isPlain(_ bytes: Data) -> Bool {
         bytes.withUnsafeBytes { $0.allSatisfy { (0x20...0x7E).contains($0) && $0 != UInt8(ascii: "\\") } }
     }
@@ -54,9 +71,14 @@ enum KeyEncoding: String, CaseIterable, ExpressibleByArgument {
     private static func line(of bytes: Data) -> String {
         if isPlain(bytes) { return String(decoding: bytes, as: UTF8.self) }
         guard let text = String(validating: bytes, as: UTF8.self) else {
-            return bytes.map { $0 < 0x80 ? escaped(UnicodeScalar($0)) : "\\x" + String($0, radix: 16) }.joined()
+            return bytes.map(escaped(byte:)).joined()
         }
-        return text.unicodeScalars.map(escaped).joined()
+        return text.unicodeScalars.map(escaped(_:)).joined()
+    }
+
+    /// For a byte of data that is not UTF-8, where only ASCII can be shown as characters.
+    private static func escaped(byte: UInt8) -> String {
+        byte < 0x80 ? escaped(UnicodeScalar(byte)) : "\\x" + hex(of: byte)
     }
 
     private static func escaped(_ scalar: UnicodeScalar) -> String {

@@ -10,14 +10,17 @@ struct LeaseCommands: RemoteCommand {
         commandName: "lease", abstract: "Grants, renews, shows and ends leases.",
         discussion: """
             A lease expires unless it is renewed in time. When it expires or is ended, the keys attached to it are \
-            deleted:
+            deleted. This loop renews a lease, and stores its key again if the lease was lost:
 
-              lease=$(vikdb lease grant 30)
-              vikdb put services/web/1 10.0.0.7:80 -lease "$lease"
-              until vikdb lease renew "$lease"; [ $? = 1 ]; do sleep 10; done
+              while :; do
+                lease=$(vikdb lease grant 30) &&
+                  vikdb put services/web/1 10.0.0.7:80 -lease "$lease" &&
+                  until vikdb lease renew "$lease"; [ $? = 1 ]; do sleep 10; done
+                sleep 1
+              done
 
-            vikdb lease end ID ends a lease immediately. vikdb lease show lists all leases, for admins with their \
-            tokens, and vikdb lease show ID lists the keys attached to one.
+            vikdb lease end ID ends a lease immediately. vikdb lease show lists all leases, and for an admin also the \
+            access token that owns each. vikdb lease show ID lists the keys attached to one.
 
             The exit status of renew is 1 if a lease no longer exists. Other errors, such as an unreachable cluster, \
             have other statuses.
@@ -45,7 +48,7 @@ struct LeaseCommands: RemoteCommand {
             guard values.count == 1 else {
                 throw ValidationError("expected one time to live, as in vikdb lease grant 30")
             }
-            _ = try FlagValues.duration(WireLimits.lifetimes)(values[0])
+            _ = try FlagValues.duration(FlagValues.lifetimes)(values[0])
         case .renew, .end:
             guard !values.isEmpty else { throw ValidationError("expected a lease id") }
             fallthrough
@@ -59,8 +62,7 @@ struct LeaseCommands: RemoteCommand {
         switch action {
         case .grant:
             try StandardOutput.requireOpen()
-            let lease = try await db.grantLease(
-                ttl: .milliseconds(FlagValues.duration(WireLimits.lifetimes)(values[0])))
+            let lease = try await db.grantLease(ttl: FlagValues.duration(FlagValues.lifetimes)(values[0]))
             try StandardOutput.write(line: "\(lease.id)")
         case .renew:
             let gone = try await db.renew(all: leases).map { "\($0.id)" }
@@ -71,7 +73,8 @@ struct LeaseCommands: RemoteCommand {
             for lease in leases { try await db.revoke(existing: lease) }
         case .show where leases.isEmpty:
             for status in try await db.leases() {
-                let ttl = Seconds.text(ofMilliseconds: UInt64((status.ttl / .milliseconds(1)).rounded()))
+                let milliseconds: Double = status.ttl / .milliseconds(1)
+                let ttl = Seconds.text(of: .milliseconds(UInt64(milliseconds.rounded())))
                 let owner = status.owner.map { "\t" + LogText.escaped($0) } ?? ""
                 let left = status.expiresIn.components.seconds
                 try StandardOutput.write(line: "\(status.lease.id)\tends in \(left) s of \(ttl) s" + owner)

@@ -26,38 +26,47 @@ struct LockCommand: RemoteCommand {
             background processes are left running, without the lock.
 
             The command gets a fencing token in the environment variable VIKDB_FENCE: a number that increases with \
-            each holder of the lock. A resource that rejects older tokens is safe even if the whole machine pauses.
+            each holder of the lock. A resource that rejects older fencing tokens is safe even if the whole machine \
+            pauses.
 
             The exit status is the command's own, 2 if another client holds the lock, or 4 if the lock was lost or no \
             node responds. Once one has responded, waiting outlasts outages. Other errors have the statuses \
             that vikdb -help lists.
             """)
 
+    private static let times: ClosedRange<Duration> = .zero...FlagValues.lifetimes.upperBound
+
     @Argument(help: "The key to use as the lock.")
     var name: String
 
     @Option(
         name: .both("wait"),
-        help: .value(
-            "time", "How long to wait for the lock, such as 30, 10m or 2h; 0 does not wait. An outage adds -timeout.",
+        help: .time(
+            "How long to wait for the lock; 0 does not wait. An outage adds -timeout.", in: LockCommand.times,
             default: "forever"),
-        transform: FlagValues.duration(0...WireLimits.lifetimes.upperBound))
-    var wait: UInt64?
+        transform: FlagValues.duration(LockCommand.times))
+    var wait: Duration?
 
     @Option(
         name: .both("keep"),
-        help: .value(
-            "time",
+        help: .time(
             "Hold the lock at least this long, even if the command exits sooner (unless this machine fails).",
-            default: "0"),
-        transform: FlagValues.duration(0...WireLimits.lifetimes.upperBound))
-    var keep: UInt64 = 0
+            in: LockCommand.times, default: "0"),
+        transform: FlagValues.duration(LockCommand.times))
+    var keep: Duration = .zero
 
     @Option(
         name: .both("ttl"),
-        help: .value("time", "How soon the lock expires if this machine fails: 5s to 1h.", default: "30s"),
-        transform: FlagValues.duration(5_000...3_600_000))
-    var ttl: UInt64 = 30_000
+        help: .value("time", "How soon the lock expires if this machine fails. From 5s to 1h.", default: "30s"),
+        transform: FlagValues.duration(.seconds(5) ... .seconds(3_600)))
+    var ttl: Duration = .seconds(30)
+
+    @Option(
+        name: .both("value"),
+        help: .value(
+            "text", "The value of the lock's key while it is held, such as a leader's address.",
+            default: "host name and process id"))
+    var value: String?
 
     @OptionGroup var keys: KeyFlags
     @OptionGroup var cluster: ClusterFlags
@@ -72,15 +81,22 @@ struct LockCommand: RemoteCommand {
     }
 
     func run(_ db: VikClient) async throws {
-        var options = VikClient.LockOptions(ttl: .milliseconds(ttl), wait: wait.map { .milliseconds($0) })
-        options.minimumHold = .milliseconds(keep)
+        var options = VikClient.LockOptions(ttl: ttl, wait: wait)
+        options.value = value?.vikBytes
+        options.minimumHold = keep
         options.allowsUpdates = true
         options.whenHeld = nameHolder
         let key = try keys.key(name)
         let job = LockedJob(Arguments.all.suffix(command.count), ttl: options.ttl)
+        // The handler must be in place before the task exists, so it cancels the task by ending this stream.
         let (interruptions, interrupt) = AsyncStream<Never>.makeStream()
-        try Signals.handle(LockedJob.signals) { if job.receive($0) { interrupt.finish() } }
-        let work = Task { [options] in try await db.withLock(key, options: options) { try await job.run(holding: $0) } }
+        try Signals.handle(LockedJob.signals) { signal in
+            let stopsWaiting = job.receive(signal)
+            if stopsWaiting { interrupt.finish() }
+        }
+        let work = Task { [options] in
+            try await db.withLock(key, options: options) { lock in try await job.run(holding: lock) }
+        }
         Task {
             for await _ in interruptions {}
             work.cancel()
@@ -99,23 +115,24 @@ struct LockCommand: RemoteCommand {
 
     private func failure(_ error: VikError, _ job: LockedJob) -> CommandFailure {
         switch error.code {
-        case .lockHeld: CommandFailure("", status: ClusterStatus.conditionFailed)
+        // Another holder is an ordinary outcome, so only the exit status reports it.
+        case .lockHeld: return CommandFailure("", status: ClusterStatus.conditionFailed)
         case .lockLost:
-            CommandFailure(
-                "\(error.message); the command \(job.hasSurvivors ? "could not be stopped entirely" : "was stopped")",
-                status: ClusterStatus.unavailable)
-        default: CommandFailure(error)
+            let fate = job.hasSurvivors ? "could not be stopped entirely" : "was stopped"
+            return CommandFailure("\(error.message); the command \(fate)", status: ClusterStatus.unavailable)
+        default: return CommandFailure(error)
         }
     }
 
-    /// Outside a terminal it reports only problems, because cron would mail the output.
+    /// Reports who holds the lock. Outside a terminal it reports only a lock that will never expire, because cron
+    /// would mail any output.
     @Sendable private func nameHolder(_ key: VikClient.Entry) {
         if key.lease == nil, key.expiresIn == nil {
             StandardError.write(
                 line: "vikdb lock: the key has no lease or time to live, so it stays locked until it is deleted")
         } else if isatty(STDERR_FILENO) == 1 {
             let holder = LogText.escaped(key.value.description)
-            StandardError.write(line: "vikdb lock: \(holder) has the lock" + (wait == 0 ? "" : ", waiting"))
+            StandardError.write(line: "vikdb lock: \(holder) has the lock" + (wait == .zero ? "" : ", waiting"))
         }
     }
 }

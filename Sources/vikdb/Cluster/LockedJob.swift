@@ -20,6 +20,7 @@ final class LockedJob: Sendable {
 
     private struct State {
         var phase = Phase.waiting
+        /// Whether SIGINT has arrived.
         var isInterrupted = false
         /// The lock's expiry as the supervisor knows it; nil once the lock is lost.
         var expiry: ContinuousClock.Instant?
@@ -36,13 +37,18 @@ final class LockedJob: Sendable {
 
     /// Whether processes of the command are known to run on without the lock.
     var hasSurvivors: Bool {
-        state.withLock { if case .ended(let report) = $0.phase { report.hasSurvivors } else { false } }
+        state.withLock { state in
+            guard case .ended(let report) = state.phase else { return false }
+            return report.hasSurvivors
+        }
     }
 
+    /// Forwards a signal to the running command. Before or after the command, the signal ends this process instead.
+    ///
     /// - Returns: whether to stop waiting for the lock.
     func receive(_ signal: Signals.Received) -> Bool {
         state.withLock { state in
-            state.isInterrupted = state.isInterrupted || signal.number == SIGINT
+            if signal.number == SIGINT { state.isInterrupted = true }
             if case .running(let command) = state.phase {
                 command.send(.forward(signal))
                 return false
@@ -60,7 +66,9 @@ final class LockedJob: Sendable {
     func fatalSignal(after status: Int32?) -> Int32? {
         state.withLock { state in
             if case .abandoned(let signal) = state.phase { return signal }
-            return state.isInterrupted && status == 128 + SIGINT ? SIGINT : nil
+            let statusAfterInterrupt: Int32 = 128 + SIGINT
+            guard state.isInterrupted, status == statusAfterInterrupt else { return nil }
+            return SIGINT
         }
     }
 
@@ -73,14 +81,17 @@ final class LockedJob: Sendable {
             let expiry = lock.expiry
             let supervised = try SupervisedCommand(
                 command, variables: ["VIKDB_FENCE": Array("\(lock.fence)".utf8)], deadlines(before: expiry))
-            (state.phase, state.expiry) = (.running(supervised), expiry)
+            state.phase = .running(supervised)
+            state.expiry = expiry
             return supervised
         }
         let report = await withTaskCancellationHandler {
             await supervised.wait { self.extendDeadlines(of: supervised, lock) }
         } onCancel: {
             state.withLock { $0.expiry = nil }
-            supervised.send(.setDeadlines(deadlines(before: min(lock.expiry, .now + gracePeriod))))
+            // This makes SIGTERM due at once, and SIGKILL before the grace period or the lease ends.
+            let end = min(lock.expiry, .now + gracePeriod)
+            supervised.send(.setDeadlines(deadlines(before: end)))
         }
         state.withLock { $0.phase = .ended(report) }
         guard report.startError == 0 else {
@@ -92,8 +103,12 @@ final class LockedJob: Sendable {
         return report.status
     }
 
+    /// How long before the lock expires the command gets SIGTERM.
     private var gracePeriod: Duration { ttl / 5 }
+    /// How long before the lock expires the command gets SIGKILL, since killing takes a moment too.
+    private var killMargin: Duration { ttl / 50 }
 
+    /// Moves the supervisor's deadlines if the lease was renewed, unless the lock is already lost.
     private func extendDeadlines(of supervised: SupervisedCommand, _ lock: VikClient.Lock) {
         // Sent under the mutex, so that a renewal cannot overtake the loss of the lock.
         state.withLock { state in
@@ -104,11 +119,16 @@ final class LockedJob: Sendable {
         }
     }
 
+    /// When the supervisor must signal the command, by its own clock, so that the command is gone by `expiry`.
     private func deadlines(before expiry: ContinuousClock.Instant) -> SupervisorLink.Deadlines {
-        // In this order, a pause between the two clocks makes the deadlines earlier.
-        let (now, left) = (SupervisorLink.Deadlines.now, expiry - .now)
-        func time(_ margin: Duration) -> Int64 { now + Int64((left - margin) / .nanoseconds(1)) }
-        // Killing takes a moment too.
-        return SupervisorLink.Deadlines(terminate: time(gracePeriod), kill: time(ttl / 50))
+        // The supervisor's clock is read first. A pause between the two readings then makes the deadlines earlier,
+        // which is safe, instead of later.
+        let now = SupervisorLink.Deadlines.now
+        let left = expiry - .now
+        func time(_ margin: Duration) -> Int64 {
+            let nanoseconds: Double = (left - margin) / .nanoseconds(1)
+            return now + Int64(nanoseconds)
+        }
+        return SupervisorLink.Deadlines(terminate: time(gracePeriod), kill: time(killMargin))
     }
 }

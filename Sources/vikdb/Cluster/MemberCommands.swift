@@ -7,31 +7,32 @@ import VikWire
 /// `vikdb members`: lists the members of the cluster.
 struct MembersCommand: RemoteCommand {
     static let configuration = CommandConfiguration(
-        commandName: "members", abstract: "Lists the names of the members, one per line.")
+        commandName: "members", abstract: "Lists the names of the members, one per line.",
+        discussion: "With -output json, the command prints the node's response to GET /cluster/members.")
 
-    @Flag(name: .both("json"), help: "Print the node's response to GET /cluster/members.")
-    var json = false
+    @OptionGroup var format: JSONFlags
 
     @OptionGroup var cluster: ClusterFlags
 
     func run(_ db: VikClient) async throws {
         let request = APIRequest(.get, "/cluster/members")
-        if json { return try StandardOutput.write(line: String(buffer: await db.send(request))) }
-        for member in try await db.send(request, for: MembersAnswer.self).members.sorted() {
+        if format.isJSON { return try StandardOutput.write(line: String(buffer: await db.send(request))) }
+        for member in try await db.send(request, for: MemberListResponse.self).members.sorted() {
             try StandardOutput.write(line: LogText.escaped(member.nodeId))
         }
     }
 }
 
 /// The response to `GET /cluster/members`.
-private struct MembersAnswer: Decodable {
+private struct MemberListResponse: Decodable {
     let members: [ClusterAnswer.Member]
 }
 
 /// Help text shared by the commands below, which change the cluster.
-private let whoMay = """
-    You can send this command to any node, which forwards it to the leader. The request must come from that node's own \
-    machine or go to its -admin-addr. Where tokens are enforced, it needs an admin token, from any machine.
+private let accessHelp = """
+    You can send this command to any node, which forwards it to the leader. If that node has an -admin-addr, \
+    send it there. If not, run it on that node's own machine, or from any machine with an admin token. While access \
+    tokens are enforced, it always needs an admin token.
     """
 
 /// `vikdb add`: adds a member, or changes a member's address.
@@ -41,7 +42,7 @@ struct AddCommand: RemoteCommand {
         discussion: """
             Start the new node with -join first; it logs the arguments to use for this command.
 
-            \(whoMay)
+            \(accessHelp)
             """)
 
     @Argument(help: ArgumentHelp("The member's -node-id.", valueName: "node-id"), transform: FlagValues.nodeName)
@@ -63,8 +64,8 @@ struct AddCommand: RemoteCommand {
     }
 
     func run(_ db: VikClient) async throws {
-        let before = try await db.send(APIRequest(.get, "/cluster/members"), for: MembersAnswer.self)
-            .members.first { $0.nodeId == nodeName }
+        let members = try await db.send(APIRequest(.get, "/cluster/members"), for: MemberListResponse.self).members
+        let before = members.first { $0.nodeId == nodeName }
         let body = Body(nodeId: nodeName, address: "\(address)", voter: !isLearner)
         try await db.send(APIRequest(.post, "/cluster/members?forward=true", json: body))
         if let before, !HostPort.areSame(before.address, "\(address)") {
@@ -77,7 +78,7 @@ struct AddCommand: RemoteCommand {
 /// `vikdb promote`: makes a learner a voter.
 struct PromoteCommand: RemoteCommand {
     static let configuration = CommandConfiguration(
-        commandName: "promote", abstract: "Promotes a learner to voter once it has caught up.", discussion: whoMay)
+        commandName: "promote", abstract: "Promotes a learner to voter once it has caught up.", discussion: accessHelp)
 
     @Argument(help: ArgumentHelp("The member's -node-id.", valueName: "node-id"), transform: FlagValues.nodeName)
     var nodeName: String
@@ -94,7 +95,7 @@ struct PromoteCommand: RemoteCommand {
 struct RemoveCommand: RemoteCommand {
     static let configuration = CommandConfiguration(
         commandName: "remove", abstract: "Removes a member.",
-        discussion: "Stop the node after removing it.\n\n\(whoMay)")
+        discussion: "Stop the node after removing it.\n\n\(accessHelp)")
 
     @Argument(help: ArgumentHelp("The member's -node-id.", valueName: "node-id"), transform: FlagValues.nodeName)
     var nodeName: String
@@ -110,7 +111,7 @@ struct RemoveCommand: RemoteCommand {
 struct TransferCommand: RemoteCommand {
     static let configuration = CommandConfiguration(
         commandName: "transfer", abstract: "Transfers leadership to another member.",
-        discussion: "By default, the voter with the most up-to-date log becomes the leader.\n\n\(whoMay)")
+        discussion: "By default, the voter with the most up-to-date log becomes the leader.\n\n\(accessHelp)")
 
     @Argument(
         help: ArgumentHelp("The -node-id of the next leader.", valueName: "node-id"), transform: FlagValues.nodeName)
@@ -131,8 +132,12 @@ struct TransferCommand: RemoteCommand {
             guard status.isLeader == true else { return }
         }
         let path = "/cluster/leader?forward=true"
-        try await db.send(
-            nodeName.map { APIRequest(.post, path, json: Body(nodeId: $0)) } ?? APIRequest(.post, path))
-        try StandardOutput.write(line: LogText.escaped(try await db.clusterStatus().leaderId ?? "no leader yet"))
+        if let nodeName {
+            try await db.send(APIRequest(.post, path, json: Body(nodeId: nodeName)))
+        } else {
+            try await db.send(APIRequest(.post, path))
+        }
+        let leader = try await db.clusterStatus().leaderId
+        try StandardOutput.write(line: LogText.escaped(leader ?? "no leader yet"))
     }
 }

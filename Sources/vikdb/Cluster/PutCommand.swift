@@ -35,9 +35,10 @@ struct PutCommand: RemoteCommand {
 
     @Option(
         name: .both("ttl"),
-        help: .value("time", "Delete the key after this time, such as 30, 10m or 2h.", default: "never"),
-        transform: FlagValues.duration(WireLimits.lifetimes))
-    var ttl: UInt64?
+        help: .time(
+            "Delete the key after this time, such as 30, 10m or 2h.", in: FlagValues.lifetimes, default: "never"),
+        transform: FlagValues.duration(FlagValues.lifetimes))
+    var ttl: Duration?
 
     @Option(
         name: .both("lease"), help: .value("id", "Delete the key when this lease ends (see vikdb lease)."),
@@ -69,20 +70,21 @@ struct PutCommand: RemoteCommand {
     }
 
     private var expiry: VikClient.Expiry {
-        if let ttl { return .after(.milliseconds(ttl)) }
+        if let ttl { return .after(ttl) }
         if let lease { return .with(VikClient.Lease(id: UInt64(lease))) }
         return keepsTTL ? .unchanged : .never
     }
 
     private func content() throws(CommandFailure) -> Data {
-        guard let file = value == "-" ? value : file else { return Data((value ?? "").utf8) }
+        if let value, value != "-" { return Data(value.utf8) }
+        let file = file ?? "-"
         let content = try ClusterStatus.local { () throws(CommandFailure) in
             try InputStream(file).whole(limit: WireLimits.maxValueBytes)
         }
         guard let content else {
             throw CommandFailure(
                 "the value exceeds the maximum size (\(WireLimits.maxValueBytes) bytes)",
-                status: ClusterStatus.refused)
+                status: ClusterStatus.rejected)
         }
         return content.data
     }
@@ -121,6 +123,10 @@ struct ConditionFlags: ParsableArguments {
 
     /// At most one, once validated.
     var preconditions: [VikClient.Precondition] {
-        [version.map { .version(UInt64($0)) }, exists ? .exists : nil, isAbsent ? .absent : nil].compactMap(\.self)
+        var preconditions: [VikClient.Precondition] = []
+        if let version { preconditions.append(.version(UInt64(version))) }
+        if exists { preconditions.append(.exists) }
+        if isAbsent { preconditions.append(.absent) }
+        return preconditions
     }
 }

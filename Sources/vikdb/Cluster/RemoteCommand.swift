@@ -39,7 +39,7 @@ enum ClusterStatus {
     static let unknown: Int32 = 3
     /// No node can serve the request.
     static let unavailable: Int32 = 4
-    static let refused: Int32 = 5
+    static let rejected: Int32 = 5
 
     /// Runs local file I/O, and rethrows its errors with a status that no cluster response maps to.
     static func local<Result>(_ body: () throws(CommandFailure) -> Result) throws(CommandFailure) -> Result {
@@ -63,7 +63,7 @@ extension CommandFailure {
             case "precondition_failed": ClusterStatus.conditionFailed
             case _ where error.outcome == .unknown: ClusterStatus.unknown
             case _ where error.code == .unavailable && error.origin != .otherServer: ClusterStatus.unavailable
-            default: ClusterStatus.refused
+            default: ClusterStatus.rejected
             }
         let hint = ". Start a node with \"vikdb\", or set -endpoints or VIKDB_ENDPOINTS"
         self.init(error.message + (error.origin == .noConnection ? hint : ""), status: status)

@@ -24,7 +24,8 @@ struct ScanCommand: RemoteCommand {
     @Option(name: .both("prefix"), help: .value("text", "List only keys with this prefix."))
     var prefix: String?
 
-    @Option(name: .both("separator"), help: .value("text", "List like a directory, with this between the levels."))
+    @Option(
+        name: .both("separator"), help: .value("text", "List like a directory, with this between the parts of a key."))
     var separator: String?
 
     @Option(name: .both("start"), help: .value("key", "Start of the range, inclusive.", default: "unbounded"))
@@ -83,7 +84,8 @@ struct ScanCommand: RemoteCommand {
             key = entry.key.data
             self.value = value
             version = entry.version
-            (created, writes) = (entry.history?.firstVersion, entry.history?.writeCount)
+            created = entry.history?.firstVersion
+            writes = entry.history?.writeCount
             expiresIn = entry.expiresIn?.components.seconds
             lease = entry.lease?.id
         }
@@ -116,12 +118,14 @@ struct ScanCommand: RemoteCommand {
 
     private func list(_ scan: VikClient.Scan, separatedBy separator: Data) async throws {
         if count { return try StandardOutput.write(line: "\(await scan.folders(separatedBy: separator).count())") }
-        let items = scan.pageSize(min(limit ?? .max, Self.pageKeys)).folders(separatedBy: separator)
-        for try await item in items.prefix(limit ?? .max) {
+        let maxItems = limit ?? .max
+        let items = scan.pageSize(min(maxItems, Self.pageKeys)).folders(separatedBy: separator)
+        for try await item in items.prefix(maxItems) {
             switch (item, output) {
             case (.entry(let entry), _): try StandardOutput.write(text(of: [entry]))
             case (.folder, .json):
-                try StandardOutput.write(line: #"{"prefix":"\#(item.key.data.base64EncodedString())"}"#)
+                try StandardOutput.write(
+                    line: JSONWriter.text { $0.field("prefix", item.key.data.base64EncodedString()) })
             case (.folder, .raw): if keysOnly { try StandardOutput.write(item.key.data) }
             case (.folder, _): try StandardOutput.write(line: keys.keyEncoding.text(of: item.key.data))
             }

@@ -10,7 +10,8 @@ enum ScriptWords {
     private static let unclosed = TransactionScript.Failure(sentence: "a quote is not closed")
 
     static func split(_ line: Substring) throws(TransactionScript.Failure) -> [String] {
-        var (words, rest) = ([String](), line.unicodeScalars.drop(while: isSpace))
+        var words = [String]()
+        var rest = line.unicodeScalars.drop(while: isSpace)
         while let first = rest.first {
             words.append(first == "\"" ? try quotedWord(&rest) : try bareWord(&rest))
             rest = rest.drop(while: isSpace)
@@ -20,8 +21,11 @@ enum ScriptWords {
 
     private static func isSpace(_ scalar: Unicode.Scalar) -> Bool { scalar == " " || scalar == "\t" }
 
+    /// Removes a word that does not begin with a quote from `rest`, and returns it as typed.
     private static func bareWord(_ rest: inout Scalars) throws(TransactionScript.Failure) -> String {
-        var (word, isQuoted, isEscaped) = ("", false, false)
+        var word = ""
+        var isQuoted = false
+        var isEscaped = false
         while let scalar = rest.first, isQuoted || !isSpace(scalar) {
             if scalar == "\"", !isEscaped { isQuoted.toggle() }
             isEscaped = isQuoted && !isEscaped && scalar == "\\"
@@ -31,6 +35,7 @@ enum ScriptWords {
         return word
     }
 
+    /// Removes a word that begins with a quote from `rest`, and returns it without its quotes and escapes.
     private static func quotedWord(_ rest: inout Scalars) throws(TransactionScript.Failure) -> String {
         var word = ""
         rest.removeFirst()
@@ -39,7 +44,7 @@ enum ScriptWords {
                 word.unicodeScalars.append(scalar == "\\" ? try unescaped(&rest) : scalar)
                 continue
             }
-            guard rest.first.map(isSpace) ?? true else {
+            if let following = rest.first, !isSpace(following) {
                 throw TransactionScript.Failure(
                     sentence: #"text follows a closing quote; write a quote within quotes as \""#)
             }

@@ -11,18 +11,18 @@ struct StatusCommand: RemoteCommand {
             LAG is the number of log entries a member is behind. HEARD is the time since the leader last heard from \
             it. Both come from the leader, so they are unknown when there is none.
 
-            The exit status is 4 if there is no leader, except with -json.
+            The exit status is 4 if there is no leader. With -output json, the command prints the node's response to \
+            GET /cluster/status, and succeeds even without a leader.
             """)
 
-    @Flag(name: .both("json"), help: "Print the node's response to GET /cluster/status.")
-    var json = false
+    @OptionGroup var format: JSONFlags
 
     @OptionGroup var cluster: ClusterFlags
 
     func run(_ db: VikClient) async throws {
-        if json {
-            let answer = try await db.send(APIRequest(.get, "/cluster/status"))
-            return try StandardOutput.write(line: String(buffer: answer))
+        if format.isJSON {
+            let response = try await db.send(APIRequest(.get, "/cluster/status"))
+            return try StandardOutput.write(line: String(buffer: response))
         }
         let status = try await db.clusterStatus()
         guard status.replication, let members = status.members else {
@@ -77,28 +77,35 @@ struct HealthCommand: RemoteCommand {
 
     @OptionGroup var cluster: ClusterFlags
 
+    private static let pollInterval: Duration = .milliseconds(200)
+
     func run(_ db: VikClient) async throws {
-        var isReady = true
-        let deadline = ContinuousClock.now + .milliseconds(cluster.timeout ?? 0)
+        var areAllReady = true
+        let deadline = ContinuousClock.now + (cluster.timeout ?? .zero)
         for (target, node) in try cluster.clientOfEach() {
-            var (good, text) = await Self.health(of: node)
-            while !good, .now < deadline {
-                try await Task.sleep(for: .milliseconds(200))
-                (good, text) = await Self.health(of: node)
+            var health = await Self.health(of: node)
+            while !health.isReady, .now < deadline {
+                try await Task.sleep(for: Self.pollInterval)
+                health = await Self.health(of: node)
             }
-            isReady = isReady && good
-            try StandardOutput.write(line: "\(target) \(good ? "ready" : Terminal.red("not ready") + ": " + text)")
+            if health.isReady {
+                try StandardOutput.write(line: "\(target) ready")
+            } else {
+                areAllReady = false
+                try StandardOutput.write(line: "\(target) \(Terminal.red("not ready")): \(health.text)")
+            }
         }
-        if !isReady { throw CommandFailure("", status: ClusterStatus.unavailable) }
+        if !areAllReady { throw CommandFailure("", status: ClusterStatus.unavailable) }
     }
 
     /// Whether the node is ready and, if not, which checks fail.
     private static func health(of node: VikClient) async -> (isReady: Bool, text: String) {
         do {
-            let answer = try await node.response(to: APIRequest(.get, "/readyz"))
-            let lines = String(buffer: answer.body).split(separator: "\n")
-            let failed = lines.filter { $0.hasPrefix("failed ") }.map { LogText.escaped(String($0.dropFirst(7))) }
-            return (answer.status == 200, failed.joined(separator: "; "))
+            let response = try await node.response(to: APIRequest(.get, "/readyz"))
+            let lines = String(buffer: response.body).split(separator: "\n")
+            let mark = "failed "
+            let failed = lines.filter { $0.hasPrefix(mark) }.map { LogText.escaped(String($0.dropFirst(mark.count))) }
+            return (response.status == 200, failed.joined(separator: "; "))
         } catch {
             return (false, (error as? VikError)?.message ?? "\(error)")
         }

@@ -9,7 +9,7 @@ import VikWire
 /// `vikdb token`: manages tokens and the mode.
 struct TokenCommands: RemoteCommand {
     static let configuration = CommandConfiguration(
-        commandName: "token", abstract: "Creates, lists, changes and enforces tokens.",
+        commandName: "token", abstract: "Creates, lists, changes and enforces access tokens.",
         discussion: """
               vikdb token create NAME -allow RIGHTS   prints NAME.SECRET, only this once
               vikdb token create … -secret-file -     uses the secret on standard input
@@ -19,14 +19,16 @@ struct TokenCommands: RemoteCommand {
               vikdb token rotate NAME -finish         drops the old one (-cancel: the new)
               vikdb token list                        shows when each secret was last used
               vikdb token mode [off|observe|enforce]  shows or sets the mode
-              vikdb token self                        shows your own token's rights
+              vikdb token self                        shows your access token's rights
 
             Rights are read:PREFIX, write:PREFIX, history:PREFIX, metrics, backup and admin, as in -allow \
             read:config/,write:jobs/. An empty prefix means all keys. History includes read, but write does not. \
             Percent-encode "," and "%" in a prefix.
 
-            Until tokens are enforced, run these commands on a node's own machine, at its -admin-addr, or with an \
-            admin or root token. From then on they need an admin token in VIKDB_TOKEN or -token-file, as does \
+            With -output json, list and self print one JSON object per access token.
+
+            Until access tokens are enforced, run these commands on a node's own machine, at its -admin-addr, or with \
+            an admin or root token. From then on they need an admin token in VIKDB_TOKEN or -token-file, as does \
             switching to enforce.
             """)
 
@@ -38,7 +40,7 @@ struct TokenCommands: RemoteCommand {
     @Argument(help: ArgumentHelp("What to do."))
     var action: Action
 
-    @Argument(help: ArgumentHelp("The token's name, or the mode.", valueName: "name"))
+    @Argument(help: ArgumentHelp("The access token's name, or the mode.", valueName: "name"))
     var value: String?
 
     @Option(name: .both("allow"), help: .value("right,…", "The rights, for create and update. May be repeated."))
@@ -57,20 +59,25 @@ struct TokenCommands: RemoteCommand {
     @Flag(name: .both("cancel"), help: "For rotate: drop the new secret.")
     var cancels = false
 
-    @Flag(name: .both("json"), help: "For list and self: print one JSON object per token.")
-    var json = false
+    @OptionGroup var format: JSONFlags
 
     @OptionGroup var cluster: ClusterFlags
 
     func validate() throws {
-        guard allow.isEmpty != (action == .create || action == .update) else {
+        let needsRights = action == .create || action == .update
+        let hasRights = !allow.isEmpty
+        guard hasRights == needsRights else {
             throw ValidationError("create and update need -allow, as in -allow read:config/, and nothing else takes it")
         }
-        guard !(finishes && cancels), action == .rotate || !(finishes || cancels) else {
+        let endings = [finishes, cancels].count { $0 }
+        let allowedEndings = action == .rotate ? 1 : 0
+        guard endings <= allowedEndings else {
             throw ValidationError("only rotate takes -finish or -cancel, and not both")
         }
         guard secretFile == nil || action == .create else { throw ValidationError("only create takes -secret-file") }
-        guard !json || action == .list || action == .own else { throw ValidationError("only list and self take -json") }
+        if format.isJSON, action != .list, action != .own {
+            throw ValidationError("only list and self take -json or -output json")
+        }
         guard !allow.contains(where: { $0.allSatisfy(\.isWhitespace) }) else {
             throw ValidationError("-allow is empty")
         }
@@ -81,7 +88,7 @@ struct TokenCommands: RemoteCommand {
                     "expected a name of 1 to \(Token.maxNameBytes) letters, digits, \"-\" or \"_\", without a secret")
             }
         case .mode:
-            guard value.map({ TokenMode(name: $0) != nil }) ?? true else {
+            if let value, TokenMode(name: value) == nil {
                 throw ValidationError("expected off, observe or enforce")
             }
         case .list, .own: guard value == nil else { throw ValidationError("\(action.rawValue) takes no name") }
@@ -120,6 +127,8 @@ struct TokenCommands: RemoteCommand {
     }
 
     /// A secret is shown only once, so if it is lost on the way, the change has to be undone.
+    ///
+    /// - Parameter undo: the arguments of `vikdb token` that undo it, for the error message.
     private func printSecret(undoneBy undo: String, _ make: () async throws -> String) async throws {
         try StandardOutput.requireOpen()
         do {
@@ -169,19 +178,22 @@ struct TokenCommands: RemoteCommand {
         func text(of date: Date) -> String {
             WallClock.text(of: UnixTime(seconds: UInt64(exactly: date.timeIntervalSince1970) ?? 0))
         }
-        let (times, since) = (lastUsed?.map { $0.map(text) }, since.map(text))
-        guard !json else {
-            let encoder = JSONEncoder()
-            encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-            encoder.keyEncodingStrategy = .convertToSnakeCase
+        let times = lastUsed?.map { $0.map(text) }
+        let since = since.map(text)
+        guard !format.isJSON else {
             let line = Line(
                 name: token.name, allow: token.rights, rotating: token.isRotating, lastUsed: times, trackedSince: since)
-            return try StandardOutput.write(line: String(decoding: encoder.encode(line), as: UTF8.self))
+            return try StandardOutput.write(line: line.jsonLine())
         }
         var columns = [token.name, token.rights.joined(separator: ",")]
         if token.isRotating || times != nil { columns.append(token.isRotating ? "rotating" : "") }
-        for (label, time) in zip(token.isRotating ? ["old secret ", "new secret "] : [""], times ?? []) {
-            columns.append(label + (time.map { "last used \($0)" } ?? "not used since \(since ?? "")"))
+        let labels = token.isRotating ? ["old secret ", "new secret "] : [""]
+        for (label, time) in zip(labels, times ?? []) {
+            if let time {
+                columns.append("\(label)last used \(time)")
+            } else {
+                columns.append("\(label)not used since \(since ?? "")")
+            }
         }
         try StandardOutput.write(line: columns.map(LogText.escaped).joined(separator: "\t"))
     }

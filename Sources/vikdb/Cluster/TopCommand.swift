@@ -17,9 +17,9 @@ struct TopCommand: RemoteCommand {
             """)
 
     @Option(
-        name: .both("interval"), help: .value("time", "Refresh interval.", default: "1s"),
-        transform: FlagValues.duration(1_000...3_600_000))
-    var interval: UInt64 = 1_000
+        name: .both("interval"), help: .value("time", "Refresh interval. From 1s to 1h.", default: "1s"),
+        transform: FlagValues.duration(.seconds(1) ... .seconds(3_600)))
+    var interval: Duration = .seconds(1)
 
     @OptionGroup var cluster: ClusterFlags
 
@@ -40,7 +40,7 @@ struct TopCommand: RemoteCommand {
         while true {
             guard let status = try await status(db) else { continue }
             guard let members = status.members else {
-                throw CommandFailure("a standalone node has no members", status: ClusterStatus.refused)
+                throw CommandFailure("a standalone node has no members", status: ClusterStatus.rejected)
             }
             var table = TextTable(Self.columns)
             for member in members.sorted() {
@@ -58,7 +58,7 @@ struct TopCommand: RemoteCommand {
                 if !Terminal.isInteractive { return }
             }
             isFirst = false
-            try await Task.sleep(for: .milliseconds(interval))
+            try await Task.sleep(for: interval)
         }
     }
 
@@ -70,7 +70,7 @@ struct TopCommand: RemoteCommand {
             guard Terminal.isInteractive, (error as any Error as? VikError)?.isDenial != true else { throw error }
             let reason = LogText.escaped(CommandFailure(error).sentence)
             try StandardOutput.write(line: Self.cleared("no node responds: \(reason)"))
-            try await Task.sleep(for: .milliseconds(interval))
+            try await Task.sleep(for: interval)
             return nil
         }
     }
@@ -116,7 +116,8 @@ struct TopCommand: RemoteCommand {
         func quantile(_ part: Double, _ metric: String) -> String {
             earlier.flatMap { now.quantile(part, of: metric, since: $0) }.map(Self.time) ?? ""
         }
-        let (writes, reads) = ("vikdb_commit_latency_seconds", "vikdb_read_latency_seconds")
+        let writes = "vikdb_commit_latency_seconds"
+        let reads = "vikdb_read_latency_seconds"
         return known + [
             member.leads ? rate(writes) : "", quantile(0.5, writes), quantile(0.99, writes),
             rate(reads), quantile(0.99, reads), quantile(0.99, "vikdb_log_sync_seconds"),

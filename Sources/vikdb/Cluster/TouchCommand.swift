@@ -1,7 +1,6 @@
 import ArgumentParser
 import FoundationEssentials
 import VikClient
-import VikWire
 
 /// `vikdb touch`: gives a key a new TTL.
 struct TouchCommand: RemoteCommand {
@@ -20,9 +19,10 @@ struct TouchCommand: RemoteCommand {
     var key: String
 
     @Option(
-        name: .both("ttl"), help: .value("time", "Delete the key after this time from now, such as 30, 10m or 2h."),
-        transform: FlagValues.duration(WireLimits.lifetimes))
-    var ttl: UInt64
+        name: .both("ttl"),
+        help: .time("Delete the key after this time from now, such as 30, 10m or 2h.", in: FlagValues.lifetimes),
+        transform: FlagValues.duration(FlagValues.lifetimes))
+    var ttl: Duration
 
     @Option(
         name: .both("if-version"), help: .value("number", "Fail unless the key has this version."),
@@ -42,6 +42,6 @@ struct TouchCommand: RemoteCommand {
     }
 
     func run(_ db: VikClient) async throws {
-        try await db.touch(keys.key(key), expiresAfter: .milliseconds(ttl), version: version.map(UInt64.init))
+        try await db.touch(keys.key(key), expiresAfter: ttl, version: version.map(UInt64.init))
     }
 }

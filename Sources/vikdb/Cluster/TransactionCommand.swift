@@ -36,6 +36,24 @@ struct TransactionCommand: RemoteCommand {
             The exit status is 2 if a condition fails.
             """)
 
+    /// An output format. `raw` is treated as `text`, with a warning, so the help does not offer it.
+    struct OutputChoice: ExpressibleByArgument {
+        static let allValueStrings: [String] = ["text", "json", "base64", "hex"]
+
+        let format: OutputFormat
+
+        init(format: OutputFormat) {
+            self.format = format
+        }
+
+        init?(argument: String) {
+            guard let format = OutputFormat(rawValue: argument) else { return nil }
+            self.format = format
+        }
+
+        var defaultValueDescription: String { format.rawValue }
+    }
+
     @Argument(help: ArgumentHelp("The transaction file, or \"-\" for standard input.", valueName: "file"))
     var file = "-"
 
@@ -43,8 +61,11 @@ struct TransactionCommand: RemoteCommand {
 
     @Option(
         name: .both("output"),
-        help: .value("text|json|base64|hex", "Output format of the values; json prints the node's response."))
-    var output = OutputFormat.text
+        help: .value("text|json|base64|hex", "Output format of the values; json prints the node's response."),
+        completion: .list(OutputChoice.allValueStrings))
+    private var choice: OutputChoice = OutputChoice(format: .text)
+
+    private var output: OutputFormat { choice.format }
 
     @OptionGroup var repetition: RepetitionFlags
     @OptionGroup var cluster: ClusterFlags
@@ -85,11 +106,18 @@ struct TransactionCommand: RemoteCommand {
     private func print(_ outcome: VikClient.TransactionResult, of operations: [TransactionScript.Operation]) throws {
         var numbers = outcome.numbers[...]
         for (operation, result) in zip(operations, outcome.results) {
-            let (key, value): (Data, String)
+            let key: Data
+            let value: String
             switch (operation, result) {
-            case (.get(let name), .found(let entry)): (key, value) = (name, output.encoding.text(of: entry.value.data))
-            case (.get(let name), _): (key, value) = (name, result == .omitted ? "(omitted)" : "(none)")
-            case (.increment(let name, _), _): (key, value) = (name, "\(numbers.popFirst() ?? 0)")
+            case (.get(let name), .found(let entry)):
+                key = name
+                value = output.encoding.text(of: entry.value.data)
+            case (.get(let name), _):
+                key = name
+                value = result == .omitted ? "(omitted)" : "(none)"
+            case (.increment(let name, _), _):
+                key = name
+                value = "\(numbers.popFirst() ?? 0)"
             default: continue
             }
             try StandardOutput.write(line: keys.keyEncoding.text(of: key) + "\t" + value)
@@ -101,7 +129,7 @@ struct TransactionCommand: RemoteCommand {
             try InputStream(file).whole(limit: Self.maxScriptBytes)
         }
         guard let text else {
-            throw CommandFailure("the transaction exceeds the maximum size", status: ClusterStatus.refused)
+            throw CommandFailure("the transaction exceeds the maximum size", status: ClusterStatus.rejected)
         }
         guard let text = String(validating: text.readableBytesView, as: UTF8.self) else {
             throw CommandFailure(

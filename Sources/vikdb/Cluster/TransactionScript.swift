@@ -24,7 +24,7 @@ struct TransactionScript {
         case delete(Data)
         case deletePrefix(Data)
         case increment(Data, by: Int64)
-        case touch(Data, milliseconds: UInt64, version: UInt64?)
+        case touch(Data, ttl: Duration, version: UInt64?)
 
         func add(to operations: inout VikClient.Operations) {
             switch self {
@@ -33,8 +33,8 @@ struct TransactionScript {
             case .delete(let key): operations.delete(key)
             case .deletePrefix(let prefix): operations.delete(prefix: prefix)
             case .increment(let key, let amount): operations.increment(key, by: amount)
-            case .touch(let key, let milliseconds, let version):
-                operations.touch(key, expiresAfter: .milliseconds(milliseconds), version: version)
+            case .touch(let key, let ttl, let version):
+                operations.touch(key, expiresAfter: ttl, version: version)
             }
         }
     }
@@ -68,6 +68,9 @@ struct TransactionScript {
 
     private mutating func warn(_ sentence: String) { warnings.append("line \(lineNumber): \(sentence)") }
 
+    /// Adds the condition or operation of one line, or begins the else branch.
+    ///
+    /// - Parameter words: those after the verb.
     private mutating func read(_ verb: String, _ words: [String]) throws {
         let operation: Operation
         switch (verb, words.count) {
@@ -93,8 +96,8 @@ struct TransactionScript {
         case ("touch", 3):
             let version = UInt64(words[2])
             guard version != nil || words[2] == "any" else { throw Failure(sentence: "expected a version, or any") }
-            let milliseconds = try FlagValues.duration(WireLimits.lifetimes)(words[1])
-            operation = .touch(try key(words[0]), milliseconds: milliseconds, version: version)
+            let ttl = try FlagValues.duration(FlagValues.lifetimes)(words[1])
+            operation = .touch(try key(words[0]), ttl: ttl, version: version)
         default:
             throw Failure(
                 sentence: "expected if …, put KEY VALUE, get KEY, delete KEY, delete-prefix KEY, increment KEY BY, "
@@ -103,6 +106,7 @@ struct TransactionScript {
         if isInElse { otherwise.append(operation) } else { then.append(operation) }
     }
 
+    /// Parses the words after `if`.
     private mutating func condition(_ words: [String]) throws -> VikClient.Condition {
         if words.count == 2, words[0] == "exists" { return .exists(try key(words[1])) }
         if words.count == 2, words[0] == "missing" { return .absent(try key(words[1])) }

@@ -1,5 +1,6 @@
 import Dispatch
 import Glibc
+import NIOCore
 import Synchronization
 import VikClient
 import VikDB
@@ -11,22 +12,22 @@ enum WaitingNotice {
         /// Whether a request is under way.
         var isWaiting = false
         /// Why the request has not succeeded yet.
-        var trouble: String?
-        var start: UInt64 = 0
-        /// Whether a check is scheduled.
-        var isWatched = false
-        var isSaid = false
+        var lastError: String?
+        var start: MonotonicInstant = .distantPast
+        var isCheckScheduled = false
+        /// Whether the notice has been printed and not erased.
+        var isShown = false
     }
 
     private static let state = Mutex(State())
     private static let isTerminal = isatty(STDERR_FILENO) == 1
-    /// In nanoseconds. A request that completes sooner prints no notice.
-    private static let delay: UInt64 = 700_000_000
+    /// A request that completes sooner prints no notice.
+    private static let delay: TimeAmount = .milliseconds(700)
 
     @Sendable static func observe(_ event: WaitEvent) {
         switch event {
         case .began: begin()
-        case .retrying(let error): state.withLock { $0.trouble = CommandFailure(error).sentence }
+        case .retrying(let error): state.withLock { $0.lastError = CommandFailure(error).sentence }
         case .ended: end()
         }
     }
@@ -34,42 +35,48 @@ enum WaitingNotice {
     private static func begin() {
         state.withLock { state in
             state.isWaiting = true
-            state.start = MonotonicClock.nanoseconds
-            if !state.isWatched { look(after: delay) }
-            state.isWatched = true
+            state.start = MonotonicClock.now
+            if !state.isCheckScheduled { scheduleCheck(after: delay) }
+            state.isCheckScheduled = true
         }
     }
 
     private static func end() {
         state.withLock { state in
             state.isWaiting = false
-            state.trouble = nil
-            guard state.isSaid, isTerminal else { return }
+            state.lastError = nil
+            guard state.isShown, isTerminal else { return }
             StandardError.writeProgress("")
-            state.isSaid = false
+            state.isShown = false
         }
     }
 
-    private static func look(after nanoseconds: UInt64) {
-        DispatchQueue.global().asyncAfter(deadline: .now() + .nanoseconds(Int(nanoseconds))) {
+    /// After `pause`, shows the notice if the current request has taken at least ``delay``. The check repeats for as
+    /// long as it finds a request under way.
+    private static func scheduleCheck(after pause: TimeAmount) {
+        DispatchQueue.global().asyncAfter(deadline: .now() + .nanoseconds(Int(pause.nanoseconds))) {
             state.withLock { state in
-                state.isWatched = state.isWaiting
+                state.isCheckScheduled = state.isWaiting
                 guard state.isWaiting else { return }
-                let passed = MonotonicClock.nanoseconds - state.start
-                if passed >= delay { say(&state) }
-                look(after: passed >= delay ? delay : delay - passed)
+                let passed = MonotonicClock.now - state.start
+                if passed >= delay {
+                    show(&state)
+                    scheduleCheck(after: delay)
+                } else {
+                    scheduleCheck(after: delay - passed)
+                }
             }
         }
     }
 
-    private static func say(_ state: inout State) {
+    private static func show(_ state: inout State) {
         if isTerminal {
-            StandardError.writeProgress("waiting: \(LogText.escaped(state.trouble ?? "no response yet"))")
-        } else if !state.isSaid, let trouble = state.trouble {
-            StandardError.write(line: "vikdb: waiting: \(LogText.escaped(trouble))")
+            StandardError.writeProgress("waiting: \(LogText.escaped(state.lastError ?? "no response yet"))")
+        } else if !state.isShown, let error = state.lastError {
+            StandardError.write(line: "vikdb: waiting: \(LogText.escaped(error))")
         } else {
             return
         }
-        state.isSaid = true
+        state.isShown = true
     }
 }

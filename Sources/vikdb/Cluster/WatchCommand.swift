@@ -13,7 +13,7 @@ struct WatchCommand: RemoteCommand {
             Each change is one line of tab-separated fields: "put" or "delete", the key and, for a put, the value.
 
               vikdb watch jobs/
-              vikdb watch -initial config/ -- ./reload.sh
+              vikdb watch -state config/ -- ./reload.sh
               vikdb watch -key leader -limit 1
 
             If a node stops, the watch resumes on another node without a gap. If the changes it needs are no longer \
@@ -24,6 +24,12 @@ struct WatchCommand: RemoteCommand {
             reports the error and continues with the next change. If it cannot be started, as during a deployment, the \
             watch waits until it can. A key with a zero byte is reported and skipped, unless -key-encoding is set. \
             SIGTERM, SIGINT and SIGHUP are passed on to a running command and its descendants.
+
+            With -state, each line is instead a JSON object of all watched keys and their values, and a command gets \
+            that line on standard input. The first comes at once, even if there are no keys. Another follows each \
+            burst of changes, after 0.1 s without one or 1 s at the latest, unless the state is the same. It never has \
+            part of a transaction. A command that fails is retried after 1 to 30 s, or as soon as the state changes. \
+            The watch exits with status 5 if the state exceeds 256 MiB, or is not UTF-8 and no encoding is chosen.
             """)
 
     @Argument(help: "Watch only keys with this prefix.")
@@ -35,19 +41,22 @@ struct WatchCommand: RemoteCommand {
     @Flag(name: .both("initial"), help: "Start with the existing keys, reporting each as a put.")
     var initial = false
 
+    @Flag(name: .both("state"), help: "Report the whole state of the keys instead of single changes.")
+    var state: Bool = false
+
     @Option(
         name: .both("since"),
         help: .value(
-            "id",
-            "Resume after this id, as printed by -output json. Use ID@CLUSTER, with the stream's cluster id, "
-                + "to detect that the cluster was replaced.", default: "now"))
+            "version",
+            "Resume after this version, which -output json prints as id. Use VERSION@CLUSTER, with the stream's "
+                + "cluster id, to detect that the cluster was replaced.", default: "now"))
     var since: String?
 
     @Flag(name: .both("keys-only"), help: "Omit the values.")
     var keysOnly = false
 
     @Option(
-        name: .both("limit"), help: .value("changes", "Exit after this many changes.", default: "no limit"),
+        name: .both("limit"), help: .value("changes", "Exit after this many changes, or states.", default: "no limit"),
         transform: FlagValues.number(1...Int.max))
     var limit: Int?
 
@@ -60,16 +69,29 @@ struct WatchCommand: RemoteCommand {
 
     @OptionGroup var cluster: ClusterFlags
 
-    @Argument(parsing: .postTerminator, help: "A command to run for each change.")
+    @Argument(parsing: .postTerminator, help: "A command to run for each change, or state.")
     var command: [String] = []
 
     func validate() throws {
         if prefix != nil, key != nil { throw ValidationError("give a prefix or -key, not both") }
         if key?.isEmpty == true { throw ValidationError("the key is empty") }
         if let since, UInt64(since.prefix { $0 != "@" }) == nil { throw ValidationError("-since is not a valid id") }
+        if state, since != nil { throw ValidationError("-state always begins with the current state: omit -since") }
+        if state, output == .raw { throw ValidationError("-state prints JSON: omit -output raw") }
     }
 
     func run(_ db: VikClient) async throws {
+        if state { try await watchState(db) } else { try await watchChanges(db) }
+    }
+
+    private func watchState(_ db: VikClient) async throws {
+        if command.isEmpty { StandardOutput.endWithReader() }
+        let hook = command.isEmpty ? nil : try WatchHook(Arguments.all.suffix(command.count))
+        let format = StateFormat(keyEncoding: keys.keyEncoding, valueEncoding: keysOnly ? nil : output.encoding)
+        try await StateWatch(format).run(try watch(db), hook: hook, limit: limit ?? .max)
+    }
+
+    private func watchChanges(_ db: VikClient) async throws {
         var handler: ChangeHandler?
         if command.isEmpty {
             StandardOutput.endWithReader()
@@ -80,7 +102,7 @@ struct WatchCommand: RemoteCommand {
             if output != .text {
                 StandardError.warn("watch", "-output has no effect: a command gets each value as it is")
             }
-            handler = try ChangeHandler(Arguments.all.suffix(command.count), keys.keyEncoding)
+            handler = ChangeHandler(try WatchHook(Arguments.all.suffix(command.count)), keys.keyEncoding)
         }
         var stream = WatchStream(
             try watch(db).events(initialState: initial), hasValues: !keysOnly, isResumed: since != nil,
@@ -96,19 +118,19 @@ struct WatchCommand: RemoteCommand {
                 for event in line.events where left > 0 {
                     if handler == nil { try StandardOutput.write(text(of: event)) }
                     try await handler?.run(for: event)
-                    left -= event.name == .reset ? 0 : 1
+                    if event.name != .reset { left -= 1 }
                 }
             }
         } catch let error as VikError where error.code == .gone {
             throw CommandFailure(
-                "\(error.message); use -initial to start from the current state", status: ClusterStatus.refused)
+                "\(error.message); use -initial to start from the current state", status: ClusterStatus.rejected)
         }
     }
 
     private func watch(_ db: VikClient) throws(CommandFailure) -> VikClient.Watch {
         let position = since.flatMap { VikClient.Position($0) }
-        guard position != nil || since == nil else {
-            throw CommandFailure("-since has an invalid cluster id after the @", status: ClusterStatus.refused)
+        if since != nil, position == nil {
+            throw CommandFailure("-since has an invalid cluster id after the @", status: ClusterStatus.rejected)
         }
         let bytes = try keys.keyEncoding.bytes(of: key ?? prefix ?? "")
         let watch = key == nil ? db.watch(prefix: bytes, after: position) : db.watch(key: bytes, after: position)

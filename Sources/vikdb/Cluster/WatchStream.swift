@@ -45,6 +45,10 @@ struct WatchStream {
         callerHasState = isResumed
     }
 
+    /// The next line; nil at the end of the stream.
+    ///
+    /// If states are spooled, everything from a reset until the state is complete goes to a temporary file. Later calls
+    /// return the file's lines before they read from the node again.
     nonisolated(nonsending) mutating func next() async throws -> Line? {
         if let text = state?.line() { return Line(events: try JSONDecoder().decode([WatchEvent].self, from: text)) }
         state = nil
@@ -55,7 +59,7 @@ struct WatchStream {
                 guard callerHasState else { continue }
             }
             let events = events(of: event)
-            callerHasState = callerHasState || !events.isEmpty
+            if !events.isEmpty { callerHasState = true }
             guard let spool else { return Line(json: json, events: events) }
             try spool.append(JSONEncoder().encode(events) + Data("\n".utf8))
             guard case .synced? = event else { continue }
@@ -72,9 +76,9 @@ struct WatchStream {
         case .item(let entry):
             [WatchEvent(name: .put, key: entry.key.data, value: hasValues ? entry.value.data : nil, id: entry.version)]
         case .changes(let changes, _):
-            changes.map {
-                WatchEvent(
-                    name: $0.kind == .put ? .put : .delete, key: $0.key.data, value: $0.value?.data, id: $0.version)
+            changes.map { change in
+                let name: WatchEvent.Name = change.kind == .put ? .put : .delete
+                return WatchEvent(name: name, key: change.key.data, value: change.value?.data, id: change.version)
             }
         case .synced, .progress, nil: []
         }

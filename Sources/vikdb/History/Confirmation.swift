@@ -8,8 +8,10 @@ enum Confirmation {
     static func require(_ question: String) throws(CommandFailure) {
         StandardError.writeProgress("\(question) [y/N] ")
         StandardError.drain()
-        guard ["y", "yes"].contains(readLine()?.filter { !$0.isWhitespace }.lowercased()) else {
-            throw CommandFailure("nothing was changed", status: ClusterStatus.refused)
+        let typed = readLine() ?? ""
+        let answer = typed.filter { !$0.isWhitespace }.lowercased()
+        guard answer == "y" || answer == "yes" else {
+            throw CommandFailure("nothing was changed", status: ClusterStatus.rejected)
         }
     }
 }

@@ -26,30 +26,47 @@ struct DiffCommand: RemoteCommand {
     func validate() throws { try selection.requireKeys() }
 
     func run(_ db: VikClient) async throws {
-        let scan = try selection.differences(db, since: since)
-        var pages = (at.map(scan.until) ?? scan).makeAsyncIterator()
+        var scan = try selection.differences(db, since: since)
+        if let at { scan = scan.until(at) }
+        var pages = scan.makeAsyncIterator()
         while let page = try await pages.nextPage() {
-            try StandardOutput.write(
-                lines: selection.output == .text
-                    ? page.items.flatMap(lines(of:))
-                    : page.items.map { try RevisionLine($0.after, before: $0.before, hasValues: true).jsonLine() })
+            switch selection.output {
+            case .text: try StandardOutput.write(lines: page.items.flatMap(lines(of:)))
+            case .json: try StandardOutput.write(lines: page.items.map(jsonLine(of:)))
+            }
         }
     }
 
+    private func jsonLine(of difference: VikClient.Difference) throws -> String {
+        try RevisionLine(difference.after, before: difference.before, hasValues: true).jsonLine()
+    }
+
+    /// The diff of one key. A key that does not exist is compared as an empty text.
     private func lines(of difference: VikClient.Difference) -> [String] {
-        let (key, old, new) = (selection.text(of: difference.key), difference.before?.value, difference.after.value)
-        let header = [
-            "--- \(key)\t\(difference.before?.origin ?? "did not exist")",
-            "+++ \(key)\t\(new == nil ? "deleted in " : "")\(difference.after.origin)",
-        ].map(Terminal.bold)
+        let key = selection.text(of: difference.key)
+        let old = difference.before?.value
+        let new = difference.after.value
+        let oldOrigin = difference.before?.origin ?? "did not exist"
+        let newOrigin = new == nil ? "deleted in \(difference.after.origin)" : difference.after.origin
+        let header = [Terminal.bold("--- \(key)\t\(oldOrigin)"), Terminal.bold("+++ \(key)\t\(newOrigin)")]
         guard let before = (old ?? "").printableText, let after = (new ?? "").printableText else {
-            let sizes = [old, new].map { $0.map { "\($0.data.count) bytes" } ?? "none" }
-            return header + ["binary value: \(sizes[0]) before, \(sizes[1]) after"]
+            return header + ["binary value: \(Self.size(of: old)) before, \(Self.size(of: new)) after"]
         }
-        return header
-            + UnifiedDiff.lines(from: before, to: after).map { line in
-                let text = line.mark + KeyEncoding.text.text(of: Data(line.text.utf8))
-                return line.mark == "-" ? Terminal.red(text) : line.mark == "+" ? Terminal.green(text) : text
-            }
+        return header + UnifiedDiff.lines(from: before, to: after).map(Self.text(of:))
+    }
+
+    private static func size(of value: VikBytes?) -> String {
+        guard let value else { return "none" }
+        return "\(value.data.count) bytes"
+    }
+
+    /// The line with its control characters escaped, in colour on a terminal.
+    private static func text(of line: UnifiedDiff.Line) -> String {
+        let text = line.mark + KeyEncoding.text.text(of: Data(line.text.utf8))
+        switch line.mark {
+        case "-": return Terminal.red(text)
+        case "+": return Terminal.green(text)
+        default: return text
+        }
     }
 }

@@ -9,17 +9,21 @@ struct HistoryStatus: Decodable {
     let maxSize: Int
 
     var text: String {
-        "history reaches back to version \(oldest)" + (oldestTime.map { ", \(LogText.escaped($0))" } ?? "")
+        let text = "history reaches back to version \(oldest)"
+        guard let oldestTime else { return text }
+        return "\(text), \(LogText.escaped(oldestTime))"
     }
 }
 
-/// Tells whether a deletion can be undone.
+/// Estimates whether a deletion can be undone.
 enum HistoryCapacity {
-    /// What history adds to a value and its tombstone, besides their keys.
+    /// The bytes that history needs for a deleted key, besides its value and two copies of the key: one with the value
+    /// and one with the tombstone.
     private static let overheadPerKey: Int = 48
     /// When history is full, a node cuts it down to about three quarters of its limit.
     private static let safePercent: Int = 70
-    /// For each request: a struggling node must not hold up a deletion that may be meant to relieve it.
+    /// The timeout of each request. It is short, because a struggling node must not hold up a deletion that may be
+    /// meant to relieve it.
     private static let timeout: Duration = .seconds(2)
 
     /// Nil if the node keeps no history.
@@ -32,8 +36,12 @@ enum HistoryCapacity {
         return try await db.withTimeout(timeout).send(request, for: Health.self).history
     }
 
+    /// A size in KiB, rounded up, or from 10 MiB on in MiB, rounded down.
     private static func size(_ bytes: Int) -> String {
-        bytes < 10 << 20 ? "\((bytes + 1_023) >> 10) KiB" : "\(bytes >> 20) MiB"
+        let mebibytes = bytes >> 20
+        if mebibytes >= 10 { return "\(mebibytes) MiB" }
+        let kibibytes = (bytes + 1_023) >> 10
+        return "\(kibibytes) KiB"
     }
 
     /// Whether history needs more than `maxBytes` for the values of these keys and their tombstones.
@@ -52,7 +60,9 @@ enum HistoryCapacity {
         }
     }
 
-    /// Nil if the keys fit, or if that cannot be told, as with a token that may only write.
+    /// A warning if history may be too small to undo the deletion of a prefix.
+    ///
+    /// - Returns: nil if the keys fit, or cannot be measured, as with an access token that may only write.
     static func warning(beforeDeleting prefix: Data, _ db: VikClient) async -> String? {
         do {
             guard let status = try await status(db) else { return "this node keeps no history, so there is no undo" }

@@ -22,6 +22,8 @@ struct HistoryFlags: ParsableArguments {
     @Option(name: .both("output"), help: .value("text|json", "Output format: json prints one object per line."))
     var output: Format = .text
 
+    var hasKeys: Bool { key != nil || prefix != nil }
+
     func requireKeys() throws {
         guard (key == nil) != (prefix == nil) else { throw ValidationError("expected either a key or -prefix") }
     }
@@ -46,20 +48,28 @@ struct HistoryFlags: ParsableArguments {
         let bytes = try bytes()
         let text = KeyEncoding.text.text(of: bytes)
         let flag = prefix == nil ? "" : "-prefix "
-        guard Data(text.utf8) == bytes, !text.hasPrefix("-") else {
+        let needsEscapes = Data(text.utf8) != bytes
+        let looksLikeFlag = text.hasPrefix("-")
+        if needsEscapes || looksLikeFlag {
             return "-key-encoding hex \(flag)\(KeyEncoding.hex.text(of: bytes))"
         }
         return flag + text.shellQuoted
     }
 
+    /// The prefix if there is one, and otherwise the key.
     private func bytes() throws(CommandFailure) -> Data {
         if let prefix { try keys.keyEncoding.bytes(of: prefix) } else { try keys.key(key ?? "") }
     }
 }
 
 extension String {
+    /// The text as one word of a shell command, in quotes unless no shell treats any of its characters specially.
     var shellQuoted: String {
-        let isPlain = !isEmpty && allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber) || "/._-:,".contains($0) }
+        func isSafe(_ character: Character) -> Bool {
+            guard character.isASCII else { return false }
+            return character.isLetter || character.isNumber || "/._-:,".contains(character)
+        }
+        let isPlain = !isEmpty && allSatisfy(isSafe)
         return isPlain ? self : "'" + replacing("'", with: #"'\''"#) + "'"
     }
 }
@@ -70,18 +80,20 @@ extension FlagValues {
         if let version = UInt64(text) { return .version(version) }
         if let time = UnixTime(text: text.utf8) {
             // A minute allows for clocks that differ.
-            guard time <= WallClock.now.adding(seconds: 60) else {
+            guard time <= WallClock.now.adding(.seconds(60)) else {
                 throw ValidationError(
                     "that is in the future; check its time zone, since it is \(WallClock.text(of: WallClock.now))")
             }
             return .time(Date(timeIntervalSince1970: Double(time.seconds)))
         }
-        guard text.last?.isLetter == true, let age = try? duration(WireLimits.lifetimes)(text) else {
+        let hasUnit = text.last?.isLetter == true
+        guard hasUnit, let age = try? duration(lifetimes)(text) else {
             throw ValidationError(
                 "expected a version, a time such as 2026-03-01T12:00:00Z or @1767000000, or an age such as 15m or 1h30m"
             )
         }
-        return .time(Date.now.addingTimeInterval(-Double(age) / 1_000))
+        let seconds = Double(age.wholeMilliseconds) / 1_000
+        return .time(Date.now.addingTimeInterval(-seconds))
     }
 }
 

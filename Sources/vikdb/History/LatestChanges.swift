@@ -11,20 +11,27 @@ struct LatestChanges {
         let differences: [VikClient.Difference]
         /// Those that an undo does not skip; at least one.
         let undoable: [VikClient.Difference]
+
+        /// The write of the first key that can be taken back. All writes of a version have the same time and author.
+        var firstWrite: VikClient.Revision { undoable[0].after }
     }
 
-    /// The keys of a version that may be a change.
+    /// A summary of what one version wrote, from which to decide whether to read it in full.
     private struct Candidate {
         let firstKey: VikBytes
         var lastKey: VikBytes
         let time: Date?
-        /// Whether the list has shown a change that an undo would take back, or has not shown what one replaced.
+        /// False only if each write is known to be skipped, or to have left its key's value as it was.
         var mayBeUndoable: Bool = false
         var deletes: Int = 0
     }
 
-    /// Even with the largest entries, this many fit in ``maxReadBytes``.
+    /// Changes that are at most this far apart probably come from one command.
+    static let burstSeconds: Double = 1
+
+    /// The number of versions that are read first. Even with the largest entries, they fit in ``maxReadBytes``.
     private static let firstStretch: UInt64 = 16
+    /// Each stretch is this many times as long as the one before.
     private static let growth: UInt64 = 8
     /// The search gives up after reading this much. Each change counts as at least ``bytesPerChange``.
     private static let maxReadBytes: Int = 256 << 20
@@ -32,18 +39,19 @@ struct LatestChanges {
     /// Each version of a range delete but the last has this many keys.
     private static let keysPerRangeDelete: Int = 1_000
     /// Those versions follow each other at once, unless a request had to be retried.
-    private static let maxSecondsBetweenParts: Double = 10
+    private static let maxTimeBetweenParts: Duration = .seconds(10)
 
     private let selection: HistoryFlags
     private let db: VikClient
     /// The state in which the search began.
     let index: UInt64
+    /// The version at which history begins, or a later one if that keeps moving.
     private var oldest: UInt64
     /// The versions after this one have been read.
     private(set) var searchedAfter: UInt64
     private var stretch: UInt64 = firstStretch
     private var readBytes: Int = 0
-    /// Oldest first.
+    /// The versions that have been read but not yet returned, oldest first.
     private var candidates: [(version: UInt64, candidate: Candidate)] = []
 
     init(_ selection: HistoryFlags, _ db: VikClient) async throws {
@@ -55,6 +63,7 @@ struct LatestChanges {
         searchedAfter = page.index
     }
 
+    /// The smallest possible request. Its page serves only to learn the oldest and the current version.
     private static func firstPage(_ selection: HistoryFlags, _ db: VikClient) async throws
         -> VikClient.HistoryPage<VikClient.Revision>
     {
@@ -66,6 +75,8 @@ struct LatestChanges {
     /// Whether the search has stopped before the beginning of history.
     var hasGivenUp: Bool { readBytes >= Self.maxReadBytes }
 
+    /// The newest change that has not been returned yet.
+    ///
     /// - Parameter readsFurther: false to return only what is among the versions read so far.
     /// - Returns: nil if there are no more, or the search has reached its limit.
     mutating func next(readsFurther: Bool = true) async throws -> Change? {
@@ -77,36 +88,48 @@ struct LatestChanges {
         }
     }
 
-    /// The earlier versions of the range delete that the change last returned may belong to.
+    /// Looks for earlier *parts* of a range delete. A large one takes several versions, of which all but the last are
+    /// *full*: they delete exactly ``keysPerRangeDelete`` keys. The search itself does not advance.
     ///
-    /// - Returns: the first of them, and their number of keys; nil unless one of them, or the change, is a full part.
+    /// - Parameter change: the change that ``next(readsFurther:)`` has just returned.
+    /// - Returns: the first earlier part, and the number of keys in all of them; nil unless one of them, or the change,
+    ///   is full.
     func earlierPartsOfDelete(endingWith change: Change) async -> (first: UInt64, keys: Int)? {
         var search = self
-        var later = change.undoable[0].after.time ?? .distantFuture
+        var laterTime = change.firstWrite.time ?? .distantFuture
         var hasFullPart = change.differences.count == Self.keysPerRangeDelete
-        var parts: (first: UInt64, keys: Int)?
-        while let (version, candidate) = await search.nextCandidate(), let time = candidate.time,
-            later.timeIntervalSince(time) <= Self.maxSecondsBetweenParts
-        {
+        var firstPart: UInt64?
+        var keyCount = 0
+        while let (version, candidate) = await search.nextCandidate() {
+            guard let time = candidate.time else { break }
+            let gapSeconds = laterTime.timeIntervalSince(time)
+            guard Duration.seconds(gapSeconds) <= Self.maxTimeBetweenParts else { break }
             // Other clients may have written between the parts.
             guard candidate.deletes > 0 else { continue }
             let isFull = candidate.deletes == Self.keysPerRangeDelete
-            // The first part is shorter if it began outside these keys.
-            if isFull || later.timeIntervalSince(time) <= 1 {
-                parts = (version, (parts?.keys ?? 0) + candidate.deletes)
+            // The first part seems shorter if the delete began outside the selected keys.
+            if isFull || gapSeconds <= Self.burstSeconds {
+                firstPart = version
+                keyCount += candidate.deletes
             }
             guard isFull else { break }
             hasFullPart = true
-            later = time
+            laterTime = time
         }
-        return hasFullPart ? parts : nil
+        guard hasFullPart, let firstPart else { return nil }
+        return (firstPart, keyCount)
     }
 
+    /// The next older candidate; nil if there is none, or reading fails.
     private mutating func nextCandidate() async -> (version: UInt64, candidate: Candidate)? {
-        while candidates.isEmpty, (try? await readFurther()) == true {}
+        while candidates.isEmpty {
+            guard let mayHaveMore = try? await readFurther(), mayHaveMore else { break }
+        }
         return candidates.popLast()
     }
 
+    /// Tries to read the next older stretch into ``candidates``.
+    ///
     /// - Returns: false at the beginning of history, and at the limit of the search.
     private mutating func readFurther() async throws -> Bool {
         guard searchedAfter > oldest, !hasGivenUp else { return false }
@@ -115,47 +138,57 @@ struct LatestChanges {
         } catch let error as VikError where error.code == .gone {
             // The beginning of history has moved, and will again, so keep some distance from it.
             let current = try await Self.firstPage(selection, db).oldest
-            oldest = current + max(current - min(current, oldest), 1)
+            let moved: UInt64 = current > oldest ? current - oldest : 0
+            oldest = current + max(moved, 1)
         }
         return true
     }
 
-    /// The next few. This is only advice, so an error just ends the list.
+    /// Up to `count` of the next changes. This is only advice, so an error just ends the list.
     mutating func prefix(_ count: Int, readsFurther: Bool = true) async -> [Change] {
         var changes: [Change] = []
         while changes.count < count, let change = try? await next(readsFurther: readsFurther) { changes.append(change) }
         return changes
     }
 
+    /// Replaces ``candidates`` with those of the stretch before ``searchedAfter``, unless the search gives up first.
     private mutating func readStretch() async throws {
         let since = searchedAfter - min(stretch, searchedAfter - oldest)
         var found: [UInt64: Candidate] = [:]
         func note(_ change: VikClient.Revision, replacing before: VikClient.Revision?) {
             let isSkipped = UndoAction.skips(change) || before?.expires == true
-            let mayBeUndoable = !isSkipped && (before == nil || before?.value != change.value)
+            let mayChangeValue = before == nil || before?.value != change.value
             var candidate =
                 found[change.version] ?? Candidate(firstKey: change.key, lastKey: change.key, time: change.time)
             if change.value == nil { candidate.deletes += 1 }
             candidate.lastKey = change.key
-            candidate.mayBeUndoable = candidate.mayBeUndoable || mayBeUndoable
+            if mayChangeValue, !isSkipped { candidate.mayBeUndoable = true }
             found[change.version] = candidate
         }
+        // The node lists revisions by key, newest first. So each is noted only once the next has arrived, which is the
+        // one that it replaced if it has the same key.
         var later: VikClient.Revision?
-        for try await change in try selection.revisions(db, since: .version(since)).until(.version(searchedAfter)) {
+        let revisions = try selection.revisions(db, since: .version(since)).until(.version(searchedAfter))
+        for try await change in revisions {
             if let later { note(later, replacing: later.key == change.key ? change : nil) }
             later = change
             readBytes += max(Self.bytesPerChange, change.value?.data.count ?? 0)
             if hasGivenUp { return }
         }
         if let later { note(later, replacing: nil) }
-        candidates = found.filter(\.value.mayBeUndoable).map { ($0, $1) }.sorted { $0.version < $1.version }
+        candidates = found.filter(\.value.mayBeUndoable).map { (version: $0.key, candidate: $0.value) }
+        candidates.sort { $0.version < $1.version }
         searchedAfter = since
+        // The minimum keeps the product from overflowing.
         stretch = min(stretch, .max / Self.growth) * Self.growth
         StandardError.writeProgress("vikdb undo: searching, back to version \(searchedAfter)")
     }
 
+    /// Reads what a version did to the selected keys; nil if an undo would skip all of them.
     private func change(at version: UInt64, _ candidate: Candidate) async throws -> Change? {
         let since = VikClient.Point.version(version - 1)
+        // All keys of the version lie between these two, so they have the prefix that these share. The selection is one
+        // key or one prefix and includes both, so the shared prefix reaches no key outside it.
         let shared = zip(candidate.firstKey.data, candidate.lastKey.data).prefix { $0 == $1 }.map(\.0)
         let scan =
             candidate.firstKey == candidate.lastKey

@@ -1,5 +1,8 @@
 /// Finds few lines to remove from one text and insert into it to get another (Myers, "An O(ND) Difference Algorithm and
 /// Its Variations", 1986).
+///
+/// A *path* leads through both texts by removing a line, inserting one, or passing lines that are equal. `left` is a
+/// position in the old text, and `right` one in the new text.
 struct LineComparison {
     /// The search takes quadratic time in the number of changes. After this many, it settles for the path that has come
     /// furthest, and starts again from there.
@@ -13,6 +16,7 @@ struct LineComparison {
     private var new: [(position: Int, number: Int)] = []
 
     init(from oldLines: [[UInt8]], to newLines: [[UInt8]]) {
+        // A line that only one text has is certainly a change, so the search can leave it out.
         let numbers = Dictionary(zip(oldLines, oldLines.indices)) { first, _ in first }
         for (position, line) in newLines.enumerated() {
             if let number = numbers[line] { new.append((position, number)) } else { inserted.insert(position) }
@@ -31,24 +35,30 @@ struct LineComparison {
         inserted.formUnion(new[start.right...].map(\.position))
     }
 
-    /// Records the changes along one path.
+    /// Finds the path from `start` that gets furthest with the fewest changes, and records those changes.
     ///
-    /// - Returns: where it ends.
+    /// - Returns: where the path ends.
     private mutating func search(from start: (left: Int, right: Int)) -> (left: Int, right: Int) {
         // `rounds[changes][removals]` is how far into the old text a path with that many of each gets; nil if it leaves
         // either text.
         var rounds: [[Int?]] = []
+        /// The position in the new text: the start, plus the equal lines that were passed, plus the insertions.
         func right(of left: Int, changes: Int, removals: Int) -> Int {
-            start.right + (left - start.left - removals) + (changes - removals)
+            let equalLines = left - start.left - removals
+            let insertions = changes - removals
+            return start.right + equalLines + insertions
         }
-        /// Whether the path's last change is a removal.
+        /// Whether the path's last change is a removal. It extends a path of the round before by a removal or by an
+        /// insertion, whichever gets further.
         func endsWithRemoval(changes: Int, removals: Int) -> Bool {
             guard removals > 0, let removing = rounds[changes - 1][removals - 1] else { return false }
             guard removals < changes, let inserting = rounds[changes - 1][removals] else { return true }
             return removing >= inserting
         }
         var best = (changes: 0, removals: 0, left: start.left, right: start.right)
-        for changes in 0...Self.maxChangesPerSearch where best.left < old.count || best.right < new.count {
+        for changes in 0...Self.maxChangesPerSearch {
+            let hasReachedEnd = best.left >= old.count && best.right >= new.count
+            if hasReachedEnd { break }
             var round = [Int?](repeating: nil, count: changes + 1)
             for removals in 0...changes {
                 var reached: Int? = start.left
@@ -69,6 +79,7 @@ struct LineComparison {
             }
             rounds.append(round)
         }
+        // Walk the best path backwards, one change per round.
         var removals = best.removals
         for changes in stride(from: best.changes, to: 0, by: -1) {
             let isRemoval = endsWithRemoval(changes: changes, removals: removals)

@@ -55,16 +55,22 @@ struct ListHistoryCommand: RemoteCommand {
             if through != nil || isConfirmed { throw ValidationError("-through and -yes need -forget") }
             return try selection.requireKeys()
         }
-        guard selection.key == nil, selection.prefix == nil, since == nil, limit == nil, !isDeletedOnly, !isKeysOnly
-        else { throw ValidationError("-forget applies to all keys, and takes only -through and -yes") }
+        let hasListFlag = since != nil || limit != nil || isDeletedOnly || isKeysOnly
+        if selection.hasKeys || hasListFlag {
+            throw ValidationError("-forget applies to all keys, and takes only -through and -yes")
+        }
     }
 
     func run(_ db: VikClient) async throws {
-        if forgets { return try await forget(db) }
-        var scan = try selection.revisions(db, since: since).pageSize(min(limit ?? .max, Self.pageItems))
+        if forgets { try await forget(db) } else { try await list(db) }
+    }
+
+    private func list(_ db: VikClient) async throws {
+        var left: Int = limit ?? .max
+        var scan = try selection.revisions(db, since: since).pageSize(min(left, Self.pageItems))
         if isKeysOnly { scan = scan.keysOnly() }
         var pages = scan.setting("deleted", isDeletedOnly ? "true" : nil).makeAsyncIterator()
-        var (left, lastKey): (Int, VikBytes?) = (limit ?? .max, nil)
+        var lastKey: VikBytes? = nil
         var oldest: UInt64 = 0
         while left > 0, let page = try await pages.nextPage() {
             var lines: [String] = []
@@ -78,9 +84,11 @@ struct ListHistoryCommand: RemoteCommand {
                 lastKey = revision.key
             }
             try StandardOutput.write(lines: lines)
-            (left, oldest) = (left - page.items.count, page.oldest)
+            left -= page.items.count
+            oldest = page.oldest
         }
-        if since == nil, left > 0, oldest > 0 {
+        let hasReachedBeginning = since == nil && left > 0
+        if hasReachedBeginning, oldest > 0 {
             StandardError.warn("history", "this node's history begins at version \(oldest)")
         }
         if lastKey == nil, selection.key != nil {
@@ -93,8 +101,11 @@ struct ListHistoryCommand: RemoteCommand {
         guard let value = revision.value else { return "\(head) \(Terminal.red("deleted"))" }
         let verb = revision.expires ? "put, expiring" : "put"
         if isKeysOnly { return "\(head) \(verb)" }
-        let text = value.printableText.map { KeyEncoding.text.text(of: Data($0.prefix(Self.valueColumns + 1).utf8)) }
-        return "\(head) \(verb) " + (text.map { Terminal.cut($0, to: Self.valueColumns) } ?? "(\(value.summary))")
+        guard let text = value.printableText else { return "\(head) \(verb) (\(value.summary))" }
+        // Only the start of a long value is escaped. The extra character makes `cut` mark it as cut.
+        let start = text.prefix(Self.valueColumns + 1)
+        let escaped = KeyEncoding.text.text(of: Data(start.utf8))
+        return "\(head) \(verb) \(Terminal.cut(escaped, to: Self.valueColumns))"
     }
 
     private func forget(_ db: VikClient) async throws {
@@ -102,8 +113,10 @@ struct ListHistoryCommand: RemoteCommand {
             try Confirmation.require("Erase the history of all keys? Earlier changes can then not be undone.")
         }
         let version = try await db.forgetHistory(through: through)
-        try StandardOutput.write(
-            line: selection.output == .json
-                ? #"{"through":\#(version)}"# : "forgot the states before version \(version); backups still have them")
+        switch selection.output {
+        case .json: try StandardOutput.write(line: JSONWriter.text { $0.field("through", version) })
+        case .text:
+            try StandardOutput.write(line: "forgot the states before version \(version); backups still have them")
+        }
     }
 }

@@ -12,8 +12,10 @@ extension VikBytes {
 extension VikClient.Revision {
     /// Which write this was, and who made it when.
     var origin: String {
-        ["version \(version)", timestamp, author.map { "by \($0)" }].compactMap { $0.map(LogText.escaped) }
-            .joined(separator: ", ")
+        var parts: [String] = ["version \(version)"]
+        if let timestamp { parts.append(timestamp) }
+        if let author { parts.append("by \(author)") }
+        return parts.map(LogText.escaped).joined(separator: ", ")
     }
 }
 
@@ -37,14 +39,18 @@ struct RevisionLine: Encodable {
     let before: Earlier?
 
     init(_ revision: VikClient.Revision, before: VikClient.Revision? = nil, hasValues: Bool) {
-        (key, op) = (revision.key.data, revision.value == nil ? "delete" : "put")
+        key = revision.key.data
+        op = revision.value == nil ? "delete" : "put"
         value = hasValues ? revision.value?.data : nil
-        (version, time, token) = (revision.version, revision.timestamp, revision.author)
+        version = revision.version
+        time = revision.timestamp
+        token = revision.author
         expires = revision.expires ? true : nil
-        self.before = before.map {
+        self.before = before.map { earlier in
             Earlier(
-                value: hasValues ? $0.value?.data : nil, version: $0.version, time: $0.timestamp, token: $0.author,
-                expires: $0.expires ? true : nil)
+                value: hasValues ? earlier.value?.data : nil, version: earlier.version, time: earlier.timestamp,
+                token: earlier.author,
+                expires: earlier.expires ? true : nil)
         }
     }
 }

@@ -45,15 +45,19 @@ struct UndoCommand: RemoteCommand {
 
     @OptionGroup var cluster: ClusterFlags
 
+    /// Whether the keys come from the record of an earlier undo, instead of from history.
+    private var usesRecord: Bool { resumed != nil || reverted != nil }
+
     func validate() throws {
-        guard resumed != nil || reverted != nil else {
+        guard usesRecord else {
             try selection.requireKeys()
-            guard since != nil || !isConfirmed else {
+            if isConfirmed, since == nil {
                 throw ValidationError("-yes needs -since, because the latest change may be someone else's by now")
             }
             return
         }
-        guard resumed == nil || reverted == nil, selection.key == nil, selection.prefix == nil, since == nil else {
+        let namesTwoRecords = resumed != nil && reverted != nil
+        if namesTwoRecords || selection.hasKeys || since != nil {
             throw ValidationError("expected only one of -resume and -revert, and no key, -prefix or -since with it")
         }
     }
@@ -65,8 +69,8 @@ struct UndoCommand: RemoteCommand {
         if let reverted { return try await revert(try await open(reverted, db), planner) }
 
         let clusterID = try await db.clusterID()
-        let records = UndoDirectory.currentRecords().compactMap { try? UndoRecord($0, .reading) }
-            .filter { $0.header.cluster == clusterID }
+        let readable = UndoDirectory.currentRecords().compactMap { try? UndoRecord($0, .reading) }
+        let records = readable.filter { $0.header.cluster == clusterID }
         for record in records where record.isInterrupted {
             StandardError.warn("undo", "an earlier undo is unfinished; see \(output.command("-resume", record))")
         }
@@ -79,6 +83,7 @@ struct UndoCommand: RemoteCommand {
         try await carryOut(plan, planner) { try UndoDirectory.createRecord(plan, cluster: clusterID) }
     }
 
+    /// Carries out the steps of a record that have no result yet.
     private func resume(_ record: UndoRecord, _ planner: UndoPlanner) async throws {
         if let reversal = record.reversal { throw takenBack(by: reversal, planner.output) }
         let plan = try planner.remainder(of: record)
@@ -86,13 +91,15 @@ struct UndoCommand: RemoteCommand {
         try await carryOut(plan, planner) { record }
     }
 
+    /// Takes back what the undo of a record has written. That is an undo too, with its own record: the *reversal*.
     private func revert(_ record: UndoRecord, _ planner: UndoPlanner) async throws {
         if let reversal = record.reversal {
             guard reversal.reversal == nil else { throw takenBack(by: reversal, planner.output) }
-            // If that was interrupted, its own record knows how far it came.
+            // An earlier -revert has begun. If it was interrupted, its own record shows what is left to do.
             return try await resume(try UndoRecord(reversal.path, .exclusive), planner)
         }
-        // An attempt that has written nothing would miss whatever the undo has written since.
+        // An earlier -revert may have left a record without writing anything. Its plan would miss whatever the undo
+        // has written since, so it is replaced.
         if let path = record.journal.revertedBy, !isDryRun { try? UndoRecord(path, .exclusive).remove() }
         let plan = try await planner.reversal(of: record)
         try await carryOut(plan, planner) {
@@ -103,27 +110,37 @@ struct UndoCommand: RemoteCommand {
         }
     }
 
-    /// Only the newest of several undos that have taken each other back still matches the keys.
+    /// The error for a record whose undo was taken back. Several undos may have taken each other back, and only the
+    /// newest still matches the keys, so the advice names that one.
     private func takenBack(by reversal: UndoRecord, _ output: UndoOutput) -> CommandFailure {
         var newest = reversal
         var seen: Set<String> = [newest.path]
-        while let next = newest.reversal, seen.insert(next.path).inserted { newest = next }
+        // Damaged records could form a cycle.
+        while let next = newest.reversal, !seen.contains(next.path) {
+            seen.insert(next.path)
+            newest = next
+        }
         let what = seen.count == 1 ? "this undo was taken back" : "this undo was taken back, and so was that"
         let advice =
             newest.journal.isFinished
             ? "take back the last of them with: " + output.command("-revert", newest)
             : "finish the last of them with: " + output.command("-resume", newest)
-        return CommandFailure("\(what); \(advice)", status: ClusterStatus.refused)
+        return CommandFailure("\(what); \(advice)", status: ClusterStatus.rejected)
     }
 
+    /// Locks a record, after checking that it belongs to the cluster of `db`, if it names one.
     private func open(_ path: String, _ db: VikClient) async throws -> UndoRecord {
         let record = try UndoRecord(path, .exclusive)
-        guard let expected = record.header.cluster, try await db.clusterID() != expected else { return record }
+        guard let expected = record.header.cluster else { return record }
+        let actual = try await db.clusterID()
+        if actual == expected { return record }
         throw CommandFailure(
             "this undo belongs to another cluster, or to this one before it was restored; check -endpoints",
-            status: ClusterStatus.refused)
+            status: ClusterStatus.rejected)
     }
 
+    /// Asks for confirmation if that is needed, and writes the keys of a plan that has been shown.
+    ///
     /// - Parameter makeRecord: called once the plan is confirmed.
     private func carryOut(_ plan: UndoPlan, _ planner: UndoPlanner, makeRecord: () throws -> UndoRecord) async throws {
         guard plan.writeCount > 0, !isDryRun else { return try planner.output.summarize(plan, nil) }
@@ -140,7 +157,7 @@ struct UndoCommand: RemoteCommand {
 
     private func confirm(_ plan: UndoPlan, _ output: UndoOutput) throws(CommandFailure) {
         guard Confirmation.canAsk else {
-            let isLatestChange = since == nil && resumed == nil && reverted == nil
+            let isLatestChange = since == nil && !usesRecord
             let advice = isLatestChange ? "run \(try output.command(since: plan.since)) -yes" : "confirm with -yes"
             throw CommandFailure("nothing was changed: without a terminal, \(advice)", status: EX_USAGE)
         }
@@ -149,7 +166,10 @@ struct UndoCommand: RemoteCommand {
 }
 
 extension VikClient {
-    /// Changes with a restore. Nil if a proxy hides etcd's routes, which are the only ones that any token may ask.
+    /// The cluster's id, which changes with a restore. It comes from one of etcd's routes, because no other route
+    /// shows it to every access token.
+    ///
+    /// - Returns: nil if a proxy hides that route, or the id is 0.
     fileprivate func clusterID() async throws -> String? {
         struct Response: Decodable {
             struct Header: Decodable {
@@ -161,7 +181,8 @@ extension VikClient {
         var request = APIRequest(.post, "/v3/cluster/member/list", json: [String: String]())
         request.mayRepeat = true
         request.isWrite = false
-        let id = try await response(to: request).body.decoded(as: Response.self)?.header.clusterId
+        let body = try await response(to: request).body
+        let id = body.decoded(as: Response.self)?.header.clusterId
         return id == "0" ? nil : id
     }
 }

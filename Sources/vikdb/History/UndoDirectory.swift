@@ -13,32 +13,44 @@ struct UndoDirectory {
 
     /// In order of preference. A service account or a container may have no home that it can write to.
     private static var candidates: [UndoDirectory] {
-        func variable(_ name: String) -> String? {
-            getenv(name).map { String(cString: $0) }.flatMap { $0.hasPrefix("/") ? $0 : nil }
+        var candidates: [UndoDirectory] = []
+        if let state = absolutePath(inVariable: "XDG_STATE_HOME") {
+            candidates.append(UndoDirectory(path: "\(state)/vikdb/undo", isPermanent: true))
+        } else if let home = absolutePath(inVariable: "HOME") {
+            candidates.append(UndoDirectory(path: "\(home)/.local/state/vikdb/undo", isPermanent: true))
         }
-        let state = variable("XDG_STATE_HOME") ?? variable("HOME").map { $0 + "/.local/state" }
-        let own = "/vikdb-undo-\(geteuid())"
-        return [
-            state.map { UndoDirectory(path: $0 + "/vikdb/undo", isPermanent: true) },
-            UndoDirectory(path: "/var/tmp" + own, isPermanent: true),
-            UndoDirectory(path: (variable("TMPDIR") ?? "/tmp") + own, isPermanent: false),
-        ].compactMap(\.self)
+        let name = "vikdb-undo-\(geteuid())"
+        let temporary = absolutePath(inVariable: "TMPDIR") ?? "/tmp"
+        candidates.append(UndoDirectory(path: "/var/tmp/\(name)", isPermanent: true))
+        candidates.append(UndoDirectory(path: "\(temporary)/\(name)", isPermanent: false))
+        return candidates
+    }
+
+    private static func absolutePath(inVariable name: String) -> String? {
+        guard let pointer = getenv(name) else { return nil }
+        let path = String(cString: pointer)
+        return path.hasPrefix("/") ? path : nil
     }
 
     /// Deletes the records that have expired, and returns the paths of the others.
     static func currentRecords() -> [String] {
-        candidates.filter(\.isPrivate).flatMap { directory -> [String] in
+        var current: [String] = []
+        for directory in candidates where directory.isPrivate {
             let names = (try? FileManager.default.contentsOfDirectory(atPath: directory.path)) ?? []
-            let paths = names.filter { $0.hasSuffix(suffix) }.sorted().map { directory.path + "/" + $0 }
-            return paths.filter { !removeIfExpired($0) }
+            for name in names.sorted() where name.hasSuffix(suffix) {
+                let path = directory.path + "/" + name
+                if isExpired(path) { unlink(path) } else { current.append(path) }
+            }
         }
+        return current
     }
 
-    private static func removeIfExpired(_ path: String) -> Bool {
+    private static func isExpired(_ path: String) -> Bool {
         var status = stat()
-        guard stat(path, &status) == 0, status.st_mtim.tv_sec + retentionDays * 86_400 < time(nil) else { return false }
-        unlink(path)
-        return true
+        guard stat(path, &status) == 0 else { return false }
+        let secondsPerDay = 86_400
+        let expiry = status.st_mtim.tv_sec + retentionDays * secondsPerDay
+        return expiry < time(nil)
     }
 
     /// Stores a plan under a new name.
@@ -51,7 +63,9 @@ struct UndoDirectory {
             StandardError.warn("undo", "the record in \(directory.path) may not survive a reboot; set XDG_STATE_HOME")
         }
         let time = WallClock.text(of: WallClock.now).filter { $0 != "-" && $0 != ":" }
-        let name = time + "-" + String(UInt32.random(in: 1 << 28 ... .max), radix: 16) + suffix
+        // The lower bound makes it eight hexadecimal digits.
+        let random = String(UInt32.random(in: 0x1000_0000 ... .max), radix: 16)
+        let name = "\(time)-\(random)\(suffix)"
         do throws(CommandFailure) {
             let record = try UndoRecord.create(at: directory.path + "/" + name, plan, cluster: cluster)
             sync(directory.path)
@@ -65,15 +79,19 @@ struct UndoDirectory {
     private var isPrivate: Bool {
         var status = stat()
         guard lstat(path, &status) == 0, status.st_mode & S_IFMT == S_IFDIR else { return false }
-        return status.st_uid == geteuid() && status.st_mode & (S_IWGRP | S_IWOTH) == 0
+        let othersMayWrite = status.st_mode & (S_IWGRP | S_IWOTH) != 0
+        return status.st_uid == geteuid() && !othersMayWrite
     }
 
+    /// Creates the directory and any missing parents.
+    ///
     /// - Returns: whether records can be stored here.
     private func create() -> Bool {
         var parent = "/"
         for name in path.split(separator: "/") {
             let child = parent + name + "/"
-            if mkdir(child, 0o700) == 0 { Self.sync(parent) }
+            let isNew = mkdir(child, 0o700) == 0
+            if isNew { Self.sync(parent) }
             parent = child
         }
         return isPrivate && access(path, W_OK) == 0

@@ -15,6 +15,7 @@ struct UndoJournal {
 
     /// One line of the journal.
     enum Event: Codable {
+        /// The steps at these positions are about to be sent.
         case sending([Int])
         /// The transaction had no effect, and can be sent again.
         case rejected([Int])
@@ -27,6 +28,7 @@ struct UndoJournal {
     private(set) var states: [State]
     private(set) var writtenCount: Int = 0
     private(set) var conflictCount: Int = 0
+    /// The path of the record of the latest attempt to take this undo back.
     private(set) var revertedBy: String?
 
     init(stepCount: Int) {
@@ -36,6 +38,7 @@ struct UndoJournal {
     var isFinished: Bool { writtenCount + conflictCount == states.count }
     var mayHaveWritten: Bool { writtenCount > 0 || states.contains(.uncertain) }
 
+    /// Whether a step has no final result, and so may still be sent.
     func isOpen(_ position: Int) -> Bool { states[position] == .pending || states[position] == .uncertain }
 
     /// - Returns: false, without a change, if the event names a step that is not open.

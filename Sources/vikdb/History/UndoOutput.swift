@@ -27,20 +27,33 @@ final class UndoOutput {
     init(_ selection: HistoryFlags, _ cluster: ClusterFlags, _ db: VikClient, hasNamedRecord: Bool) {
         self.selection = selection
         self.hasNamedRecord = hasNamedRecord
-        // Also if they come from the environment, which may have been set for this command alone.
-        let isDefault = cluster.endpoints == nil && getenv("VIKDB_ENDPOINTS") == nil
-        let endpoints = isDefault ? nil : db.endpoints.map(\.description).joined(separator: ",")
-        let flags = [
-            ("endpoints", endpoints), ("token-file", cluster.tokenFile), ("tls-ca-file", cluster.tlsCAFile),
-            ("tls-cert-file", cluster.tlsCertFile), ("tls-key-file", cluster.tlsKeyFile),
-        ]
-        connection = flags.compactMap { name, value in value.map { " -\(name) \($0.shellQuoted)" } }.joined()
+        connection = Self.connectionArguments(cluster.given, db)
     }
+
+    /// The connection flags for a suggested command, each with a leading space.
+    private static func connectionArguments(_ given: ConnectionFlags, _ db: VikClient) -> String {
+        var arguments = ""
+        func add(_ flag: String, _ value: String?) {
+            if let value { arguments += " -\(flag) \(value.shellQuoted)" }
+        }
+        // Endpoints from the environment are spelled out too, since it may have been set for this command alone.
+        if given.endpoints != nil || getenv("VIKDB_ENDPOINTS") != nil {
+            add("endpoints", db.endpoints.map(\.description).joined(separator: ","))
+        }
+        add("token-file", given.tokenFile)
+        add("tls-ca-file", given.tlsCAFile)
+        add("tls-cert-file", given.tlsCertFile)
+        add("tls-key-file", given.tlsKeyFile)
+        return arguments
+    }
+
+    private var isJSON: Bool { selection.output == .json }
 
     static func keys(_ count: Int) -> String { count == 1 ? "1 key" : "\(count) keys" }
 
     // MARK: Commands
 
+    /// The command that resumes or reverts a record.
     func command(_ flag: String, _ record: UndoRecord) -> String {
         "vikdb undo \(flag) \(record.path.shellQuoted)" + connection
     }
@@ -50,7 +63,7 @@ final class UndoOutput {
         "vikdb undo \(try selection.shellArguments()) -since \(version)" + connection
     }
 
-    /// Says how to go on after an interruption, unless the user knows.
+    /// Says how to go on after an interruption, unless the user has already seen the path of the record.
     func nameRecord(_ record: UndoRecord) throws(CommandFailure) {
         guard !hasNamedRecord else { return }
         hasNamedRecord = true
@@ -63,26 +76,31 @@ final class UndoOutput {
 
     // MARK: Lines
 
-    /// Text for people, which goes to standard error if the output is JSON.
+    /// Prints text for people. If the output is JSON, the text goes to standard error.
     func say(_ lines: [String]) throws(CommandFailure) {
         StandardError.writeProgress("")
-        guard selection.output == .json else { return try StandardOutput.write(lines: lines) }
+        guard isJSON else { return try StandardOutput.write(lines: lines) }
         for line in lines { StandardError.write(line: line) }
     }
 
-    /// - Parameter asText: whether people see these keys too.
+    /// Prints what happens to each of some keys.
+    ///
+    /// - Parameter asText: whether text output lists these keys too. JSON output always does.
     func report(_ actions: [(key: VikBytes, name: String)], asText: Bool) throws {
-        guard !actions.isEmpty, asText || selection.output == .json else { return }
+        guard !actions.isEmpty, asText || isJSON else { return }
         StandardError.writeProgress("")
-        try StandardOutput.write(
-            lines: actions.map { key, name in
-                selection.output == .json
-                    ? try KeyLine(key: key.data, action: name).jsonLine() : "\(name) \(selection.text(of: key))"
-            })
+        let lines: [String] = try actions.map { key, name in
+            if isJSON { return try KeyLine(key: key.data, action: name).jsonLine() }
+            return "\(name) \(selection.text(of: key))"
+        }
+        try StandardOutput.write(lines: lines)
     }
 
+    /// Prints the last line of JSON output.
+    ///
+    /// - Parameter record: nil if the plan was not carried out.
     func summarize(_ plan: UndoPlan, _ record: UndoRecord?) throws {
-        guard selection.output == .json else { return }
+        guard isJSON else { return }
         let written = record?.journal.writtenCount ?? 0
         let summary = Summary(
             since: plan.since, index: plan.index, skipped: plan.counts[.skip, default: 0], written: written,
@@ -90,6 +108,7 @@ final class UndoOutput {
         try StandardOutput.write(line: summary.jsonLine())
     }
 
+    /// Prints the number of keys for each action of a plan, with examples.
     func show(_ plan: UndoPlan, under heading: [String]) throws(CommandFailure) {
         var lines = heading
         for action in UndoAction.allCases {
@@ -110,13 +129,15 @@ final class UndoOutput {
         try say(lines)
     }
 
+    /// Prints changes, each with the command that returns to the version before it.
     func list(_ changes: [LatestChanges.Change], under heading: String) throws(CommandFailure) {
         guard !changes.isEmpty else { return }
         var lines = ["\(heading) Each command takes back that change and all later ones:"]
         for change in changes {
-            let first = change.undoable[0].after
+            let first = change.firstWrite
             let verb = first.value == nil ? "deleted" : "put"
-            let others = change.undoable.count > 1 ? " and \(Self.keys(change.undoable.count - 1)) more" : ""
+            let otherCount = change.undoable.count - 1
+            let others = otherCount > 0 ? " and \(Self.keys(otherCount)) more" : ""
             lines.append("  \(first.origin): \(verb) \(selection.text(of: first.key))\(others)")
             lines.append("    " + (try command(since: change.version - 1)))
         }

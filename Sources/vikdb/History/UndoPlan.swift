@@ -6,8 +6,9 @@ import VikClient
 struct UndoPlan {
     private static let examplesPerAction: Int = 10
 
-    /// The state to return to, and the state that the plan was made for.
+    /// The version to return to.
     var since: UInt64 = 0
+    /// The version that was current when the plan was made.
     var index: UInt64 = 0
     private(set) var counts: [UndoAction: Int] = [:]
     private(set) var examples: [UndoAction: [String]] = [:]
@@ -20,8 +21,13 @@ struct UndoPlan {
     }
 
     /// The number of keys to write.
-    var writeCount: Int { counts.values.reduce(0, +) - counts[.skip, default: 0] }
+    var writeCount: Int {
+        let total = counts.values.reduce(0, +)
+        return total - counts[.skip, default: 0]
+    }
 
+    /// Counts a key, and stores its step unless the key is skipped.
+    ///
     /// - Parameter example: describes the key, if it is among the first few with this action.
     mutating func add(_ step: UndoStep, _ action: UndoAction, example: @autoclosure () -> String)
         throws(CommandFailure)

@@ -3,6 +3,7 @@ import VikClient
 
 /// Makes the plan for each form of `vikdb undo`, and shows it.
 struct UndoPlanner {
+    /// How many changes are suggested as other points to return to.
     private static let listedChanges: Int = 5
 
     let selection: HistoryFlags
@@ -12,18 +13,21 @@ struct UndoPlanner {
 
     // MARK: Back to a point
 
+    /// Plans to give the selected keys the values that they had at `since`.
     func plan(since: VikClient.Point) async throws -> UndoPlan {
         var plan = try UndoPlan(keepsSteps: !isDryRun)
         let scan = try selection.differences(db, since: since)
+        // A dry run writes nothing, so it needs no values.
         var pages = (isDryRun ? scan.keysOnly() : scan).makeAsyncIterator()
         while let page = try await pages.nextPage() {
             plan.since = page.since ?? page.index
             plan.index = page.index
+            // A time before the first write is more likely a mistake than a wish to delete everything.
             if plan.since == 0, case .time = since {
                 try await listLatestChanges()
                 throw CommandFailure(
                     "the cluster is younger than that, so this undo would delete all of these keys; choose a later "
-                        + "point, or leave out -since to take back the latest change", status: ClusterStatus.refused)
+                        + "point, or leave out -since to take back the latest change", status: ClusterStatus.rejected)
             }
             try add(page.items, to: &plan)
         }
@@ -36,11 +40,13 @@ struct UndoPlanner {
         return plan
     }
 
+    /// Suggests other points to return to. This is only advice, so a search that fails lists nothing.
     private func listLatestChanges() async throws {
         guard var search = try? await LatestChanges(selection, db) else { return }
         try output.list(await search.prefix(Self.listedChanges), under: "These are the latest changes.")
     }
 
+    /// Adds a step for each key, and reports the keys that will not be reported when they are written.
     private func add(_ differences: [VikClient.Difference], to plan: inout UndoPlan) throws {
         var listed: [(key: VikBytes, name: String)] = []
         for difference in differences {
@@ -55,6 +61,8 @@ struct UndoPlanner {
 
     // MARK: The latest change
 
+    /// Plans to take back the newest change to the selected keys that can still be taken back.
+    ///
     /// - Parameter records: those of earlier undos in this cluster.
     func planForLatestChange(records: [UndoRecord]) async throws -> UndoPlan {
         var plan = try UndoPlan(keepsSteps: !isDryRun)
@@ -71,7 +79,7 @@ struct UndoPlanner {
         guard !search.hasGivenUp else {
             throw CommandFailure(
                 "none of the changes since version \(search.searchedAfter) can be taken back, and there are too many "
-                    + "to search further; name a point with -since", status: ClusterStatus.refused)
+                    + "to search further; name a point with -since", status: ClusterStatus.rejected)
         }
         plan.since = search.index
         try output.say([
@@ -81,14 +89,16 @@ struct UndoPlanner {
         return plan
     }
 
-    /// A large delete, import or undo takes several versions, so this also says how to take back more than the last.
+    /// Shows the plan for the latest change. A large delete, import or undo takes several versions, so where the
+    /// change looks like the last of those, this also says how to take back the others.
     private func show(
         _ plan: UndoPlan, for change: LatestChanges.Change, _ search: inout LatestChanges, _ records: [UndoRecord]
     ) async throws {
-        let latest = change.undoable[0].after
+        let latest = change.firstWrite
         let isDelete = change.differences.allSatisfy { $0.after.value == nil }
+        let writingUndo = records.first { $0.journal.states.contains(.written(change.version)) }
         var remark: String?
-        if let record = records.first(where: { $0.journal.states.contains(.written(change.version)) }) {
+        if let record = writingUndo {
             remark = "That change was itself an undo. To take back all of it: " + output.command("-revert", record)
         } else if isDelete, let parts = await search.earlierPartsOfDelete(endingWith: change) {
             let total = UndoOutput.keys(parts.keys + change.differences.count)
@@ -98,7 +108,10 @@ struct UndoPlanner {
         } else {
             let time = latest.time ?? .distantFuture
             let earlier = await search.prefix(Self.listedChanges, readsFurther: false)
-            let close = earlier.filter { time.timeIntervalSince($0.undoable[0].after.time ?? .distantPast) <= 1 }
+            let close = earlier.filter { other in
+                let otherTime = other.firstWrite.time ?? .distantPast
+                return time.timeIntervalSince(otherTime) <= LatestChanges.burstSeconds
+            }
             try output.list(close, under: "These are some of the changes just before the latest one.")
             if await restoresEarlierValue(change) { remark = "That change restored an earlier value, as an undo does." }
         }
@@ -106,8 +119,10 @@ struct UndoPlanner {
         if let remark { try output.say([Terminal.bold(remark)]) }
     }
 
-    /// The keys of a change as they are now. Any later changes to them are those that were passed over, and keys that
-    /// have another value by now stay as they are.
+    /// How the keys of a change differ between the version before it and `index`.
+    ///
+    /// The search has passed over any later changes, because they cannot be taken back. A key to which one of them gave
+    /// another value is left out, and so stays as it is. Keys that the undo skips are included, so that it lists them.
     private func currentDifferences(of change: LatestChanges.Change, at index: UInt64) async throws
         -> [VikClient.Difference]
     {
@@ -125,10 +140,13 @@ struct UndoPlanner {
         return differences
     }
 
-    /// Only a record proves that a change was an undo. One from the page or another machine can only be suspected.
+    /// Whether the change gave its first key the value that it had two versions earlier, as an undo does.
+    ///
+    /// This is only a hint. An undo from the web page or another machine leaves no record here that would prove it.
     private func restoresEarlierValue(_ change: LatestChanges.Change) async -> Bool {
         guard let put = change.undoable.first(where: { $0.after.value != nil }) else { return false }
         var changes = db.history(of: put.key).until(.version(change.version - 1)).pageSize(2).makeAsyncIterator()
+        // The newest revision is the one that the change replaced.
         _ = try? await changes.next()
         let earlier = try? await changes.next()
         return earlier?.value == put.after.value
@@ -168,7 +186,8 @@ struct UndoPlanner {
             plan.index = max(plan.index, written)
             try add(step.inverse(writtenAt: written), to: &plan)
         }
-        try output.show(plan, under: [plan.writeCount > 0 ? "Plan to take back the undo:" : "The undo wrote nothing."])
+        let heading = plan.writeCount > 0 ? "Plan to take back the undo:" : "The undo wrote nothing."
+        try output.show(plan, under: [heading])
         return plan
     }
 

@@ -14,9 +14,13 @@ final class UndoRecord {
         var format: Int = currentFormat
         /// Nil if the cluster did not reveal its id.
         let cluster: String?
+        /// The version to return to.
         let since: UInt64
+        /// The version that was current when the plan was made.
         let index: UInt64
+        /// The number of steps.
         let steps: Int
+        /// The size of all their lines, after which the journal begins.
         let bytes: Int
     }
 
@@ -26,6 +30,10 @@ final class UndoRecord {
         /// The file is locked until the record is released.
         case exclusive
     }
+
+    /// A header is far shorter. The limit keeps a file that is no record from being read whole.
+    private static let maxHeaderBytes: Int = 1_024
+    private static let copyChunkBytes: Int = 1 << 20
 
     let path: String
     let header: Header
@@ -45,7 +53,7 @@ final class UndoRecord {
                 cluster: cluster, since: plan.since, index: plan.index, steps: plan.writeCount, bytes: plan.fileBytes)
             var offset = try write(line(of: header), to: descriptor, at: 0, path)
             try plan.file?.rewind()
-            while let chunk = try plan.file?.read(upTo: 1 << 20) {
+            while let chunk = try plan.file?.read(upTo: copyChunkBytes) {
                 offset = try write(chunk, to: descriptor, at: offset, path)
             }
             guard fsync(descriptor) == 0 else { throw failure(path) }
@@ -57,16 +65,16 @@ final class UndoRecord {
     }
 
     init(_ path: String, _ access: Access) throws(CommandFailure) {
-        guard let file = fopen(path, access == .reading ? "re" : "r+e") else {
+        // "e" closes the file in any program that this one starts.
+        let mode = access == .reading ? "re" : "r+e"
+        guard let file = fopen(path, mode) else {
             guard errno == ENOENT else { throw Self.failure(path) }
             throw CommandFailure(
                 "there is no record \(path); records stay on the machine of their undo for "
                     + "\(UndoDirectory.retentionDays) days", status: EX_NOINPUT)
         }
         do throws(CommandFailure) {
-            if access == .exclusive, flock(fileno(file), LOCK_EX | LOCK_NB) != 0, errno == EWOULDBLOCK {
-                throw CommandFailure("another vikdb undo is using \(path)", status: ClusterStatus.refused)
-            }
+            if access == .exclusive { try Self.lock(file, path) }
             header = try Self.readHeader(from: file, path)
         } catch {
             fclose(file)
@@ -78,8 +86,10 @@ final class UndoRecord {
         endOffset = firstStepOffset + header.bytes
         journal = UndoJournal(stepCount: header.steps)
         readJournal()
-        // A crash may have left part of a line.
-        guard access == .reading || ftruncate(fileno(file), endOffset) == 0 else { throw Self.failure(path) }
+        if access == .exclusive {
+            // A crash may have left part of a line, which must go before new events are appended.
+            guard ftruncate(fileno(file), endOffset) == 0 else { throw Self.failure(path) }
+        }
         rewindSteps()
     }
 
@@ -87,25 +97,42 @@ final class UndoRecord {
         fclose(file)
     }
 
+    /// Fails only if another process holds the lock. A file system without locks is no reason to do without the undo.
+    private static func lock(_ file: UnsafeMutablePointer<FILE>, _ path: String) throws(CommandFailure) {
+        let result = flock(fileno(file), LOCK_EX | LOCK_NB)
+        if result != 0, errno == EWOULDBLOCK {
+            throw CommandFailure("another vikdb undo is using \(path)", status: ClusterStatus.rejected)
+        }
+    }
+
+    /// Reads the first line, and leaves the file at the first step.
     private static func readHeader(from file: UnsafeMutablePointer<FILE>, _ path: String) throws(CommandFailure)
         -> Header
     {
-        var line = [CChar](repeating: 0, count: 1_024)
+        var line = [CChar](repeating: 0, count: maxHeaderBytes)
+        guard fgets(&line, Int32(line.count), file) != nil else { throw damaged(path) }
+        let text = Data(bytes: line, count: strlen(line))
+        guard let header = try? JSONDecoder().decode(Header.self, from: text) else { throw damaged(path) }
+        guard header.format == Header.currentFormat else { throw damaged(path) }
+
+        // The counts are used as an offset and to allocate memory, so they must fit the file.
         var status = stat()
-        guard fgets(&line, Int32(line.count), file) != nil, fstat(fileno(file), &status) == 0,
-            let header = try? JSONDecoder().decode(Header.self, from: Data(bytes: line, count: strlen(line))),
-            header.format == Header.currentFormat, 0...status.st_size - ftell(file) ~= header.bytes,
-            0...header.bytes ~= header.steps
-        else { throw damaged(path) }
+        guard fstat(fileno(file), &status) == 0 else { throw damaged(path) }
+        let remainingBytes: Int = status.st_size - ftell(file)
+        guard header.bytes >= 0, header.bytes <= remainingBytes else { throw damaged(path) }
+        guard header.steps >= 0, header.steps <= header.bytes else { throw damaged(path) }
         return header
     }
 
+    /// Applies the events after the steps, up to the first line that is incomplete or invalid.
     private func readJournal() {
         fseek(file, endOffset, SEEK_SET)
         let decoder = JSONDecoder()
-        while let line = file.nextLine(), line.last == UInt8(ascii: "\n"),
-            let event = try? decoder.decode(UndoJournal.Event.self, from: line), journal.apply(event)
-        {
+        while let line = file.nextLine() {
+            guard line.last == UInt8(ascii: "\n") else { return }
+            guard let event = try? decoder.decode(UndoJournal.Event.self, from: line) else { return }
+            let isValid = journal.apply(event)
+            guard isValid else { return }
             endOffset += line.count
         }
     }
@@ -116,13 +143,14 @@ final class UndoRecord {
         return record.journal.mayHaveWritten ? record : nil
     }
 
+    /// Whether the undo stopped halfway, and nobody has finished it or begun to take it back.
     var isInterrupted: Bool { !journal.isFinished && journal.mayHaveWritten && reversal == nil }
 
     // MARK: Steps
 
     func rewindSteps() { fseek(file, firstStepOffset, SEEK_SET) }
 
-    /// To be called at most once for each step of the header, after ``rewindSteps()``.
+    /// Reads the next step. Call ``rewindSteps()`` first, and then this at most `header.steps` times.
     func nextStep() throws(CommandFailure) -> UndoStep {
         guard let step = file.nextLine().flatMap(UndoStep.init(line:)) else { throw Self.damaged(path) }
         return step
@@ -130,6 +158,7 @@ final class UndoRecord {
 
     // MARK: The journal
 
+    /// Adds an event, which must name only open steps. It is durable after ``sync()``.
     func append(_ event: UndoJournal.Event) throws(CommandFailure) {
         let isValid = journal.apply(event)
         precondition(isValid, "a step has only one result")
@@ -152,6 +181,8 @@ final class UndoRecord {
         }
     }
 
+    /// Writes all the bytes, even if that takes several calls.
+    ///
     /// - Returns: the offset after the bytes.
     private static func write(_ bytes: Data, to descriptor: Int32, at offset: Int, _ path: String)
         throws(CommandFailure) -> Int

@@ -4,14 +4,17 @@ import VikClient
 struct UndoRun {
     private static let stepsPerRound: Int = 2_048
     private static let bytesPerRound: Int = 4 << 20
-    /// They share one sync of the record. Only their steps are uncertain after a crash.
+    /// This many transactions are sent together, after one sync of the record. More would save syncs, but would leave
+    /// more steps uncertain after a crash.
     private static let concurrentTransactions: Int = 8
 
     let record: UndoRecord
     let db: VikClient
     let output: UndoOutput
 
-    /// - Throws: a ``CommandFailure`` that says how to go on, and one for keys that were left alone.
+    /// Writes all open steps, and says how to take them back. A record whose undo wrote nothing is deleted.
+    ///
+    /// - Throws: a ``CommandFailure`` that says how to go on. Keys that were left alone are not an error here.
     func finish() async throws {
         do {
             try await writeOpenSteps()
@@ -28,6 +31,7 @@ struct UndoRun {
         }
     }
 
+    /// Adds to an error whether anything was changed. If nothing was, it deletes a record that the user has not seen.
     private func advice(after failure: CommandFailure) -> CommandFailure {
         guard record.journal.mayHaveWritten else {
             // The undo's own writes have not shortened history, so the same command can simply be run again.
@@ -46,9 +50,11 @@ struct UndoRun {
             let items = try nextRound(&positions)
             let batches = UndoWriter.batches(of: items)
             guard let first = batches.first else { continue }
-            if first.count < record.header.steps { try output.nameRecord(record) }
+            let takesSeveralTransactions = first.count < record.header.steps
+            if takesSeveralTransactions { try output.nameRecord(record) }
             for start in stride(from: 0, to: batches.count, by: Self.concurrentTransactions) {
                 let group = batches[start...].prefix(Self.concurrentTransactions)
+                // The record must show that a step may have been sent before it can have been written.
                 try record.append(.sending(group.joined().map(\.position)))
                 try record.sync()
                 try await UndoWriter(db: db).write(group, report: note)
@@ -57,6 +63,9 @@ struct UndoRun {
         try record.sync()
     }
 
+    /// Reads the next open steps from the record, as many as fit in a round.
+    ///
+    /// - Parameter positions: those of the steps that have not been read; each step that is read is removed.
     private func nextRound(_ positions: inout Range<Int>) throws(CommandFailure) -> [UndoWriter.Item] {
         var items: [UndoWriter.Item] = []
         var bytes = 0
@@ -65,11 +74,12 @@ struct UndoRun {
             guard record.journal.isOpen(position) else { continue }
             let isUncertain = record.journal.states[position] == .uncertain
             items.append(UndoWriter.Item(position: position, step: step, isUncertain: isUncertain))
-            bytes += step.key.data.count + (step.value?.data.count ?? 0) + (step.replaced?.data.count ?? 0)
+            bytes += step.byteCount
         }
         return items
     }
 
+    /// Adds a result to the record, and reports it to the user.
     private func note(_ result: UndoWriter.Result) throws {
         switch result {
         case .written(let batch, let version):
@@ -78,7 +88,11 @@ struct UndoRun {
         case .conflict(let batch):
             try record.append(.conflict(batch.map(\.position)))
             try output.report(batch.map { ($0.step.key, "conflict") }, asText: true)
-        case .unwritten(let batch): try record.append(.rejected(batch.filter { !$0.isUncertain }.map(\.position)))
+        case .unwritten(let batch):
+            // The transaction had no effect, so its steps are open again, and `-resume` will send them. A step that an
+            // earlier run may have written stays uncertain.
+            let neverWritten = batch.filter { !$0.isUncertain }
+            try record.append(.rejected(neverWritten.map(\.position)))
         }
         let total = UndoOutput.keys(record.header.steps)
         StandardError.writeProgress("vikdb undo: \(record.journal.writtenCount) of \(total)")

@@ -1,18 +1,18 @@
 import FoundationEssentials
 import VikClient
+import VikWire
 
 /// What an undo does to one key.
 enum UndoAction: String, CaseIterable {
     /// The key was deleted.
     case restore
-    /// It was overwritten.
+    /// The key was overwritten.
     case revert
-    /// It was created.
+    /// The key was created.
     case delete
-    /// No lock or session may come back, and no live one may be removed.
+    /// The key expires, then or now, or waits for a lock. An undo must neither bring back a lock or session that has
+    /// ended, nor remove one that is in use.
     case skip
-
-    private static let lockQueues = Data(".vikdb/waiters/".utf8)
 
     init(_ difference: VikClient.Difference) {
         if Self.skips(difference.after) || difference.before?.expires == true {
@@ -24,7 +24,7 @@ enum UndoAction: String, CaseIterable {
 
     /// Whether a change is skipped, whatever it has replaced.
     static func skips(_ change: VikClient.Revision) -> Bool {
-        change.expires || change.key.data.starts(with: lockQueues)
+        change.expires || change.key.data.starts(with: LockQueueKeys.root)
     }
 }
 
@@ -38,6 +38,13 @@ struct UndoStep: Sendable {
     /// The value of that version, with which the step can be taken back.
     let replaced: VikBytes?
 
+    /// The size of the key and both values.
+    var byteCount: Int {
+        let valueBytes = value?.data.count ?? 0
+        let replacedBytes = replaced?.data.count ?? 0
+        return key.data.count + valueBytes + replacedBytes
+    }
+
     var action: UndoAction {
         if value == nil { return .delete }
         return version == 0 ? .restore : .revert
@@ -45,7 +52,8 @@ struct UndoStep: Sendable {
 
     /// The step that takes this one back, after it was written with this version.
     func inverse(writtenAt written: UInt64) -> UndoStep {
-        UndoStep(key: key, value: replaced, version: value == nil ? 0 : written, replaced: value)
+        let hasDeleted = value == nil
+        return UndoStep(key: key, value: replaced, version: hasDeleted ? 0 : written, replaced: value)
     }
 }
 
@@ -56,12 +64,12 @@ extension UndoStep {
 
     init(_ difference: VikClient.Difference) {
         let after = difference.after
-        self.init(
-            key: after.key, value: difference.before?.value, version: after.value == nil ? 0 : after.version,
-            replaced: after.value)
+        let currentVersion: UInt64 = after.value == nil ? 0 : after.version
+        self.init(key: after.key, value: difference.before?.value, version: currentVersion, replaced: after.value)
     }
 
-    /// The version, and in Base64 the key, the value and the replaced value.
+    /// The step as a line of a record, with four fields: the version, and in Base64 the key, the value and the replaced
+    /// value.
     var line: Data {
         var line = Data("\(version)".utf8)
         for bytes in [key, value, replaced] {
@@ -79,9 +87,12 @@ extension UndoStep {
         guard fields.count == 4, let version = UInt64(String(decoding: fields[0], as: UTF8.self)) else { return nil }
         var decoded: [VikBytes?] = []
         for field in fields.dropFirst() {
-            let bytes = Data(base64Encoded: Data(field))?.vikBytes
-            guard bytes != nil || field == Self.none else { return nil }
-            decoded.append(field == Self.none ? nil : bytes)
+            if field == Self.none {
+                decoded.append(nil)
+            } else {
+                guard let bytes = Data(base64Encoded: Data(field)) else { return nil }
+                decoded.append(bytes.vikBytes)
+            }
         }
         guard let key = decoded[0] else { return nil }
         self.init(key: key, value: decoded[1], version: version, replaced: decoded[2])

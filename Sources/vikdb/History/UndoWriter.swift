@@ -22,25 +22,31 @@ struct UndoWriter: Sendable {
 
     /// Each key takes a condition and an operation, of which a node allows 128 by default.
     private static let keysPerTransaction: Int = 64
+    /// A node may be set to accept less. A transaction that it rejects as too large is divided.
     private static let bytesPerTransaction: Int = 512 << 10
 
     let db: VikClient
 
-    /// Divides keys among transactions.
+    /// Divides items among transactions, in order. An item that exceeds the size limit by itself gets its own.
     static func batches(of items: [Item]) -> [Batch] {
         var batches: [Batch] = []
         var start = 0
         var bytes = 0
         for (position, item) in items.enumerated() {
-            let size = 2 * item.step.key.data.count + (item.step.value?.data.count ?? 0)
-            if position > start, position - start == keysPerTransaction || bytes + size > bytesPerTransaction {
+            // The key is sent twice: in the condition and in the operation.
+            let valueBytes = item.step.value?.data.count ?? 0
+            let size = 2 * item.step.key.data.count + valueBytes
+            let keyCount = position - start
+            let isFull = keyCount == keysPerTransaction || bytes + size > bytesPerTransaction
+            if keyCount > 0, isFull {
                 batches.append(items[start..<position])
                 start = position
                 bytes = 0
             }
             bytes += size
         }
-        return items.isEmpty ? [] : batches + [items[start...]]
+        if !items.isEmpty { batches.append(items[start...]) }
+        return batches
     }
 
     /// Sends all batches at once, and reports each result as it arrives. After an error it still waits for the others,
@@ -48,16 +54,19 @@ struct UndoWriter: Sendable {
     func write(_ batches: ArraySlice<Batch>, report: (Result) throws -> Void) async throws {
         try await withThrowingTaskGroup(of: (results: [Result], error: (any Error)?).self) { group in
             for batch in batches { group.addTask { await write(batch) } }
-            var failure: (any Error)?
+            var firstError: (any Error)?
             for try await (results, error) in group {
                 try results.forEach(report)
-                failure = failure ?? error
+                if firstError == nil { firstError = error }
             }
-            if let failure { throw failure }
+            if let firstError { throw firstError }
         }
     }
 
-    /// Halves a batch that fails, until the keys that cause it are alone.
+    /// Writes a batch. If a condition fails or the batch is too large, its halves are tried in turn, until the keys
+    /// that cause the failure are alone.
+    ///
+    /// - Returns: the results so far, and the error that stopped the work, if any.
     private func write(_ whole: Batch) async -> (results: [Result], error: (any Error)?) {
         var results: [Result] = []
         var waiting: [Batch] = [whole]
@@ -66,16 +75,23 @@ struct UndoWriter: Sendable {
                 if let result = try await attempt(batch) {
                     results.append(result)
                 } else {
-                    waiting += [batch.dropFirst(batch.count / 2), batch.prefix(batch.count / 2)]
+                    // The first half goes on top of the stack, so that keys are written in order.
+                    let half = batch.count / 2
+                    waiting.append(batch.dropFirst(half))
+                    waiting.append(batch.prefix(half))
                 }
             } catch {
-                if (error as? VikError)?.outcome == .notApplied { waiting.append(batch) }
+                // A batch whose outcome is unknown gets no result, and so stays uncertain in the record.
+                let isCertainlyUnwritten = (error as? VikError)?.outcome == .notApplied
+                if isCertainlyUnwritten { waiting.append(batch) }
                 return (results + waiting.map(Result.unwritten), error)
             }
         }
         return (results, nil)
     }
 
+    /// Sends one transaction, which writes all keys of the batch if none of them has changed.
+    ///
     /// - Returns: nil if the batch must be divided.
     private func attempt(_ batch: Batch) async throws -> Result? {
         let conditions: [VikClient.Condition] = batch.map { .version(of: $0.step.key, .equal, $0.step.version) }
@@ -95,6 +111,7 @@ struct UndoWriter: Sendable {
         }
         if result.succeeded { return .written(batch, version: result.version) }
         guard batch.count == 1, let item = batch.first else { return nil }
+        // The key has changed, but perhaps only because an earlier run wrote this very step.
         guard item.isUncertain, let version = try await versionIfWritten(item.step) else { return .conflict(batch) }
         return .written(batch, version: version)
     }
@@ -103,8 +120,13 @@ struct UndoWriter: Sendable {
     ///
     /// - Returns: the key's version, or 0 if the step has deleted it; nil if the step was not written.
     func versionIfWritten(_ step: UndoStep) async throws -> UInt64? {
-        guard let entry = try await db.get(step.key) else { return step.value == nil ? 0 : nil }
+        guard let entry = try await db.get(step.key) else {
+            let isDelete = step.value == nil
+            return isDelete ? 0 : nil
+        }
+        // An undo never writes a key that expires, so such a key is someone else's.
         let expires = entry.expiresIn != nil || entry.lease != nil
-        return entry.value == step.value && !expires ? entry.version : nil
+        guard entry.value == step.value, !expires else { return nil }
+        return entry.version
     }
 }

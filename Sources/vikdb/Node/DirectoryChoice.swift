@@ -29,18 +29,27 @@ struct DirectoryChoice {
     init(_ settings: [Setting]) throws(Misuse) {
         guard let parent = settings.last(where: { $0.name == "data-dir" }) else { return }
         let fileSystem = PosixFileSystem()
-        let conflicts = Self.subdirectories.compactMap { flag, name -> (setting: Setting, alternative: String)? in
-            guard let setting = settings.last(where: { $0.name == flag }) else { return nil }
+        // The settings that name another directory than -data-dir would, each with the one that it would.
+        var conflicts: [(setting: Setting, alternative: String)] = []
+        for (flag, name) in Self.subdirectories {
+            guard let setting = settings.last(where: { $0.name == flag }) else { continue }
             let alternative = parent.value + "/" + name
-            return fileSystem.canonicalPath(setting.value) == fileSystem.canonicalPath(alternative)
-                ? nil : (setting, alternative)
+            let agrees = fileSystem.canonicalPath(setting.value) == fileSystem.canonicalPath(alternative)
+            if !agrees { conflicts.append((setting, alternative)) }
         }
         let weaker = conflicts.filter { $0.setting.source < parent.source }
-        let names = (weaker.isEmpty ? conflicts : weaker).map(\.setting.text).joined(separator: " and ")
-        if weaker.isEmpty {
-            let isPointless = conflicts.count { $0.setting.source == parent.source } == Self.subdirectories.count
-            if isPointless { warnings = ["\(parent.text) has no effect beside \(names)"] }
-        } else if !weaker.contains(where: { StoreIdentity.isIn($0.setting.value, fileSystem) }) {
+        guard !weaker.isEmpty else {
+            // The specific flags win. That deserves a warning only if one source has set all three.
+            let sameSource = conflicts.filter { $0.setting.source == parent.source }
+            if sameSource.count == Self.subdirectories.count {
+                let names = conflicts.map(\.setting.text).joined(separator: " and ")
+                warnings = ["\(parent.text) has no effect beside \(names)"]
+            }
+            return
+        }
+        let names = weaker.map(\.setting.text).joined(separator: " and ")
+        let weakerHasStore = weaker.contains { StoreIdentity.isIn($0.setting.value, fileSystem) }
+        if !weakerHasStore {
             overridden = weaker.map(\.setting.name)
             warnings = ["\(parent.text) overrides \(names)"]
         } else if weaker.contains(where: { StoreIdentity.isIn($0.alternative, fileSystem) }) {

@@ -46,14 +46,14 @@ extension LogFormat {
                 "\($0) \($1.name)=\(LogText.quoted($1.value))"
             }
         }
-        var line = ByteBuffer(string: "{\"time\":\"\(WallClock.timestamp)\",\"level\":\"\(level)\"")
-        for (name, value) in [("message", message)] + fields {
-            line.writeString(",")
-            line.writeQuoted(name)
-            line.writeString(":")
-            line.writeQuoted(value)
+        return JSONWriter.text { json in
+            json.field("time", WallClock.timestamp)
+            json.field("level", level)
+            json.field("message", message)
+            for (name, value) in fields {
+                json.name(escaping: name)
+                json.element(value)
+            }
         }
-        line.writeString("}")
-        return String(buffer: line)
     }
 }

@@ -16,7 +16,7 @@ struct LiveFiles: Sendable {
     private var taken: [FileVersion?]
     private var seen: [FileVersion?]
     /// Why the last read attempt failed.
-    private var refusal: String?
+    private var rejection: String?
     private let read: @Sendable () throws(StartError) -> Void
     /// The validity periods of the certificates in use.
     let ends: @Sendable () -> [CertificateValidity]
@@ -61,7 +61,9 @@ struct LiveFiles: Sendable {
         self.paths = paths
         self.certificate = certificate
         self.authorities = authorities
-        (tried, taken, seen) = (versions, versions, versions)
+        tried = versions
+        taken = versions
+        seen = versions
         self.read = read
         self.ends = ends
     }
@@ -92,19 +94,22 @@ struct LiveFiles: Sendable {
         let isNew = isAsked || versions != tried
         // Wait for two identical polls, since the files may still be being written. Retry rejected files even if they
         // are unchanged: a certificate may have become valid, or a directory's permissions may have been fixed.
-        guard isAsked || (isNew || refusal != nil) && versions == seen else { return [] }
+        let needsReading = isNew || rejection != nil
+        let isStable = versions == seen
+        guard isAsked || (needsReading && isStable) else { return [] }
         tried = versions
         do throws(StartError) {
             try read()
         } catch {
-            let isKnown = !isNew && refusal == "\(error)"
-            refusal = "\(error)"
+            let isKnown = !isNew && rejection == "\(error)"
+            rejection = "\(error)"
             if isKnown { return [] }
             throw error
         }
-        refusal = nil
-        defer { taken = versions }
-        return zip(paths, zip(versions, taken)).filter { $0.1.0 != $0.1.1 }.map(\.0)
+        rejection = nil
+        let changed = paths.indices.filter { versions[$0] != taken[$0] }
+        taken = versions
+        return changed.map { paths[$0] }
     }
 }
 

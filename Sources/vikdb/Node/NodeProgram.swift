@@ -17,9 +17,10 @@ enum NodeProgram {
     static func run(_ flags: Flags, _ signals: TerminationSignals, notes: [String]) -> Never {
         // After re-executing itself, the process would otherwise be called "exe".
         nameThread("vikdb")
-        logFormat.withLock { $0 = flags.logFormat }
+        logFormat.withLock { $0 = flags.logging.logFormat }
         let logger = Logger(
-            label: "vikdb", factory: { _ in LineLogHandler(level: flags.logLevel, format: flags.logFormat) })
+            label: "vikdb",
+            factory: { _ in LineLogHandler(level: flags.logging.logLevel, format: flags.logging.logFormat) })
         for note in notes { logger.warning("\(note)") }
         manager?.starts()
         let termination = Mutex(Termination())
@@ -33,7 +34,7 @@ enum NodeProgram {
             settings.requireIdentityCheck(SelfRestart.membersToAsk)
             let descriptors = DescriptorLimit.raised()
             settings.gateway.maxConnections = try descriptors.connections(
-                wanted: flags.api.maxConnections, httpThreads: settings.httpThreads, logger: logger)
+                wanted: flags.limits.maxConnections, httpThreads: settings.httpThreads, logger: logger)
             settings.engine.maxOpenTables += descriptors.extraTables(
                 connections: settings.gateway.maxConnections, httpThreads: settings.httpThreads)
             started = try start(settings, signals, reloading, logger) { members in
@@ -50,7 +51,7 @@ enum NodeProgram {
             }
         } catch {
             if case .storage(let failure) = error { exitIfFailed(failure) }
-            refuse("\(error)", status: error.exitStatus)
+            reject("\(error)", status: error.exitStatus)
         }
         guard let node = started else { StandardError.end(status: EXIT_SUCCESS) }
         announce(node, flags, logger)
@@ -82,7 +83,7 @@ enum NodeProgram {
         let unfinished = node.stop()
         exitIfFailed(termination.withLock { $0.failure })
         guard unfinished.isEmpty else {
-            refuse("stopped without waiting for \(unfinished.joined(separator: ", "))", status: EXIT_FAILURE)
+            reject("stopped without waiting for \(unfinished.joined(separator: ", "))", status: EXIT_FAILURE)
         }
         if let membersToAsk { startAnew(asking: membersToAsk) }
         logger.notice("stopped")
@@ -96,7 +97,7 @@ enum NodeProgram {
     private static func startAnew(asking members: [HostPort]) -> Never {
         StandardError.drain()
         SelfRestart.start(asking: members)
-        refuse("cannot restart: \(errorText(errno))", status: EXIT_FAILURE)
+        reject("cannot restart: \(errorText(errno))", status: EXIT_FAILURE)
     }
 
     /// Opens the stores and starts the node. Returns nil if a signal came while the node was waiting to join a cluster.
@@ -160,14 +161,14 @@ enum NodeProgram {
     }
 
     /// Ends the process with the reason as its last line.
-    private static func refuse(_ sentence: String, status: Int32) -> Never {
+    private static func reject(_ sentence: String, status: Int32) -> Never {
         let format = logFormat.withLock(\.self)
         if format == .json { StandardError.end(format.line("critical", sentence), status: status) }
-        Program.refuse(sentence, status: status)
+        Program.reject(sentence, status: status)
     }
 
     private static func exitIfFailed(_ failure: StorageError?) {
-        if let failure { refuse(failure.withRemedy, status: EXIT_FAILURE) }
+        if let failure { reject(failure.withRemedy, status: EXIT_FAILURE) }
     }
 
     private static func announce(_ node: Node, _ flags: Flags, _ logger: Logger) {
@@ -177,7 +178,8 @@ enum NodeProgram {
                 "Cluster mode enabled", metadata: ["node_id": "\(member.nodeName)", "replication": "\(address)"])
         }
         logger.notice(
-            "API listening", metadata: ["addr": "\(flags.addr)", "port": "\(node.api.port ?? flags.addr.port)"])
+            "API listening",
+            metadata: ["addr": "\(flags.main.addr)", "port": "\(node.api.port ?? flags.main.addr.port)"])
     }
 
 }

@@ -1,4 +1,5 @@
 import Glibc
+import NIOCore
 import Synchronization
 import VikDB
 
@@ -14,8 +15,8 @@ final class ServiceManager: Sendable {
         var health: @Sendable () -> Health
     }
 
-    private static let startPause: UInt64 = 200
-    private static let pause: UInt64 = 1_000
+    private static let startPause: TimeAmount = .milliseconds(200)
+    private static let pause: TimeAmount = .seconds(1)
     /// How long a message waits for room in the manager's queue.
     private static let sendLimit = timeval(tv_sec: 0, tv_usec: 100_000)
 
@@ -35,7 +36,7 @@ final class ServiceManager: Sendable {
 
     /// Starts reporting.
     func starts() {
-        let watchdog = Self.watchdogMilliseconds
+        let watchdog = Self.watchdogTimeout
         _ = DetachedThread.run { [self] in
             nameThread("notify")
             watch(watchdog: watchdog)
@@ -45,19 +46,22 @@ final class ServiceManager: Sendable {
     /// Records that the node now serves clients, even if only to tell them what it is waiting for.
     func serves(_ health: @escaping @Sendable () -> Health) {
         stage.withLock { stage in
-            stage.patience.begin(at: MonotonicClock.nanoseconds)
+            stage.patience.begin(at: MonotonicClock.now)
             stage.health = health
         }
     }
 
     /// systemd's watchdog timeout, or nil if this process has none.
-    private static var watchdogMilliseconds: UInt64? {
+    private static var watchdogTimeout: TimeAmount? {
         let process = getenv("WATCHDOG_PID").map { String(cString: $0) }
         guard process == nil || process == "\(getpid())" else { return nil }
-        return getenv("WATCHDOG_USEC").flatMap { UInt64(String(cString: $0)) }.map { $0 / 1_000 }
+        return getenv("WATCHDOG_USEC").flatMap { UInt64(String(cString: $0)) }.map {
+            .microseconds(Int64(clamping: $0))
+        }
     }
 
-    private func watch(watchdog: UInt64?) {
+    private func watch(watchdog: TimeAmount?) {
+        let longestPause = watchdog.map { TimeAmount.milliseconds($0.wholeMilliseconds / 2) } ?? Self.pause
         var isReady = false
         var lastStatus = ""
         repeat {
@@ -67,9 +71,9 @@ final class ServiceManager: Sendable {
             // A failed send is retried in the next round.
             if health.status != lastStatus, send("STATUS=\(health.status)") { lastStatus = health.status }
             let isStarted = stage.patience.isStarted(
-                isLive: health.isLive, isReady: health.isReady, at: MonotonicClock.nanoseconds)
+                isLive: health.isLive, isReady: health.isReady, at: MonotonicClock.now)
             if !isReady, isStarted { isReady = send("READY=1") }
-        } while !isOver.wait(milliseconds: min(isReady ? Self.pause : Self.startPause, watchdog.map { $0 / 2 } ?? .max))
+        } while !isOver.wait(atMost: min(isReady ? Self.pause : Self.startPause, longestPause))
     }
 
     /// - Parameter isForGood: whether the process will exit. If not, systemd must not wait for it to.

@@ -27,12 +27,16 @@ struct SettingSources {
             let meaning = try SettingSources.placing(origin) { () throws(Misuse) in try SettingsText.value(text) }
             let typed = String(text.trimmed)
             // Earlier versions treated quotes and comments as part of the value, and may have stored data there.
-            let isName = typed != meaning && access(typed, F_OK) == 0
-            value = isName ? typed : meaning
-            note =
-                isName
-                ? "\(origin): \(typed) exists and stays in use, although \(meaning) is meant: stop the node and rename it"
-                : nil
+            let existsAsTyped = typed != meaning && access(typed, F_OK) == 0
+            if existsAsTyped {
+                value = typed
+                note =
+                    "\(origin): \(typed) exists and stays in use, although \(meaning) is meant: "
+                    + "stop the node and rename it"
+            } else {
+                value = meaning
+                note = nil
+            }
         }
     }
 
@@ -54,21 +58,41 @@ struct SettingSources {
         var settings: [Setting] = []
         var notes: [String] = []
         let given = CommandLineFlag.all(in: commandLine)
-        let file = given.last { $0.name == Self.configFlag }?.value
-        if let file = file ?? environment.first(where: { $0.name == Self.configFlag })?.value {
+        let fileFromFlag = given.last { $0.name == Self.configFlag }?.value
+        let fileFromEnvironment = environment.first { $0.name == Self.configFlag }?.value
+        if let file = fileFromFlag ?? fileFromEnvironment {
             settings = try Self.read(file)
             if settings.isEmpty { notes.append("-config \(file) sets no flag") }
             notes += Self.repetitions(in: settings)
         }
         settings += environment
-        let directories = try DirectoryChoice(
-            settings.map { .init(name: $0.name, value: $0.value, origin: $0.origin, source: $0.source) }
-                + given.map {
-                    .init(name: $0.name, value: $0.value ?? "", origin: "the command line", source: .commandLine)
-                })
+        let directories = try Self.directoryChoice(settings, commandLine: given)
         settings.removeAll { directories.overridden.contains($0.name) }
         self.settings = settings
         self.notes = notes + settings.compactMap(\.note) + directories.warnings + Self.variablesWithoutPrefix()
+        // The settings go after the command's name, if it is given, and before the flags that override them.
+        let nameCount = commandLine.first == Flags.configuration.commandName ? 1 : 0
+        var arguments = commandLine
+        arguments.insert(contentsOf: try Self.arguments(for: settings), at: nameCount)
+        self.arguments = arguments
+    }
+
+    private static func directoryChoice(_ settings: [Setting], commandLine: [CommandLineFlag]) throws(Misuse)
+        -> DirectoryChoice
+    {
+        var all: [DirectoryChoice.Setting] = []
+        for setting in settings {
+            all.append(.init(name: setting.name, value: setting.value, origin: setting.origin, source: setting.source))
+        }
+        for flag in commandLine {
+            all.append(
+                .init(name: flag.name, value: flag.value ?? "", origin: "the command line", source: .commandLine))
+        }
+        return try DirectoryChoice(all)
+    }
+
+    /// The command-line arguments that have the same effect as the settings.
+    private static func arguments(for settings: [Setting]) throws(Misuse) -> [String] {
         var arguments: [String] = []
         for setting in settings {
             // The parser rejects other unknown names, but would act on these.
@@ -82,8 +106,7 @@ struct SettingSources {
             case (false, _): throw Misuse(sentence: "\(setting.origin): expected \(setting.name) to be true or false")
             }
         }
-        let isNamed = commandLine.first == Flags.configuration.commandName
-        self.arguments = commandLine.prefix(isNamed ? 1 : 0) + arguments + commandLine.dropFirst(isNamed ? 1 : 0)
+        return arguments
     }
 
     /// Explains why the parser has rejected the arguments, if a setting is no flag.
@@ -108,6 +131,7 @@ struct SettingSources {
 
     // MARK: Sources
 
+    /// Warnings about the lines of a file that a later line overrides.
     private static func repetitions(in file: [Setting]) -> [String] {
         file.indices.compactMap { position in
             let setting = file[position]
@@ -119,13 +143,15 @@ struct SettingSources {
         }
     }
 
-    /// Warns about the likeliest names, which other programs would read. Clients read some `VIKDB_TLS_…` themselves.
+    /// Warnings about variables such as `VIKDB_DATA_DIR`, which lack `FLAG_` and so have no effect. Only the likeliest
+    /// names are checked. `VIKDB_TLS_…` is not among them, because client commands do read those.
     private static func variablesWithoutPrefix() -> [String] {
         ["DATA_DIR", "WAL_PATH", "SSTABLE_DIR", "NODE_ID", "CLUSTER", "JOIN", "CLUSTER_SECRET_FILE", "CONFIG"]
             .filter { getenv("VIKDB_" + $0) != nil && getenv(prefix + $0) == nil }
             .map { "VIKDB_\($0) has no effect: a node reads \(prefix)\($0)" }
     }
 
+    /// The settings in `VIKDB_FLAG_…` variables, sorted by name.
     private static func environment() throws(Misuse) -> [Setting] {
         var settings: [Setting] = []
         var variable = environ

@@ -14,9 +14,9 @@ enum SettingsText {
         let parts = line.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
         // The name may have leading dashes, as on the command line.
         let name = parts[0].trimmed.drop { $0 == "-" }
-        guard parts.count == 2, !name.isEmpty, !name.contains(where: \.isWhitespace),
-            !(try value(parts[1])).isEmpty
-        else { throw Misuse(sentence: "expected name = value") }
+        let malformed = Misuse(sentence: "expected name = value")
+        guard parts.count == 2, !name.isEmpty, !name.contains(where: \.isWhitespace) else { throw malformed }
+        if try value(parts[1]).isEmpty { throw malformed }
         return (String(name), parts[1])
     }
 
@@ -26,8 +26,8 @@ enum SettingsText {
     static func value(_ text: Substring) throws(Misuse) -> String {
         let value = text.trimmed
         guard let first = value.first, let closing = quotes[first] else {
-            let comment = text.indices.dropFirst().first { place in
-                text[place] == "#" && text[text.index(before: place)].isWhitespace
+            let comment = text.indices.dropFirst().first { index in
+                text[index] == "#" && text[text.index(before: index)].isWhitespace
             }
             return String(text[..<(comment ?? text.endIndex)].trimmed)
         }
@@ -48,6 +48,7 @@ extension Substring {
     var trimmed: Substring {
         func isBlank(_ character: Character) -> Bool { character.isWhitespace || character == "\u{FEFF}" }
         let start = drop(while: isBlank)
-        return start[..<(start.lastIndex { !isBlank($0) }.map { start.index(after: $0) } ?? start.startIndex)]
+        guard let last = start.lastIndex(where: { !isBlank($0) }) else { return start }
+        return start[...last]
     }
 }

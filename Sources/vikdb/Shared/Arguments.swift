@@ -17,7 +17,8 @@ enum Arguments {
         let descriptor = open("/proc/self/cmdline", O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { return [] }
         defer { close(descriptor) }
-        var (bytes, part) = ([UInt8](), [UInt8](repeating: 0, count: 4_096))
+        var bytes = [UInt8]()
+        var part = [UInt8](repeating: 0, count: 4_096)
         while case let count = read(descriptor, &part, part.count), count > 0 { bytes += part[..<count] }
         // Each argument is NUL-terminated.
         return bytes.split(separator: 0, omittingEmptySubsequences: false).dropLast().map(Array.init)

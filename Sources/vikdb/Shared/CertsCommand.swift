@@ -35,7 +35,7 @@ struct CertsCommand: Subcommand {
         help: .value(
             "count",
             "Validity of the certificates, capped at \(CertificateAuthority.maxValidDays - 1) days (the limit on Apple "
-                + "systems) and at the CA's expiry date.", default: "365"),
+                + "systems) and at the CA's expiry date. From 1 to 3650.", default: "365"),
         transform: FlagValues.number(1...3_650))
     var days = 365
 
@@ -111,7 +111,8 @@ struct CertsCommand: Subcommand {
             try write(authority.files, as: "ca", replacing: false)
             return authority
         }
-        let (now, validity) = (time(nil), authority.validity)
+        let now = time(nil)
+        let validity = authority.validity
         if now > validity.upperBound {
             throw NewFile.Failure(
                 path: certificatePath,
@@ -138,7 +139,8 @@ struct CertsCommand: Subcommand {
                 path: certificatePath, reason: "it was signed by another CA, which must renew it")
         }
         try NewFile.write(authority.files.certificate, to: certificatePath, mode: 0o644)
-        let (end, formerEnd) = (authority.validity.upperBound, former.validity.upperBound)
+        let end = authority.validity.upperBound
+        let formerEnd = former.validity.upperBound
         print(
             "\(certificatePath) is valid until \(CertificateValidity.date(end)); copy it to nodes and clients; the old "
                 + "one \(formerEnd < time(nil) ? "expired" : "expires") on \(CertificateValidity.date(formerEnd))")
@@ -185,7 +187,8 @@ struct CertsCommand: Subcommand {
     private func write(
         _ files: CertificateAuthority.Files, as name: String, replacing: Bool
     ) throws(NewFile.Failure) {
-        let (certificate, key) = ("\(dir)/\(name).pem", "\(dir)/\(name).key")
+        let certificate = "\(dir)/\(name).pem"
+        let key = "\(dir)/\(name).key"
         for path in [certificate, key] where !replacing && access(path, F_OK) == 0 {
             throw NewFile.Failure(path: path, reason: "it already exists; -renew replaces it")
         }

@@ -1,5 +1,6 @@
 import ArgumentParser
 import VikDB
+import VikWire
 
 /// Times and sizes, with or without a unit.
 extension FlagValues {
@@ -20,12 +21,13 @@ extension FlagValues {
         return (Double(digits), String(text[digits.endIndex...].drop { $0 == " " }))
     }
 
+    /// The rounded product; nil if either factor is missing, or the product does not fit.
     private static func amount(_ number: Double?, _ unit: UInt64?) -> UInt64? {
         guard let number, let unit else { return nil }
         return UInt64(exactly: (number * Double(unit)).rounded())
     }
 
-    /// In the largest unit that divides it.
+    /// Writes an amount in the largest unit that divides it.
     private static func text(of amount: UInt64, in units: Units) -> String {
         guard let unit = units.first(where: { amount > 0 && amount % $0.value == 0 }) else { return "\(amount)" }
         return "\(amount / unit.value)\(unit.name)"
@@ -38,10 +40,11 @@ extension FlagValues {
         { text in
             let (number, unit) = split(text)
             let name = unit.isEmpty ? "b" : unit.lowercased()
-            let bytes = amount(number, (binaryUnits + decimalUnits).first { $0.name.lowercased() == name }?.value)
+            let known = (binaryUnits + decimalUnits).first { $0.name.lowercased() == name }
+            let bytes = amount(number, known?.value)
             // "1.5" is a size whose unit was forgotten.
-            guard let size = bytes.flatMap(Int.init(exactly:)), range.contains(size), name != "b" || !text.contains(".")
-            else {
+            let isFractionOfBytes = name == "b" && text.contains(".")
+            guard let size = bytes.flatMap(Int.init(exactly:)), range.contains(size), !isFractionOfBytes else {
                 throw ValidationError(
                     "expected a size from \(self.text(ofSize: range.lowerBound)) to "
                         + "\(self.text(ofSize: range.upperBound)), in bytes or with a unit such as KiB, MiB or GB")
@@ -55,7 +58,7 @@ extension FlagValues {
     // MARK: Times
 
     /// Parses a bare number, or numbers with ever smaller units, as in `1h30m`.
-    private static func time(_ text: some StringProtocol, bareUnit: String) -> UInt64? {
+    private static func time(_ text: some StringProtocol, bareUnit: String) -> Duration? {
         var units: Units = [("w", 7 * 86_400_000)] + timeUnits
         var rest = String(text)
         var total: UInt64 = 0
@@ -70,17 +73,25 @@ extension FlagValues {
             units.removeFirst(position + 1)
             rest = String(tail.drop(while: \.isLetter))
         } while !rest.isEmpty
-        return total
+        return .milliseconds(total)
     }
 
-    private static func expectation(_ range: ClosedRange<UInt64>, bareUnit: String) -> String {
-        "expected a time from \(text(of: range.lowerBound, in: timeUnits)) "
-            + "to \(text(of: range.upperBound, in: timeUnits)), in ms, s, m, h or d "
+    static func text(ofTime time: Duration) -> String { text(of: time.wholeMilliseconds, in: timeUnits) }
+
+    private static func expectation(_ range: ClosedRange<Duration>, bareUnit: String) -> String {
+        "expected a time from \(text(ofTime: range.lowerBound)) to \(text(ofTime: range.upperBound)), "
+            + "in ms, s, m, h or d "
             + "(a bare number is in \(bareUnit))"
     }
 
-    /// Parses a time such as `30`, `1.5s`, `10m`, `1h30m` or `1w`. The result is in milliseconds, and in `range`.
-    static func duration(_ range: ClosedRange<UInt64>, bareUnit: String = "s") -> @Sendable (String) throws -> UInt64 {
+    /// The TTLs that a cluster accepts.
+    static let lifetimes: ClosedRange<Duration> =
+        .seconds(WireLimits.lifetimes.lowerBound.seconds) ... .seconds(WireLimits.lifetimes.upperBound.seconds)
+
+    /// Parses a time such as `30`, `1.5s`, `10m`, `1h30m` or `1w`. The result is whole milliseconds, and in `range`.
+    static func duration(
+        _ range: ClosedRange<Duration>, bareUnit: String = "s"
+    ) -> @Sendable (String) throws -> Duration {
         { text in
             guard let time = time(text, bareUnit: bareUnit), range.contains(time) else {
                 throw ValidationError(expectation(range, bareUnit: bareUnit))
@@ -89,21 +100,26 @@ extension FlagValues {
         }
     }
 
-    /// Parses one of the node's times, for which a bare number is in milliseconds.
-    static func milliseconds(_ range: ClosedRange<UInt64>) -> @Sendable (String) throws -> Int {
-        { text in
-            guard let time = time(text, bareUnit: "ms"), range.contains(time), time % tick == 0 else {
+    /// Parses one of the node's times, which is at least a tick, and for which a bare number is in milliseconds.
+    static func nodeDuration(atMost limit: Duration) -> @Sendable (String) throws -> NodeDuration {
+        let range = Duration.milliseconds(tick)...limit
+        return { text in
+            guard let time = time(text, bareUnit: "ms"), range.contains(time), time.wholeMilliseconds % tick == 0 else {
                 throw ValidationError(expectation(range, bareUnit: "ms") + ", in steps of \(tick)ms")
             }
-            return Int(time)
+            return .milliseconds(Int(time.wholeMilliseconds))
         }
     }
 
     /// Parses `minimum-maximum`. As in `1-2s`, the maximum's unit also applies to a bare minimum.
-    static func millisecondRange(_ text: String) throws -> ClosedRange<Int> {
+    static func nodeDurationRange(_ text: String) throws -> ClosedRange<NodeDuration> {
         let parts = text.split(separator: "-", omittingEmptySubsequences: false)
         let unit = parts.last.map { split($0).unit } ?? ""
-        let ends = parts.compactMap { try? milliseconds(10...600_000)($0 + (split($0).unit.isEmpty ? unit : "")) }
+        let parse = nodeDuration(atMost: .seconds(600))
+        let ends = parts.compactMap { part -> NodeDuration? in
+            let isBare = split(part).unit.isEmpty
+            return try? parse(isBare ? String(part) + unit : String(part))
+        }
         guard parts.count == 2, ends.count == 2, ends[0] < ends[1] else {
             throw ValidationError("expected minimum-maximum in steps of \(tick)ms, such as 300ms-600ms or 1s-2s")
         }

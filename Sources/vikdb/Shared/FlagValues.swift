@@ -16,7 +16,7 @@ enum FlagValues {
 
     static func address(_ text: String) throws -> HostPort {
         guard let address = try? HostPort.parse(text) else { throw ValidationError("expected host:port") }
-        try refuseUnspecified(address)
+        try rejectUnspecified(address)
         return address
     }
 
@@ -33,7 +33,7 @@ enum FlagValues {
 
     static func cluster(_ text: String) throws -> [HostPort] {
         let cluster = try addresses(text)
-        for address in cluster { try refuseUnspecified(address) }
+        for address in cluster { try rejectUnspecified(address) }
         guard Set(cluster.map(\.canonical)).count == cluster.count else {
             throw ValidationError("an address is listed twice")
         }
@@ -90,7 +90,7 @@ enum FlagValues {
         }
     }
 
-    private static func refuseUnspecified(_ address: HostPort) throws {
+    private static func rejectUnspecified(_ address: HostPort) throws {
         guard address.isUnspecified else { return }
         throw ValidationError("\(address) stands for all interfaces, expected an address that others can connect to")
     }
@@ -173,19 +173,5 @@ enum FlagValues {
             throw ValidationError("expected \(Logger.Level.allCases.map(\.rawValue).joined(separator: ", "))")
         }
         return level
-    }
-}
-
-extension NameSpecification {
-    /// Both `-name`, as the documentation writes flags, and `--name`.
-    static func both(_ name: String) -> NameSpecification {
-        [.customLong(name, withSingleDash: true), .customLong(name)]
-    }
-}
-
-extension ArgumentHelp {
-    /// - Parameter value: The default, which the library only shows for types that it parses itself.
-    static func value(_ name: String, _ text: String, default value: String? = nil) -> ArgumentHelp {
-        ArgumentHelp(value.map { "\(text) (default: \($0))" } ?? text, valueName: name)
     }
 }

@@ -11,7 +11,8 @@ enum RepeatedFlags {
     static func warnings(in arguments: [String]) throws(Misuse) -> [String] {
         let given = CommandLineFlag.all(in: arguments)
         let repeated = Dictionary(grouping: given, by: \.name).filter { name, flags in
-            !repeatable.contains(name) && Set(flags.map(\.value)).count > 1
+            let values = Set(flags.map(\.value))
+            return values.count > 1 && !repeatable.contains(name)
         }
         guard !repeated.isEmpty, let command = AllCommands.command(for: arguments) else { return [] }
         let takesValue = CommandLineFlag.takesValue(in: command)
@@ -37,20 +38,27 @@ struct CommandLineFlag {
         let lines = command.helpMessage(columns: 10_000).split(separator: "\n").drop { !$0.hasPrefix("USAGE:") }
         for line in lines where line.hasPrefix("  -") {
             let words = line.split(separator: " ")
-            let names = words.prefix(words.prefix { $0.hasSuffix(",") }.count + 1)
+            // A line begins like "-name, --name <value>": a comma follows each name but the last.
+            let commas = words.prefix { $0.hasSuffix(",") }.count
+            let names = words.prefix(commas + 1)
             let hasValue = words.dropFirst(names.count).first?.hasPrefix("<") == true
-            for name in names { flags[String(name.drop { $0 == "-" }.prefix { $0 != "," })] = hasValue }
+            for name in names {
+                let bareName = name.drop { $0 == "-" }.prefix { $0 != "," }
+                flags[String(bareName)] = hasValue
+            }
         }
         return flags
     }
 
+    /// The arguments before any `--` that begin with a dash.
     static func all(in arguments: [String]) -> [CommandLineFlag] {
         let own = Array(arguments.prefix { $0 != "--" })
         return own.indices.filter { own[$0].hasPrefix("-") }.map { position in
             let parts = own[position].drop { $0 == "-" }.split(
                 separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-            return CommandLineFlag(
-                name: String(parts[0]), value: parts.count == 2 ? String(parts[1]) : own.dropFirst(position + 1).first)
+            let nextArgument = own.dropFirst(position + 1).first
+            let value = parts.count == 2 ? String(parts[1]) : nextArgument
+            return CommandLineFlag(name: String(parts[0]), value: value)
         }
     }
 }

@@ -1,4 +1,5 @@
 @preconcurrency import Glibc
+import NIOCore
 import VikDB
 
 /// Writes lines to standard error. No thread ever waits for the reader. Each line is a single system call if the system
@@ -10,7 +11,7 @@ enum StandardError {
     }
 
     /// The maximum time to wait until the lines are read.
-    private static let drainMilliseconds: UInt64 = 1_000
+    private static let drainLimit: TimeAmount = .seconds(1)
 
     static func write(line: String) {
         writer.write(line: line)
@@ -29,7 +30,7 @@ enum StandardError {
 
     /// Waits up to a second for all pending lines to be written.
     static func drain() {
-        writer.drain(milliseconds: drainMilliseconds)
+        writer.drain(atMost: drainLimit)
     }
 
     /// Ends the process with a last line, which is lost if nobody reads it.

@@ -72,13 +72,18 @@ final class OutputStream {
         var status = stat()
         let exists = path != "-" && stat(path, &status) == 0
         if path == "-" {
-            (self.path, directory, descriptor) = ("standard output", nil, STDOUT_FILENO)
+            self.path = "standard output"
+            directory = nil
+            descriptor = STDOUT_FILENO
         } else if exists, status.st_mode & S_IFMT != S_IFREG {
-            (self.path, directory, descriptor) = (path, nil, open(path, O_WRONLY | O_CLOEXEC))
+            self.path = path
+            directory = nil
+            descriptor = open(path, O_WRONLY | O_CLOEXEC)
         } else {
             let target = exists ? Self.resolved(path) : path
             let parent = target.lastIndex(of: "/").map { String(target[...$0]) } ?? "."
-            (self.path, directory) = (target, parent)
+            self.path = target
+            directory = parent
             let file = open(parent, O_WRONLY | Self.unnamed | O_CLOEXEC, 0o600)
             if file < 0, [EOPNOTSUPP, EISDIR].contains(errno) {
                 descriptor = open(target + suffix, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)

@@ -93,8 +93,15 @@ struct AllCommands: ParsableCommand {
             try command.run()
             exit()
         } catch {
-            exit(withError: error)
+            end(after: error)
         }
+    }
+
+    /// The parser reports a request for help or for a completion script as an error with a successful exit status.
+    private static func end(after error: any Error) -> Never {
+        guard exitCode(for: error).isSuccess else { exit(withError: error) }
+        print(HelpLayout.arranged(fullMessage(for: error)))
+        exit()
     }
 
     /// Parses the program's arguments.
@@ -107,10 +114,9 @@ struct AllCommands: ParsableCommand {
             throw Misuse(sentence: "there is no command \"\(arguments[0])\"\(advice) (vikdb -help lists them)")
         }
         do {
-            let flags = arguments.prefix { $0 != "--" }
-            return try parseAsRoot(flags.map { $0 == "-h" ? "-help" : $0 } + arguments.dropFirst(flags.count))
+            return try parseAsRoot(expandingShortHelp(in: arguments))
         } catch {
-            if exitCode(for: error).isSuccess { exit(withError: error) }
+            if exitCode(for: error).isSuccess { end(after: error) }
             try settings?.requireKnownFlags()
             let name = areForNode(arguments) ? "run" : arguments[0]
             // The parser may report a missing argument when the real cause is a misspelled flag.
@@ -120,6 +126,13 @@ struct AllCommands: ParsableCommand {
             let text = message.replacing(/:[^\s']*@/, with: ":…@")
             throw Misuse(sentence: "\(origin)\(text) (vikdb \(name) -help lists the flags)")
         }
+    }
+
+    /// Replaces `-h`, which the parser does not know, with `-help`. Arguments after `--` are not flags.
+    private static func expandingShortHelp(in arguments: [String]) -> [String] {
+        let own = arguments.prefix { $0 != "--" }
+        let expanded: [String] = own.map { $0 == "-h" ? "-help" : $0 }
+        return expanded + arguments.dropFirst(own.count)
     }
 
     /// An error message for the first argument that looks like a misspelled flag; nil if there is none.

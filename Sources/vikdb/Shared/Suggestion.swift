@@ -20,30 +20,44 @@ enum Suggestion {
         guard word.count > 1 else { return nil }
         let letters = Array(word.lowercased())
         let names = names.sorted()
-        // One in three letters may differ. Ties go to a name with the same first letter.
-        let found = names.map { name in
-            let other = Array(name)
-            return (name: name, distance: 2 * distance(letters, other) + (letters.first == other.first ? 0 : 1))
-        }.min { $0.distance < $1.distance }
-        if let found, found.distance / 2 <= max(1, letters.count / 3) { return found.name }
-        // Otherwise the word may be part of a name.
-        return letters.count < 3 ? nil : names.first { $0.hasPrefix(word) } ?? names.first { $0.contains(word) }
+        // Of names at the same distance, one with the same first letter is the likelier.
+        var best: (name: String, edits: Int, rank: Int)?
+        for name in names {
+            let edits = distance(letters, Array(name))
+            let tieBreak = letters.first == name.first ? 0 : 1
+            let rank = 2 * edits + tieBreak
+            if let best, best.rank <= rank { continue }
+            best = (name, edits, rank)
+        }
+        // One in three letters may differ.
+        let allowedEdits = max(1, letters.count / 3)
+        if let best, best.edits <= allowedEdits { return best.name }
+        // Otherwise the word may be part of a name, unless it is so short that many names contain it.
+        guard letters.count >= 3 else { return nil }
+        if let longer = names.first(where: { $0.hasPrefix(word) }) { return longer }
+        return names.first { $0.contains(word) }
     }
 
     /// The edit distance, counting insertions, deletions, substitutions and swaps of adjacent letters.
     private static func distance(_ one: [Character], _ other: [Character]) -> Int {
+        // Rows of the usual table: `last[n]` is the distance from the letters so far to the first n of `other`.
+        // `earlier` is the row before that, which a swap needs.
         var earlier: [Int] = []
         var last = Array(0...other.count)
         for (row, letter) in one.enumerated() {
             var next = [row + 1]
             for (column, otherLetter) in other.enumerated() {
-                var least = min(last[column] + (letter == otherLetter ? 0 : 1), last[column + 1] + 1, next[column] + 1)
+                let bySubstitution: Int = letter == otherLetter ? last[column] : last[column] + 1
+                let byDeletion: Int = last[column + 1] + 1
+                let byInsertion: Int = next[column] + 1
+                var least = min(bySubstitution, byDeletion, byInsertion)
                 if row > 0, column > 0, letter == other[column - 1], one[row - 1] == otherLetter {
                     least = min(least, earlier[column - 1] + 1)
                 }
                 next.append(least)
             }
-            (earlier, last) = (last, next)
+            earlier = last
+            last = next
         }
         return last[other.count]
     }

@@ -4,15 +4,18 @@ import VikDB
 
 /// An unnamed file in `TMPDIR`, deleted when its last user closes it.
 final class TemporaryFile {
-    private static let directory =
-        getenv("TMPDIR").map { String(cString: $0) }.flatMap { $0.isEmpty ? nil : $0 } ?? "/tmp"
+    private static let directory: String = TemporaryStorage.defaultDirectory
 
     private let file: UnsafeMutablePointer<FILE>
 
     init() throws(CommandFailure) {
-        var path = Array("\(Self.directory)/vikdb-XXXXXX".utf8CString)
-        let descriptor = mkstemp(&path)
-        guard descriptor >= 0, unlink(path) == 0, let file = fdopen(descriptor, "w+") else { throw Self.failure() }
+        let descriptor: Int32
+        do throws(SystemCallFailure) {
+            descriptor = try TemporaryStorage.createUnnamedFile(in: Self.directory)
+        } catch {
+            throw Self.failure(error.code)
+        }
+        guard let file = fdopen(descriptor, "w+") else { throw Self.failure(errno) }
         self.file = file
     }
 
@@ -27,22 +30,21 @@ final class TemporaryFile {
         fclose(file)
     }
 
-    private static func failure() -> CommandFailure {
+    private static func failure(_ code: Int32) -> CommandFailure {
         CommandFailure(
-            "a temporary file in \(directory): \(errorText(errno)); set TMPDIR to another directory", status: EX_IOERR)
+            "a temporary file in \(directory): \(errorText(code)); set TMPDIR to another directory", status: EX_IOERR)
     }
 
     var descriptor: Int32 { fileno(file) }
 
     func append(_ bytes: Data) throws(CommandFailure) {
-        guard bytes.withUnsafeBytes({ fwrite($0.baseAddress, 1, $0.count, file) }) == bytes.count else {
-            throw Self.failure()
-        }
+        let written = bytes.withUnsafeBytes { fwrite($0.baseAddress, 1, $0.count, file) }
+        guard written == bytes.count else { throw Self.failure(errno) }
     }
 
     /// To be called between writing and reading.
     func rewind() throws(CommandFailure) {
-        guard fflush(file) == 0 else { throw Self.failure() }
+        guard fflush(file) == 0 else { throw Self.failure(errno) }
         Glibc.rewind(file)
     }
 
@@ -50,7 +52,7 @@ final class TemporaryFile {
     func read(upTo maxBytes: Int) throws(CommandFailure) -> Data? {
         var bytes = Data(count: maxBytes)
         let count = bytes.withUnsafeMutableBytes { fread($0.baseAddress, 1, maxBytes, file) }
-        guard ferror(file) == 0 else { throw Self.failure() }
+        guard ferror(file) == 0 else { throw Self.failure(errno) }
         return count > 0 ? bytes.prefix(count) : nil
     }
 

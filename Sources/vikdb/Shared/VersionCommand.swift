@@ -9,24 +9,25 @@ struct VersionCommand: Subcommand {
         abstract: "Prints the program, protocol and file format versions.",
         discussion: """
             A build reads every file format up to its own, and works with any build that shares one of its protocol \
-            versions. A cluster's level is the protocol version that all members supported when the level was last \
-            raised.
+            versions. The cluster level is the protocol version that all members supported when it was last raised.
             """)
 
-    @Flag(name: .both("json"), help: "Print a JSON object.")
-    var json = false
+    @OptionGroup var format: JSONFlags
+
+    private static let nameColumns: Int = 10
 
     func execute() -> Int32 {
         let protocols = "\(Hello.oldestVersion)-\(Hello.currentVersion)"
         let formats = StoreFormats.current
-        if json {
+        if format.isJSON {
             let list = formats.map { "\"\($0.name)\":\($0.version)" }.joined(separator: ",")
             print("{\"version\":\"\(Program.version)\",\"protocol\":\"\(protocols)\",\"formats\":{\(list)}}")
         } else {
             print("vikdb \(Program.version)")
             print("protocol  \(protocols)")
-            for format in formats {
-                print("\(format.name)\(String(repeating: " ", count: 10 - format.name.count))\(format.version)")
+            for file in formats {
+                let padding = String(repeating: " ", count: Self.nameColumns - file.name.count)
+                print("\(file.name)\(padding)\(file.version)")
             }
         }
         return 0

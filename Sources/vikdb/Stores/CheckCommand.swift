@@ -21,15 +21,16 @@ struct CheckCommand: Subcommand {
 
     @OptionGroup var named: StoreFlags
 
-    @Flag(name: .both("json"), help: "Print the report as a JSON object.")
-    var json = false
+    @OptionGroup var format: JSONFlags
 
     func execute() -> Int32 {
         let fileSystem = PosixFileSystem()
         var store = named.store ?? StoreDirectories()
         do throws(StoreDirectoriesError) {
             let isGiven = named.store != nil || !directories.isEmpty
-            for directory in isGiven ? directories : ["./data"] { try store.add(directory, fileSystem) }
+            for directory in isGiven ? directories : [DataDirectories.defaultParent] {
+                try store.add(directory, fileSystem)
+            }
         } catch {
             StandardError.write(line: "vikdb check: \(error)")
             return 2
@@ -40,7 +41,7 @@ struct CheckCommand: Subcommand {
             }
             StandardError.writeProgress("")
             StandardError.drain()
-            print(json ? report.json : report.text)
+            print(format.isJSON ? report.json : report.text)
             return report.isOK ? 0 : 1
         } catch {
             StandardError.writeProgress("")

@@ -26,10 +26,9 @@ struct DumpCommand: Subcommand {
     var limit: Int?
 
     @Option(
-        name: .both("max-bytes"),
-        help: .value("bytes", "Maximum number of bytes to print per key and value.", default: "64"),
-        transform: FlagValues.number(0...1 << 30))
-    var maxBytes = 64
+        number: "max-bytes", in: 0...1 << 30, valueName: "bytes",
+        help: "Maximum number of bytes to print per key and value.")
+    var maxBytes: Int = 64
 
     func execute() -> Int32 {
         do throws(StorageError) {

@@ -59,7 +59,7 @@ struct RecoverCommand: Subcommand {
                 print("\n\(best.member.nodeName) is the most up to date: run vikdb recover with only its directory.")
                 return
             }
-            try Self.refuseIfAlive(best)
+            try Self.rejectIfAlive(best)
             try confirm(best)
             var system = SystemRandomNumberGenerator()
             do throws(StorageError) {
@@ -121,7 +121,7 @@ struct RecoverCommand: Subcommand {
     }
 
     /// Fails if a majority is reachable: it needs no recovery, and would continue without this member.
-    private static func refuseIfAlive(_ survivor: StoreRecovery) throws(CommandFailure) {
+    private static func rejectIfAlive(_ survivor: StoreRecovery) throws(CommandFailure) {
         let voters = survivor.configuration.voters
         let others = voters.filter { $0.id != survivor.member.id }
         let answering = others.filter { answers($0.address) }

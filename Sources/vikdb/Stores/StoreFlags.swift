@@ -27,18 +27,34 @@ struct StoreFlags: ParsableArguments {
 
     /// Nil if no flag is given.
     var store: StoreDirectories? {
-        let (log, tables) = (walPath ?? dataDir.map { $0 + "/wal" }, sstableDir ?? dataDir.map { $0 + "/sstables" })
+        let log = walPath ?? dataDir.map { $0 + "/wal" }
+        let tables = sstableDir ?? dataDir.map { $0 + "/sstables" }
         return log == nil && tables == nil ? nil : StoreDirectories(log: log, tables: tables)
     }
 }
 
-/// The directories of a store that a command creates or runs on.
+/// The directories that `-data-dir`, `-wal-path` and `-sstable-dir` choose together.
+struct DataDirectories {
+    static let defaultParent: String = "./data"
+
+    let walPath: String
+    let sstableDir: String
+
+    /// A directory that is not given is a subdirectory of `parent`.
+    init(parent: String, log: String?, tables: String?) {
+        let prefix = parent.hasSuffix("/") ? parent : parent + "/"
+        walPath = log ?? prefix + "wal"
+        sstableDir = tables ?? prefix + "sstables"
+    }
+}
+
+/// The directories of a store that a command creates.
 struct DataDirectoryFlags: ParsableArguments {
     @Option(
         name: .both("data-dir"),
-        help: .value("directory", "Directory for both the log and the tables.", default: "./data"),
+        help: .value("directory", "Directory for both the log and the tables.", default: DataDirectories.defaultParent),
         completion: .directory, transform: FlagValues.directory)
-    private var parent = "./data"
+    private var parent: String = DataDirectories.defaultParent
 
     @Option(
         name: .both("wal-path"), help: .value("directory", "Log directory.", default: "DATA-DIR/wal"),
@@ -50,10 +66,10 @@ struct DataDirectoryFlags: ParsableArguments {
         completion: .directory, transform: FlagValues.directory)
     private var tables: String?
 
-    var walPath: String { log ?? path(of: "wal") }
-    var sstableDir: String { tables ?? path(of: "sstables") }
+    var walPath: String { chosen.walPath }
+    var sstableDir: String { chosen.sstableDir }
 
-    private func path(of name: String) -> String { parent + (parent.hasSuffix("/") ? "" : "/") + name }
+    private var chosen: DataDirectories { DataDirectories(parent: parent, log: log, tables: tables) }
 }
 
 /// Where the log of a new cluster begins.

@@ -1,5 +1,4 @@
 import VikDB
-import VikWire
 
 /// What `vikdb check` prints.
 extension StoreReport {
@@ -27,42 +26,40 @@ extension StoreReport {
     }
 
     var json: String {
-        let parts = parts.flatMap { part in part.findings.map { Self.json($0, of: part.place) } }
-        return
-            "{\"ok\":\(isOK),\"problems\":\(problems),\"notes\":\(notes),\"parts\":[\(parts.joined(separator: ","))]}"
-    }
-
-    private static func json(_ found: Findings, of place: String) -> String {
-        let problems = found.problems.map(json).joined(separator: ",")
-        let notes = found.notes.map(quoted).joined(separator: ",")
-        return "{\"place\":\(quoted(place)),\"subject\":\(quoted(found.subject)),\"ok\":\(found.isOK),"
-            + "\"summary\":\(quoted(found.summary)),\"problems\":[\(problems)],\"more_problems\":\(found.moreProblems),"
-            + "\"notes\":[\(notes)],\"more_notes\":\(found.moreNotes)}"
-    }
-
-    private static func json(_ problem: StorageError) -> String {
-        let (path, offset): (String, UInt64?) =
-            switch problem {
-            case .corrupt(let path, let offset, _): (path, offset)
-            case .io(_, let path, _), .full(let path), .locked(let path), .incompatible(let path, _),
-                .rolledBack(let path, _):
-                (path, nil)
+        JSONWriter.text { json in
+            json.escapesDeceptiveCharacters = false
+            json.field("ok", isOK)
+            json.field("problems", problems)
+            json.field("notes", notes)
+            json.beginArray("parts")
+            for part in parts {
+                for found in part.findings { json.object { Self.write(found, at: part.place, to: &$0) } }
             }
-        return "{\"file\":\(quoted(path)),\"offset\":\(offset.map { "\($0)" } ?? "null"),"
-            + "\"text\":\(quoted("\(problem)"))}"
-    }
-
-    private static func quoted(_ text: String) -> String {
-        var result = "\""
-        for scalar in text.unicodeScalars {
-            switch scalar {
-            case "\"": result += "\\\""
-            case "\\": result += "\\\\"
-            case "\u{0}"..."\u{1f}":
-                result += "\\u" + String(scalar.value, radix: 16, width: 4)
-            default: result.unicodeScalars.append(scalar)
-            }
+            json.endArray()
         }
-        return result + "\""
+    }
+
+    private static func write(_ found: Findings, at place: String, to json: inout JSONWriter) {
+        json.field("place", place)
+        json.field("subject", found.subject)
+        json.field("ok", found.isOK)
+        json.field("summary", found.summary)
+        json.objects("problems", found.problems) { json, problem in write(problem, to: &json) }
+        json.field("more_problems", found.moreProblems)
+        json.field("notes", strings: found.notes)
+        json.field("more_notes", found.moreNotes)
+    }
+
+    private static func write(_ problem: StorageError, to json: inout JSONWriter) {
+        switch problem {
+        case .corrupt(let path, let offset, _):
+            json.field("file", path)
+            json.field("offset", offset)
+        case .io(_, let path, _), .full(let path), .locked(let path), .incompatible(let path, _),
+            .rolledBack(let path, _):
+            json.field("file", path)
+            json.nullField("offset")
+        }
+        json.field("text", "\(problem)")
     }
 }

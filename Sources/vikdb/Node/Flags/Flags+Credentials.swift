@@ -16,74 +16,84 @@ extension Flags {
     /// - Throws: `.flags` if one of them cannot be used.
     func credentials() throws(StartError) -> LiveCredentials {
         var credentials = LiveCredentials()
-        if let tlsCertFile = api.tlsCertFile, let tlsKeyFile = api.tlsKeyFile {
-            let files = CredentialFiles.Certificate(
-                certificate: ("-tls-cert-file", tlsCertFile), key: ("-tls-key-file", tlsKeyFile),
-                authority: self.api.tlsClientCAFile.map { ("-tls-client-ca-file", $0) })
-            let (api, live) = try LiveFiles.reading(
-                files.paths, certificate: tlsCertFile, authorities: self.api.tlsClientCAFile,
-                ends: { (api: APICredentials) in api.ends }
-            ) {
-                () throws(StartError) in
-                try files.read { certificate, key, authority throws(CredentialsError) in
-                    try APICredentials(certificate: certificate, key: key, clientAuthority: authority)
-                }
-            }
-            credentials.api = api
-            credentials.files.append(live)
-        }
-        if let path = api.rootTokenFile {
-            if FileVersion(path) == nil {
-                credentials.warnings.append(
-                    "-root-token-file \(path) does not exist, so there is no root token until it does")
-            }
-            // It grants access, so it never outlives the file's content.
-            let (token, read) = try LiveFiles.reading(
-                [path], certificate: nil, authorities: nil, ends: { (_: Token?) in [] }, fallback: .some(nil)
-            ) {
-                () throws(StartError) in FileVersion(path) == nil ? nil : try CredentialFiles.rootToken(path)
-            }
-            var live = read
-            live.failureText = "the root token is withdrawn, because its file cannot be used"
-            credentials.rootToken = token
-            credentials.files.append(live)
-        }
-        try replication.addCredentials(to: &credentials)
+        try addAPICertificate(to: &credentials)
+        try addRootToken(to: &credentials)
+        try addPeerCredentials(to: &credentials)
         return credentials
     }
-}
 
-extension ReplicationFlags {
-    fileprivate func addCredentials(to credentials: inout LiveCredentials) throws(StartError) {
-        if nodeID != nil, clusterSecretFile != nil || peerCertFile != nil {
-            let paths = [clusterSecretFile, peerCertFile, peerKeyFile, peerCAFile].compactMap(\.self)
-            let (peers, read) = try LiveFiles.reading(
-                paths, certificate: peerCertFile, authorities: peerCAFile,
-                ends: { (peers: PeerCredentials) in peers.ends }
-            ) {
-                [self] () throws(StartError) in try peerCredentials()
+    private func addAPICertificate(to credentials: inout LiveCredentials) throws(StartError) {
+        guard let tlsCertFile = main.tlsCertFile, let tlsKeyFile = main.tlsKeyFile else { return }
+        let files = CredentialFiles.Certificate(
+            certificate: ("-tls-cert-file", tlsCertFile), key: ("-tls-key-file", tlsKeyFile),
+            authority: security.tlsClientCAFile.map { ("-tls-client-ca-file", $0) })
+        let (current, live) = try LiveFiles.reading(
+            files.paths, certificate: tlsCertFile, authorities: security.tlsClientCAFile,
+            ends: { (api: APICredentials) in api.ends }
+        ) {
+            () throws(StartError) in
+            try files.read { certificate, key, authority throws(CredentialsError) in
+                try APICredentials(certificate: certificate, key: key, clientAuthority: authority)
             }
-            var live = read
-            if let clusterSecretFile {
-                live.notes[clusterSecretFile] = { peers.current.secrets.map(\.fingerprint).joined(separator: ", ") }
-            }
-            credentials.peers = peers
-            credentials.files.append(live)
         }
+        credentials.api = current
+        credentials.files.append(live)
     }
 
-    private func peerCredentials() throws(StartError) -> PeerCredentials {
-        let secrets =
-            if let clusterSecretFile { try CredentialFiles.secrets(clusterSecretFile) } else { [ClusterSecret]() }
-        guard let peerCertFile, let peerKeyFile else { return PeerCredentials(secrets) }
+    private func addRootToken(to credentials: inout LiveCredentials) throws(StartError) {
+        guard let path = main.rootTokenFile else { return }
+        if FileVersion(path) == nil {
+            credentials.warnings.append(
+                "-root-token-file \(path) does not exist, so there is no root token until it does")
+        }
+        // If a reload fails, other credentials stay in use. The root token grants access, so it falls back to none.
+        let (token, read) = try LiveFiles.reading(
+            [path], certificate: nil, authorities: nil, ends: { (_: Token?) in [] }, fallback: .some(nil)
+        ) {
+            () throws(StartError) in FileVersion(path) == nil ? nil : try CredentialFiles.rootToken(path)
+        }
+        var live = read
+        live.failureText = "the root token is withdrawn, because its file cannot be used"
+        credentials.rootToken = token
+        credentials.files.append(live)
+    }
+
+    private func addPeerCredentials(to credentials: inout LiveCredentials) throws(StartError) {
+        guard main.nodeID != nil else { return }
+        guard main.clusterSecretFile != nil || security.peerCertFile != nil else { return }
+        let paths: [String?] = [
+            main.clusterSecretFile, security.peerCertFile, security.peerKeyFile, security.peerCAFile,
+        ]
+        let (peers, read) = try LiveFiles.reading(
+            paths.compactMap(\.self), certificate: security.peerCertFile, authorities: security.peerCAFile,
+            ends: { (peers: PeerCredentials) in peers.ends }
+        ) {
+            [main, security] () throws(StartError) in try Self.peerCredentials(main, security)
+        }
+        var live = read
+        if let secretFile = main.clusterSecretFile {
+            live.notes[secretFile] = { peers.current.secrets.map(\.fingerprint).joined(separator: ", ") }
+        }
+        credentials.peers = peers
+        credentials.files.append(live)
+    }
+
+    private static func peerCredentials(_ main: MainFlags, _ security: SecurityFlags) throws(StartError)
+        -> PeerCredentials
+    {
+        var secrets: [ClusterSecret] = []
+        if let secretFile = main.clusterSecretFile { secrets = try CredentialFiles.secrets(secretFile) }
+        guard let peerCertFile = security.peerCertFile, let peerKeyFile = security.peerKeyFile else {
+            return PeerCredentials(secrets)
+        }
         let files = CredentialFiles.Certificate(
             certificate: ("-peer-cert-file", peerCertFile), key: ("-peer-key-file", peerKeyFile),
-            authority: peerCAFile.map { ("-peer-ca-file", $0) })
+            authority: security.peerCAFile.map { ("-peer-ca-file", $0) })
         let credentials = try files.read { certificate, key, authority throws(CredentialsError) in
             try PeerCredentials(certificate: certificate, key: key, authorities: authority, secrets: secrets)
         }
         // A single node has no peers to reject it.
-        if cluster?.count != 1, let objection = credentials.objectionOfPeers {
+        if main.cluster?.count != 1, let objection = credentials.objectionOfPeers {
             throw .flags(
                 "-peer-cert-file \(peerCertFile): the other nodes would reject it, given the same -peer-ca-file: "
                     + "\(objection)")

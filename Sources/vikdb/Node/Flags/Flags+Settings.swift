@@ -1,64 +1,27 @@
+import NIOCore
 import VikDB
 import VikWire
 
 extension Flags {
     /// The settings to start the node with.
     func settings(_ credentials: LiveCredentials) -> NodeSettings {
-        var settings = NodeSettings(
-            logDirectory: storage.directories.walPath, tableDirectory: storage.directories.sstableDir)
-        settings.replication = replication.settings(credentials.peers)
-        settings.apiListen = addr
-        settings.apiAdvertised = replication.advertiseAddr
-        settings.adminListen = replication.adminAddr
+        var settings = NodeSettings(logDirectory: directories.walPath, tableDirectory: directories.sstableDir)
+        settings.replication = replicationSettings(credentials.peers)
+        settings.apiListen = main.addr
+        settings.apiAdvertised = main.advertiseAddr
+        settings.adminListen = security.adminAddr
         settings.apiCredentials = credentials.api
         settings.rootToken = credentials.rootToken
-        settings.auditLog = api.auditLog
-        settings.auditsWrites = api.auditWrites
-        settings.log = LogOptions(segmentBytes: storage.logSegmentSize)
-        settings.engine.memtableMaxBytes = storage.memtableMaxSize
-        settings.engine.blockCacheBytes = storage.blockCacheSize
-        settings.engine.indexCacheBytes = storage.indexCacheSize
-        settings.engine.mergeThreads = storage.mergeThreads?.fixed ?? EngineOptions.mergeThreads(cores: usableCores())
-        settings.engine.compression = storage.sstableCompression
-        settings.engine.history?.seconds = (storage.history + 999) / 1_000
-        settings.engine.history?.maxBytes = UInt64(storage.historyMax)
-        if storage.history == 0 { settings.engine.history = nil }
-        settings.node.heldLevel = replication.holdLevel
-
-        let election = timing.electionTimeout
-        settings.node.raft.heartbeatInterval = .milliseconds(timing.heartbeat)
-        settings.node.raft.electionTimeouts = .milliseconds(election.lowerBound) ... .milliseconds(election.upperBound)
-        settings.node.raft.usedStoreTimeout = .milliseconds(NodeSettings.usedStorePatience * election.upperBound)
-        settings.node.requestWait = .milliseconds(timing.requestWait)
-        settings.node.leaderWait = .milliseconds(min(2 * election.upperBound, timing.requestWait))
-        settings.node.logTailEntries = UInt64(storage.logTailEntries)
-        settings.node.logTailBytes = UInt64(storage.logTailBytes)
-        settings.node.logRetentionMaxBytes = UInt64(storage.logRetentionMax)
-        settings.node.watchHistory = .milliseconds(Int(storage.watchHistory))
-        settings.node.snapshotBytesPerSecond = storage.snapshotRate == 0 ? nil : storage.snapshotRate
-        // Writes that were acknowledged or are in flight may still need log segments and a table.
-        settings.node.minFreeBytes = UInt64(2 * storage.logSegmentSize + storage.memtableMaxSize + (64 << 20))
-        settings.engine.space = SpaceBudget(reserve: settings.node.minFreeBytes)
-
-        settings.gateway.browserRules = BrowserRules(
-            allowedHosts: api.allowedHosts ?? [], allowedOrigins: api.allowedOrigins ?? [])
-        settings.gateway.readConsistency = api.readConsistency
-        if let slowRequest {
-            settings.gateway.slowNanoseconds = slowRequest * 1_000_000
-            settings.node.slowNanoseconds = slowRequest * 1_000_000
+        settings.auditLog = logging.auditLog
+        settings.auditsWrites = logging.auditWrites
+        setStorageOptions(in: &settings)
+        setNodeOptions(in: &settings)
+        setGatewayOptions(in: &settings)
+        if let slowRequest = logging.slowRequest {
+            settings.gateway.slowThreshold = TimeAmount(slowRequest)
+            settings.node.slowThreshold = TimeAmount(slowRequest)
         }
-        settings.gateway.maxConnections = api.maxConnections
-        settings.gateway.maxCollectedBytes = api.maxBodyMemory
-        settings.gateway.maxUnsentBytes = api.maxAnswerMemory
-        settings.gateway.limits.maxKeyBytes = api.maxKeyBytes
-        settings.gateway.limits.maxValueBytes = api.maxValueBytes
-        settings.gateway.forwardsWrites = api.forwardWrites
-        settings.gateway.servesEtcdRoutes = api.etcdRoutes
-        settings.gateway.limits.maxBatchPairs = api.maxBatchPairs
-        settings.gateway.limits.maxTransactionOperations = api.maxTransactionOperations
-        settings.gateway.limits.idempotencyMemory.maxKeys = UInt32(api.maxIdempotencyKeys)
-        settings.gateway.limits.maxBatchBytes = api.maxBatchBytes
-        settings.gateway.limits.maxRangeLimit = api.maxRangeLimit
+        // This comes last, because the automatic choice divides the gateway's memory among the threads.
         if let threads = api.httpThreads?.fixed {
             settings.httpThreads = threads
         } else {
@@ -66,26 +29,76 @@ extension Flags {
         }
         return settings
     }
-}
 
-extension ReplicationFlags {
-    /// Nil without `-node-id`. Validation has made sure that `-cluster` or `-join` comes with it.
-    fileprivate func settings(_ credentials: Rotating<PeerCredentials>?) -> NodeSettings.Replication? {
-        guard let nodeID else { return nil }
-        let start: NodeSettings.Start
-        if let join {
-            start = .joining(
-                NodeSettings.Join(members: join, port: replicationPort, advertised: advertiseReplication))
+    private func setStorageOptions(in settings: inout NodeSettings) {
+        settings.log = LogOptions(segmentBytes: storage.logSegmentSize)
+        settings.engine.memtableMaxBytes = storage.memtableMaxSize
+        settings.engine.blockCacheBytes = storage.blockCacheSize
+        settings.engine.indexCacheBytes = storage.indexCacheSize
+        settings.engine.mergeThreads = storage.mergeThreads?.fixed ?? EngineOptions.mergeThreads(cores: usableCores())
+        settings.engine.compression = storage.sstableCompression
+        if retention.history == .zero {
+            settings.engine.history = nil
         } else {
-            var founders = NodeSettings.Founders(
-                cluster: cluster!, port: replicationPort, advertised: advertiseReplication)
-            founders.bootstrapWithout = bootstrapWithout.flatMap { $0 }
+            let secondsRoundedUp = (retention.history + .milliseconds(999)).wholeSeconds
+            settings.engine.history?.maxAge = .seconds(secondsRoundedUp)
+            settings.engine.history?.maxBytes = UInt64(retention.historyMax)
+        }
+        // Writes that were acknowledged or are in flight may still need log segments and a table.
+        settings.node.minFreeBytes = UInt64(2 * storage.logSegmentSize + storage.memtableMaxSize + (64 << 20))
+        settings.engine.space = SpaceBudget(reserve: settings.node.minFreeBytes)
+    }
+
+    private func setNodeOptions(in settings: inout NodeSettings) {
+        settings.node.heldLevel = replication.holdLevel
+        let election = timing.electionTimeout
+        settings.node.raft.heartbeatInterval = timing.heartbeat
+        settings.node.raft.electionTimeouts = election
+        settings.node.raft.usedStoreTimeout = NodeSettings.usedStorePatience * election.upperBound
+        settings.node.requestWait = timing.requestWait
+        settings.node.leaderWait = min(2 * election.upperBound, timing.requestWait)
+        settings.node.logTailEntries = UInt64(storage.logTailEntries)
+        settings.node.logTailBytes = UInt64(storage.logTailBytes)
+        settings.node.logRetentionMaxBytes = UInt64(storage.logRetentionMax)
+        settings.node.watchHistory = .milliseconds(Int(retention.watchHistory.wholeMilliseconds))
+        settings.node.snapshotBytesPerSecond = storage.snapshotRate == 0 ? nil : storage.snapshotRate
+    }
+
+    private func setGatewayOptions(in settings: inout NodeSettings) {
+        settings.gateway.browserRules = BrowserRules(
+            allowedHosts: security.allowedHosts ?? [], allowedOrigins: security.allowedOrigins ?? [])
+        settings.gateway.readConsistency = api.readConsistency
+        settings.gateway.maxConnections = limits.maxConnections
+        settings.gateway.maxCollectedBytes = limits.maxBodyMemory
+        settings.gateway.maxUnsentBytes = limits.maxAnswerMemory
+        settings.gateway.limits.maxKeyBytes = limits.maxKeyBytes
+        settings.gateway.limits.maxValueBytes = limits.maxValueBytes
+        settings.gateway.forwardsWrites = api.forwardWrites
+        settings.gateway.servesEtcdRoutes = api.etcdRoutes
+        settings.gateway.limits.maxBatchPairs = limits.maxBatchPairs
+        settings.gateway.limits.maxTransactionOperations = limits.maxTransactionOperations
+        settings.gateway.limits.idempotencyMemory.maxKeys = UInt32(limits.maxIdempotencyKeys)
+        settings.gateway.limits.maxBatchBytes = limits.maxBatchBytes
+        settings.gateway.limits.maxRangeLimit = limits.maxRangeLimit
+    }
+
+    /// Nil without `-node-id`. Validation has made sure that `-cluster` or `-join` comes with it.
+    private func replicationSettings(_ credentials: Rotating<PeerCredentials>?) -> NodeSettings.Replication? {
+        guard let nodeID = main.nodeID else { return nil }
+        let port = main.replicationPort
+        let advertised = replication.advertiseReplication
+        let start: NodeSettings.Start
+        if let members = main.join {
+            start = .joining(NodeSettings.Join(members: members, port: port, advertised: advertised))
+        } else {
+            var founders = NodeSettings.Founders(cluster: main.cluster!, port: port, advertised: advertised)
+            founders.bootstrapWithout = Array(replication.bootstrapWithout.joined())
             start = .bootstrap(founders)
         }
-        var replication = NodeSettings.Replication(nodeName: nodeID, start: start)
-        replication.credentials = credentials
-        replication.plainPeers = acceptPlainPeers
-        if let newAddresses { replication.addressChanges = newAddresses }
-        return replication
+        var settings = NodeSettings.Replication(nodeName: nodeID, start: start)
+        settings.credentials = credentials
+        settings.plainPeers = security.acceptPlainPeers
+        if let changes = replication.newAddresses { settings.addressChanges = changes }
+        return settings
     }
 }

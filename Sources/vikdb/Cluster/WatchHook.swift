@@ -1,0 +1,103 @@
+import FoundationEssentials
+import Glibc
+import Synchronization
+import VikDB
+
+/// The command that `vikdb watch` runs, one at a time.
+struct WatchHook {
+    /// The failures have a sentence for the user.
+    enum Outcome {
+        case succeeded
+        case failed(String)
+        /// It may start later, as after a deployment.
+        case notStarted(String)
+    }
+
+    /// The running command; 0 if there is none.
+    private static let child = Mutex<pid_t>(0)
+
+    private let command: [[UInt8]]
+    /// Whether the command existed when the watch began. If not, its name is probably misspelled.
+    private let hasExisted: Bool
+    /// Whether the command has ever started. From then on, any failure to start it is taken to be temporary.
+    private var hasStarted: Bool = false
+
+    /// From now on, a signal that terminates this process terminates the command and its descendants too.
+    init(_ command: [[UInt8]]) throws(CommandFailure) {
+        self.command = command
+        hasExisted = (try? Launch.locate(command[0])) != nil
+        try Signals.handle([SIGTERM, SIGHUP, SIGINT]) { signal in
+            Self.child.withLock { child in
+                // The terminal sends Ctrl-C to the command as well.
+                let hasReachedCommand = signal.number == SIGINT && signal.isFromTerminal
+                if child != 0, !hasReachedCommand {
+                    ProcessTree.signal(signal.number, toTreeOf: child)
+                }
+                Signals.die(by: signal.number)
+            }
+        }
+    }
+
+    /// Runs the command to its end.
+    ///
+    /// - Throws: ``CommandFailure`` if it cannot be started, and there is no reason to expect that to change.
+    nonisolated(nonsending) mutating func run(
+        event: String, id: UInt64, key: [UInt8]? = nil, input: Data
+    ) async throws(CommandFailure) -> Outcome {
+        // Writing to a pipe would block if the command does not read it.
+        let file: TemporaryFile
+        do {
+            file = try TemporaryFile(input)
+        } catch {
+            guard hasStarted else { throw error }
+            return .notStarted(error.sentence)
+        }
+        defer { extendLifetime(file) }
+        var launch = Launch(arguments: command)
+        launch.descriptors = [(file.descriptor, STDIN_FILENO)]
+        launch.variables = ["VIKDB_EVENT": Array(event.utf8), "VIKDB_ID": Array("\(id)".utf8)]
+        if let key { launch.variables["VIKDB_KEY"] = key }
+        let child: pid_t
+        do {
+            child = try Self.start(launch)
+        } catch {
+            let sentence = error.sentence(for: command)
+            let isBeingReplaced = (hasExisted && error.isMissing) || error.code == ETXTBSY
+            let lacksResources = error.code == EAGAIN || error.code == ENOMEM
+            guard hasStarted || isBeingReplaced || lacksResources else {
+                throw CommandFailure(sentence, status: EX_USAGE)
+            }
+            return .notStarted(LogText.escaped(sentence))
+        }
+        hasStarted = true
+        let status = await Self.status(of: child)
+        guard status != 0 else { return .succeeded }
+        let name = LogText.escaped(String(decoding: command[0], as: UTF8.self))
+        return .failed("\(name) exited with status \(Launch.exitStatus(status)) at entry \(id)")
+    }
+
+    private static func start(_ launch: Launch) throws(Launch.Failure) -> pid_t {
+        try child.withLock { child throws(Launch.Failure) in
+            child = try launch.start()
+            return child
+        }
+    }
+
+    /// Waits on another thread, so that the watch can go on even on a machine with one core.
+    private static func status(of command: pid_t) async -> Int32 {
+        await withCheckedContinuation { continuation in
+            let wait: @Sendable () -> Void = {
+                var status: Int32 = 0
+                while true {
+                    // This reaps other children too, because as PID 1 this process inherits all orphans.
+                    let process = waitpid(-1, &status, 0)
+                    let hasFailed = process <= 0 && errno != EINTR
+                    if process == command || hasFailed { break }
+                }
+                child.withLock { $0 = 0 }
+                continuation.resume(returning: status)
+            }
+            if !DetachedThread.run(wait) { wait() }
+        }
+    }
+}

@@ -107,12 +107,12 @@ final class ClientLoop<Source: OperationSource> {
 
     /// The histogram already counts successes, so the timeline adds no cost per operation.
     private func addSample() {
-        let seconds = Double((NIODeadline.now() - began).nanoseconds) / 1e9
+        let seconds = (NIODeadline.now() - began).inSeconds
         timeline.add(Timeline.Sample(seconds: seconds, acknowledged: Int(latency.totalCount)))
     }
 
     private func scheduleSample() {
-        eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(timeline.intervalMilliseconds)) { [weak self] in
+        eventLoop.assumeIsolated().scheduleTask(in: timeline.interval) { [weak self] in
             guard let self, activeClients > 0 else { return }
             addSample()
             scheduleSample()

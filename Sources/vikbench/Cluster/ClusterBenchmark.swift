@@ -10,7 +10,7 @@ enum ClusterBenchmark {
     ) throws -> Report {
         let scratch = try ScratchDirectory(parent: parent)
         defer { scratch.remove() }
-        let syncMicroseconds = try SyncProbe.medianMicroseconds(in: scratch.path)
+        let syncTime = try SyncProbe.medianTime(in: scratch.path)
         ProgressLine.write("starting \(nodes) nodes")
         let cluster = try LocalCluster.start(count: nodes, security, in: scratch.path, seed: plan.seed)
         defer { cluster.stop() }
@@ -21,7 +21,7 @@ enum ClusterBenchmark {
         let series = try measure(plan, clients) { cluster.counters }
         return Report(
             plan: plan, series: series, readBacks: try clients.readBack(nodes: nodes),
-            fdatasyncMicroseconds: syncMicroseconds, machine: MachineFacts(filesIn: scratch.path),
+            fdatasyncTime: syncTime, machine: MachineFacts(filesIn: scratch.path),
             version: ProgramVersion.text(of: Siblings.path(of: "vikdb"), ChildPrograms(), in: scratch.path))
     }
 
@@ -71,16 +71,16 @@ enum ClusterBenchmark {
     }
 
     /// Nodes publish metrics every 10 ms, and late counts from one run must not be attributed to the next.
-    private static let metricsDelayMicroseconds: UInt32 = 25_000
+    private static let metricsDelay: TimeAmount = .milliseconds(25)
 
     /// Adds the nodes' counters to the figures of a run.
     private static func withCounters(
         _ counters: () -> SystemCounters?, run: () throws -> RunFigures
     ) throws -> RunFigures {
-        usleep(metricsDelayMicroseconds)
+        sleepThread(for: metricsDelay)
         let start = counters()
         var figures = try run()
-        usleep(metricsDelayMicroseconds)
+        sleepThread(for: metricsDelay)
         if let start, let end = counters() { figures.add(from: start, to: end) }
         return figures
     }

@@ -21,28 +21,29 @@ final class DirectClients: SystemUnderTest {
         self.cluster = cluster
         self.workload = workload
         if isConditional { versions = [:] }
-        (writes, reads) = (ReplyMailbox(eventLoop: eventLoop), ReplyMailbox(eventLoop: eventLoop))
+        writes = ReplyMailbox(eventLoop: eventLoop)
+        reads = ReplyMailbox(eventLoop: eventLoop)
         writes.connect { [weak self] replies, waited in self?.receive(replies, waited) }
         reads.connect { [weak self] replies, _ in
-            for reply in replies { self?.completion(Int(reply.token), Outcome(reply.outcome)) }
+            for reply in replies { self?.completion(Int(reply.requestID), Outcome(reply.outcome)) }
         }
     }
 
     func perform(_ operation: Operation, client: Int) {
-        let token = UInt64(client)
+        let requestID = UInt64(client)
         switch operation {
         case .put(let write):
-            cluster.nodes[leader].write(proposal(write, token), for: Caller(writes.sink, token: token))
+            cluster.nodes[leader].write(proposal(write, requestID), for: Caller(writes.sink, requestID: requestID))
         case .get(let key, let node):
             cluster.nodes[node].read(
-                .get(key: workload.key(key)), .linearizable, for: Caller(reads.sink, token: token))
+                .get(key: workload.key(key)), .linearizable, for: Caller(reads.sink, requestID: requestID))
         }
     }
 
-    private func proposal(_ write: Write, _ token: UInt64) -> Proposal {
+    private func proposal(_ write: Write, _ requestID: UInt64) -> Proposal {
         let command = workload.command(write)
         guard let versions else { return Proposal(.command, command) }
-        keys[token] = write.key
+        keys[requestID] = write.key
         let condition = Transaction.Condition(
             key: workload.key(write.key), .number(.version, .equal, [versions[write.key]?.rawValue ?? 0]))
         return Proposal(.transaction, Transaction.encoded(if: [condition], command))
@@ -50,15 +51,15 @@ final class DirectClients: SystemUnderTest {
 
     private func receive(_ replies: [Reply<WriteOutcome>], _ waited: TimeAmount) {
         // The HTTP server normally records this stage.
-        cluster.nodes[leader].observeAnswers(replies.count, nanoseconds: UInt64(waited.nanoseconds))
+        cluster.nodes[leader].gatewayMetrics.observeAnswers(replies.count, delay: waited)
         for reply in replies {
             noteVersion(reply)
-            completion(Int(reply.token), Outcome(reply.outcome))
+            completion(Int(reply.requestID), Outcome(reply.outcome))
         }
     }
 
     private func noteVersion(_ reply: Reply<WriteOutcome>) {
-        guard versions != nil, case .written(let version, _) = reply.outcome, let key = keys[reply.token] else {
+        guard versions != nil, case .written(let version, _) = reply.outcome, let key = keys[reply.requestID] else {
             return
         }
         versions?[key] = version
@@ -108,9 +109,9 @@ extension Outcome {
     fileprivate init(_ outcome: WriteOutcome) {
         switch outcome {
         case .written(_, .decided(let decision, _)) where decision.outcome != .then:
-            self = .refused("the key has version \(decision.found)")
+            self = .rejected("the key has version \(decision.found)")
         case .written: self = .acknowledged
-        case .notApplied(let refusal): self = .refused("\(refusal)")
+        case .notApplied(let rejection): self = .rejected("\(rejection)")
         case .unknown(let reason): self = .unknown("\(reason)")
         }
     }
@@ -118,8 +119,8 @@ extension Outcome {
     fileprivate init(_ outcome: ReadOutcome) {
         switch outcome {
         case .served(.value(let stored), _): self = .value(stored?.bytes)
-        case .served(let result, _): self = .refused("a get was served with \(result)")
-        case .notServed(let refusal): self = .refused("\(refusal)")
+        case .served(let result, _): self = .rejected("a get was served with \(result)")
+        case .notServed(let rejection): self = .rejected("\(rejection)")
         }
     }
 }

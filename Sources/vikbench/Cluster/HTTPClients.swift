@@ -140,7 +140,7 @@ final class HTTPClients: SystemUnderTest {
                     send(client)
                 } catch {
                     hasFailed = true
-                    complete(client, .refused("cannot connect to \(target.address): \(error)"))
+                    complete(client, .rejected("cannot connect to \(target.address): \(error)"))
                 }
             }
     }
@@ -166,7 +166,7 @@ final class HTTPClients: SystemUnderTest {
                 switch outcome {
                 case .acknowledged: noteAcknowledgement(by: connection.target)
                 case .value: break
-                case .refused, .unknown: hasFailed = true
+                case .rejected, .unknown: hasFailed = true
                 }
                 complete(client, outcome)
             }
@@ -214,9 +214,9 @@ extension TargetConnection.Response {
         switch operation {
         case .get where status == .ok && answer?.value != nil: return .value(answer?.value.map { Array($0) })
         case .get where status == .notFound: return .value(nil)
-        case .get: return .refused(failure)
+        case .get: return .rejected(failure)
         case .put where (300..<500).contains(status.code) || answer?.outcome == "not_applied":
-            return .refused(failure)
+            return .rejected(failure)
         case .put: return .unknown(failure)
         }
     }

@@ -1,5 +1,6 @@
 import Glibc
 import Logging
+import NIOCore
 import VikDB
 import VikWire
 
@@ -9,7 +10,7 @@ struct LocalCluster: Sendable {
     let nodes: [Node]
 
     private static let electionTimeout = Duration.seconds(30)
-    private static let pollMicroseconds: UInt32 = 2_000
+    private static let pollInterval: TimeAmount = .milliseconds(2)
 
     /// Starts the nodes and waits until all of them know a leader.
     static func start(
@@ -70,7 +71,8 @@ struct LocalCluster: Sendable {
     /// Nil while there is no leader.
     var counters: SystemCounters? {
         guard let leader else { return nil }
-        let (counters, metrics) = (nodes[leader].counters, nodes[leader].metrics)
+        let counters = nodes[leader].counters
+        let metrics = nodes[leader].metrics
         let times: [Stage: VikDB.Histogram] = [
             .queue: metrics.queueTime, .log: metrics.logTime, .replicate: metrics.replicationTime,
             .apply: metrics.applyTime, .answer: metrics.answerTime,
@@ -78,7 +80,7 @@ struct LocalCluster: Sendable {
         return SystemCounters(
             leader: leader, leaderGroups: counters.syncedGroups, leaderEntries: counters.syncedEntries,
             leaderStages: times.mapValues {
-                StageTotal(microseconds: Double($0.sum) / 1_000, writes: Double($0.count))
+                StageTotal(time: .nanoseconds(Int64(clamping: $0.sum)), writes: Double($0.count))
             },
             wireBytes: nodes.reduce(0) { $0 + $1.wireBytes })
     }
@@ -90,7 +92,7 @@ struct LocalCluster: Sendable {
                 let trouble = nodes.compactMap(\.status.trouble).first.map { " (\($0))" } ?? ""
                 throw BenchmarkError("the nodes did not elect a leader within 30 seconds\(trouble)")
             }
-            usleep(Self.pollMicroseconds)
+            sleepThread(for: Self.pollInterval)
         }
     }
 }

@@ -10,7 +10,7 @@ enum Outcome {
     case acknowledged
     case value([UInt8]?)
     /// Definitely not applied.
-    case refused(String)
+    case rejected(String)
     /// A write that may or may not take effect, or a read without a response.
     case unknown(String)
 }

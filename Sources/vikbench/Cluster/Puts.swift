@@ -34,7 +34,7 @@ final class Puts: OperationSource {
             acknowledged += 1
             ledger.acknowledge(write)
             return true
-        case .refused(let reason):
+        case .rejected(let reason):
             notApplied += 1
             firstFailure = firstFailure ?? reason
         case .unknown(let reason):

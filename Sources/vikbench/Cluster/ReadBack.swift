@@ -12,7 +12,7 @@ final class ReadBack: OperationSource {
     private let ledger: Ledger
     private let workload: Workload
     private var remaining: Range<Int>
-    private var refused: [Int] = []
+    private var rejected: [Int] = []
     private var lastAnswer = NIODeadline.now()
     /// Keys that are missing or hold a value other than the acknowledged one.
     private(set) var wrong = 0
@@ -29,7 +29,7 @@ final class ReadBack: OperationSource {
     }
 
     func next(client: Int) -> Operation? {
-        if let key = refused.popLast() { return .get(key: key, node: node) }
+        if let key = rejected.popLast() { return .get(key: key, node: node) }
         while let key = remaining.popFirst() {
             if ledger.isAcknowledged(key) { return .get(key: key, node: node) }
         }
@@ -47,9 +47,9 @@ final class ReadBack: OperationSource {
                 firstFailure = firstFailure ?? "key \(key) \(value == nil ? "is missing" : "has the wrong value")"
             }
             return true
-        case .refused(let reason), .unknown(let reason):
+        case .rejected(let reason), .unknown(let reason):
             if NIODeadline.now() - lastAnswer < Self.timeout {
-                refused.append(key)
+                rejected.append(key)
             } else {
                 unanswered += 1
                 firstFailure = firstFailure ?? reason

@@ -1,4 +1,5 @@
 import Histogram
+import NIOCore
 
 /// The figures of one measured run, with their names in the JSON report.
 struct RunFigures: Sendable, Codable {
@@ -48,12 +49,12 @@ struct RunFigures: Sendable, Codable {
             rounded(Double(histogram.valueAtPercentile(percentile)) / 1_000)
         }
         let commits = Double(max(puts.acknowledged, 1))
-        commitsPerSecond = rounded(Double(puts.acknowledged) / elapsed.seconds)
+        commitsPerSecond = rounded(Double(puts.acknowledged) / elapsed.wallTime.inSeconds)
         latency = Latency(
             p50: microseconds(50), p90: microseconds(90), p99: microseconds(99), p999: microseconds(99.9),
             max: rounded(Double(histogram.maxRecorded) / 1_000))
-        clientCPUPerCommit = rounded(elapsed.threadMicroseconds / commits)
-        processCPUPerCommit = rounded(elapsed.processMicroseconds / commits)
+        clientCPUPerCommit = rounded(elapsed.threadTime.inMicroseconds / commits)
+        processCPUPerCommit = rounded(elapsed.processTime.inMicroseconds / commits)
         acknowledged = puts.acknowledged
         notApplied = puts.notApplied
         unknown = puts.unknown
@@ -66,8 +67,8 @@ struct RunFigures: Sendable, Codable {
     mutating func add(from start: SystemCounters, to end: SystemCounters) {
         let commits = Double(max(acknowledged, 1))
         wireBytesPerCommit = rounded(Double(end.wireBytes - start.wireBytes) / commits)
-        if let startCPU = start.nodeMicroseconds, let endCPU = end.nodeMicroseconds {
-            nodeCPUPerCommit = rounded((endCPU - startCPU) / commits)
+        if let startCPU = start.nodeTime, let endCPU = end.nodeTime {
+            nodeCPUPerCommit = rounded((endCPU - startCPU).inMicroseconds / commits)
         } else {
             cpuPerCommit = processCPUPerCommit
         }

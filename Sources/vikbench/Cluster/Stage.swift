@@ -1,3 +1,5 @@
+import NIOCore
+
 /// Where the leader's writes spend their time. The names are those of the metric `vikdb_write_stage_seconds`.
 enum Stage: String, CaseIterable, Codable, CodingKeyRepresentable, Sendable {
     /// Until the write is proposed.
@@ -14,12 +16,12 @@ enum Stage: String, CaseIterable, Codable, CodingKeyRepresentable, Sendable {
 
 /// Totals of one stage since the node started.
 struct StageTotal: Sendable {
-    var microseconds = 0.0
+    var time: TimeAmount = .zero
     var writes = 0.0
 
-    /// The mean of the writes since `start`; nil if there were none.
+    /// The mean of the writes since `start`, in microseconds; nil if there were none.
     func mean(since start: StageTotal) -> Double? {
         let writes = writes - start.writes
-        return writes > 0 ? (microseconds - start.microseconds) / writes : nil
+        return writes > 0 ? (time - start.time).inMicroseconds / writes : nil
     }
 }

@@ -8,9 +8,9 @@ enum SyncProbe {
     /// Enough for a median even on a slow disk.
     private static let duration = TimeAmount.seconds(3)
 
-    /// The median time, in microseconds, to write 4 KiB and call fdatasync. It overwrites existing blocks, so that no
-    /// metadata has to be synced.
-    static func medianMicroseconds(in directory: String) throws(StorageError) -> Double {
+    /// The median time to write 4 KiB and call fdatasync. It overwrites existing blocks, so that no metadata has to be
+    /// synced.
+    static func medianTime(in directory: String) throws(StorageError) -> TimeAmount {
         let fileSystem = PosixFileSystem()
         let path = "\(directory)/sync-probe"
         let file = try fileSystem.open(path, .create)
@@ -24,9 +24,9 @@ enum SyncProbe {
             let start = NIODeadline.now()
             try file.write(block, at: UInt64(place * blockBytes))
             try file.sync()
-            samples.append(Double((NIODeadline.now() - start).nanoseconds) / 1_000)
+            samples.append((NIODeadline.now() - start).inSeconds)
         }
         try fileSystem.remove(path)
-        return median(samples)
+        return TimeAmount(seconds: median(samples))
     }
 }

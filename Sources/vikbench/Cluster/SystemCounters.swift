@@ -1,3 +1,4 @@
+import NIOCore
 import VikDB
 
 /// Totals since the nodes started.
@@ -9,6 +10,6 @@ struct SystemCounters: Sendable {
     var leaderStages: [Stage: StageTotal]
     /// Bytes that all nodes sent to each other.
     var wireBytes: UInt64
-    /// User and system time of the nodes, in microseconds; nil if they share the clients' process.
-    var nodeMicroseconds: Double?
+    /// User and system time of the nodes; nil if they share the clients' process.
+    var nodeTime: TimeAmount?
 }

@@ -30,7 +30,11 @@ struct Workload: Sendable {
         commandTemplate = Command.put(
             key: [UInt8](repeating: 0, count: Self.keyBytes),
             value: [UInt8](repeating: 0, count: Self.stampBytes) + filler)
-        bodyTemplate = ByteBuffer(string: Self.bodyStart + "AAAAAAAA" + base64(filler) + "\"}")
+        let value = [UInt8](repeating: 0, count: Self.stampBytes) + filler
+        var body = ByteBuffer(string: Self.bodyStart)
+        Base64.encode(value.span, into: &body)
+        body.writeString("\"}")
+        bodyTemplate = body
     }
 
     func key(_ key: Int) -> [UInt8] {
@@ -49,14 +53,19 @@ struct Workload: Sendable {
 
     /// The key's path in the HTTP API.
     func path(_ key: Int) -> String {
-        "/kv/" + String(decoding: eightDigits(scrambled(key), .urlSafe), as: UTF8.self)
-            + String(decoding: eightDigits(UInt64(key), .urlSafe), as: UTF8.self)
+        let bytes = self.key(key)
+        var path = ByteBuffer(string: "/kv/")
+        Base64.encodeForURL(bytes.span, into: &path)
+        return String(buffer: path)
     }
 
     /// The body of a put in the HTTP API.
     func body(_ write: Write) -> ByteBuffer {
+        let stamp = sixBytes(write.number)
+        var digits = ByteBuffer()
+        Base64.encode(stamp.span, into: &digits)
         var body = bodyTemplate
-        body.setBytes(eightDigits(write.number, .standard), at: Self.bodyStart.utf8.count)
+        body.setBuffer(digits, at: Self.bodyStart.utf8.count)
         return body
     }
 
@@ -86,37 +95,4 @@ extension ByteBuffer {
 
 private func sixBytes(_ number: UInt64) -> [UInt8] {
     (0..<6).map { UInt8(truncatingIfNeeded: number >> (40 - 8 * $0)) }
-}
-
-private enum Base64Alphabet {
-    case standard, urlSafe
-
-    func character(_ digit: UInt64) -> UInt8 {
-        switch UInt8(digit & 63) {
-        case let digit where digit < 26: UInt8(ascii: "A") + digit
-        case let digit where digit < 52: UInt8(ascii: "a") + digit - 26
-        case let digit where digit < 62: UInt8(ascii: "0") + digit - 52
-        case 62: self == .standard ? UInt8(ascii: "+") : UInt8(ascii: "-")
-        default: self == .standard ? UInt8(ascii: "/") : UInt8(ascii: "_")
-        }
-    }
-}
-
-/// The Base64 of a number's 6 bytes.
-private func eightDigits(_ number: UInt64, _ alphabet: Base64Alphabet) -> [UInt8] {
-    (0..<8).map { alphabet.character(number >> (42 - 6 * $0)) }
-}
-
-/// Standard Base64 with padding.
-private func base64(_ bytes: [UInt8]) -> String {
-    var text: [UInt8] = []
-    for start in stride(from: 0, to: bytes.count, by: 3) {
-        let group = bytes[start..<min(start + 3, bytes.count)]
-        let bits = group.reduce(UInt64(0)) { $0 << 8 | UInt64($1) } << (8 * (3 - group.count))
-        for digit in 0..<4 {
-            let isPadding = digit > group.count
-            text.append(isPadding ? UInt8(ascii: "=") : Base64Alphabet.standard.character(bits >> (18 - 6 * digit)))
-        }
-    }
-    return String(decoding: text, as: UTF8.self)
 }

@@ -17,7 +17,9 @@ struct Axis {
         let count = (highest / step).rounded(.up)
         ticks = (0...Int(count)).map { Double($0) * step }
         values = 0...(count * step)
-        (self.start, self.end, isLogarithmic) = (start, end, false)
+        self.start = start
+        self.end = end
+        isLogarithmic = false
     }
 
     /// A logarithmic axis that covers these values, which must be positive.
@@ -29,18 +31,25 @@ struct Axis {
             decades.flatMap { decade in digits.map { $0 * pow(10, Double(decade)) } }.filter(values.contains)
         }
         ticks = choices.first { $0.count <= maximumTicks } ?? choices[2]
-        (self.values, self.start, self.end, isLogarithmic) = (values, start, end, true)
+        self.values = values
+        self.start = start
+        self.end = end
+        isLogarithmic = true
     }
 
     /// An axis that covers exactly these values, without labels.
     init(_ values: ClosedRange<Double>, from start: Double, to end: Double) {
-        (self.values, self.start, self.end, isLogarithmic) = (values, start, end, false)
+        self.values = values
+        self.start = start
+        self.end = end
+        isLogarithmic = false
         ticks = []
     }
 
     func place(_ value: Double) -> Double {
         func scaled(_ value: Double) -> Double { isLogarithmic ? log10(value) : value }
-        let (lowest, highest) = (scaled(values.lowerBound), scaled(values.upperBound))
+        let lowest = scaled(values.lowerBound)
+        let highest = scaled(values.upperBound)
         let value = min(max(value, values.lowerBound), values.upperBound)
         return start + (scaled(value) - lowest) / (highest - lowest) * (end - start)
     }

@@ -7,7 +7,8 @@ struct FailoverChart {
 
     func svg() -> Markup {
         let chart = Chart(height: 170)
-        let (left, top) = (24.0, 30.0)
+        let left = 24.0
+        let top = 30.0
         let x = Axis(upTo: failovers.max, from: left, to: Chart.right - 12, maximumTicks: 6)
         let width = (Chart.right - 12 - left) / Double(Self.columns)
         let columns = Dictionary(grouping: failovers.all) { Int((x.place($0) - left) / width) }

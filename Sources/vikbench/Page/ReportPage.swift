@@ -182,7 +182,8 @@ struct ReportPage {
     }
 
     private var settings: [(String, String)] {
-        let (plan, machine) = (report.plan, report.machine)
+        let plan = report.plan
+        let machine = report.machine
         let data = "\(grouped(plan.keys)) keys of \(Workload.keyBytes) B, values of \(grouped(plan.valueSize)) B"
         let gibibytes = Double(machine.memoryBytes) / 1_073_741_824
         let items: [(String, String?)] = [
@@ -194,7 +195,7 @@ struct ReportPage {
             ("Cores and memory", "\(machine.cores), \(decimal(gibibytes, 1)) GiB"),
             ("System", machine.system),
             ("File system", machine.fileSystem),
-            ("fdatasync of 4 KiB", report.fdatasyncMicroseconds.map { "\(duration($0)), median" }),
+            ("fdatasync of 4 KiB", report.fdatasyncTime.map { "\(duration($0.inMicroseconds)), median" }),
             ("Version", report.version),
             ("Measured", Date.now.formatted(.iso8601)),
         ]

@@ -1,5 +1,6 @@
 import Glibc
 import Synchronization
+import VikDB
 
 /// Child processes. Any thread may kill them, but only the main thread may start one: the kernel kills a child when the
 /// thread that started it exits, which includes vikbench being killed.
@@ -52,27 +53,24 @@ final class ChildPrograms: Sendable {
     }
 
     private static func spawn(_ command: [String], log: String) throws -> pid_t {
-        var files = posix_spawn_file_actions_t()
-        posix_spawn_file_actions_init(&files)
-        defer { posix_spawn_file_actions_destroy(&files) }
-        posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0)
-        posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, log, O_WRONLY | O_CREAT | O_APPEND, 0o600)
-        posix_spawn_file_actions_adddup2(&files, STDOUT_FILENO, STDERR_FILENO)
+        let input = try openForChild("/dev/null", O_RDONLY)
+        defer { Glibc.close(input) }
+        let output = try openForChild(log, O_WRONLY | O_CREAT | O_APPEND)
+        defer { Glibc.close(output) }
+        // In a process group of its own, the child does not receive the terminal's SIGINT.
+        let launch = Launch(
+            arguments: command.map { Array($0.utf8) },
+            descriptors: [(input, STDIN_FILENO), (output, STDOUT_FILENO), (output, STDERR_FILENO)], hasOwnGroup: true)
+        do throws(Launch.Failure) {
+            return try launch.start()
+        } catch {
+            throw BenchmarkError(error.sentence(for: launch.arguments))
+        }
+    }
 
-        // Children must not inherit the blocked signals or receive the terminal's SIGINT.
-        var attributes = posix_spawnattr_t()
-        posix_spawnattr_init(&attributes)
-        defer { posix_spawnattr_destroy(&attributes) }
-        var none = sigset_t()
-        sigemptyset(&none)
-        posix_spawnattr_setsigmask(&attributes, &none)
-        posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETPGROUP))
-
-        var arguments: [UnsafeMutablePointer<CChar>?] = command.map { strdup($0) } + [nil]
-        defer { for argument in arguments { free(argument) } }
-        var child: pid_t = 0
-        let code = posix_spawnp(&child, command[0], &files, &attributes, &arguments, environ)
-        guard code == 0 else { throw BenchmarkError("cannot run \(command[0]): \(String(cString: strerror(code)))") }
-        return child
+    private static func openForChild(_ path: String, _ flags: Int32) throws -> Int32 {
+        let descriptor = open(path, flags | O_CLOEXEC, 0o600)
+        guard descriptor >= 0 else { throw BenchmarkError("cannot open \(path): \(errorText(errno))") }
+        return descriptor
     }
 }

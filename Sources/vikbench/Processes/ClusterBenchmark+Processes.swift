@@ -7,7 +7,7 @@ extension ClusterBenchmark {
         let scratch = try ScratchDirectory(parent: parent) { programs.close() }
         defer { scratch.remove() }
         defer { programs.close() }
-        let syncMicroseconds = try SyncProbe.medianMicroseconds(in: scratch.path)
+        let syncTime = try SyncProbe.medianTime(in: scratch.path)
         ProgressLine.write("starting \(nodes) nodes")
         let cluster = try ServerCluster(count: nodes, program, programs, in: scratch.path)
         let clients = try httpClients(plan, cluster.targets, nil)
@@ -21,7 +21,7 @@ extension ClusterBenchmark {
         }
         return Report(
             plan: plan, series: series, readBacks: try clients.readBack(nodes: nodes),
-            fdatasyncMicroseconds: syncMicroseconds, failovers: failovers,
+            fdatasyncTime: syncTime, failovers: failovers,
             machine: MachineFacts(filesIn: scratch.path),
             version: ProgramVersion.text(of: program, programs, in: scratch.path))
     }

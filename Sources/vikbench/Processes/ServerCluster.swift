@@ -20,12 +20,13 @@ final class ServerCluster {
     }
 
     private static let startTimeout = Duration.seconds(60)
-    private static let pollMicroseconds: UInt32 = 10_000
+    private static let pollInterval: TimeAmount = .milliseconds(10)
 
     /// Starts the nodes, each in a folder of `directory`, and waits until all are ready.
     init(count: Int, _ program: String, _ programs: ChildPrograms, in directory: String) throws {
         let ports = try LoopbackPorts.free(2 * count)
-        let (apiPorts, replicationPorts) = (ports[..<count], ports[count...])
+        let apiPorts = ports[..<count]
+        let replicationPorts = ports[count...]
         targets = try apiPorts.map { port in try APITarget(url: "http://127.0.0.1:\(port)") }
         self.programs = programs
         self.program = program
@@ -62,7 +63,7 @@ final class ServerCluster {
         let deadline = ContinuousClock.now + Self.startTimeout
         while ContinuousClock.now < deadline {
             if let leader = metrics.firstIndex(where: { $0?["vikdb_is_leader"] == 1 }) { return leader }
-            usleep(Self.pollMicroseconds)
+            sleepThread(for: Self.pollInterval)
         }
         throw BenchmarkError("the nodes have had no leader for \(Self.startTimeout)")
     }
@@ -70,14 +71,15 @@ final class ServerCluster {
     private func waitUntilReady(_ node: Int) throws {
         let deadline = ContinuousClock.now + Self.startTimeout
         while targets[node].answer(to: "/readyz") == nil {
-            let (name, log) = ("node \(node + 1)", servers[node].log)
+            let name = "node \(node + 1)"
+            let log = servers[node].log
             guard !programs.hasEnded(servers[node].process) else {
                 throw BenchmarkError("\(name) exited: \(lastLine(of: log))")
             }
             guard ContinuousClock.now < deadline else {
                 throw BenchmarkError("\(name) is not ready after \(Self.startTimeout): \(lastLine(of: log))")
             }
-            usleep(Self.pollMicroseconds)
+            sleepThread(for: Self.pollInterval)
         }
     }
 
@@ -105,7 +107,7 @@ extension ServerCluster {
             return (
                 stage,
                 StageTotal(
-                    microseconds: own("\(name)_sum\(label)") * 1e6, writes: own("\(name)_count\(label)"))
+                    time: TimeAmount(seconds: own("\(name)_sum\(label)")), writes: own("\(name)_count\(label)"))
             )
         }
         return SystemCounters(
@@ -113,7 +115,7 @@ extension ServerCluster {
             leaderEntries: Int(own("vikdb_log_synced_entries_total")),
             leaderStages: Dictionary(uniqueKeysWithValues: stages),
             wireBytes: UInt64(metrics.reduce(0) { $0 + ($1?["vikdb_peer_sent_bytes_total"] ?? 0) }),
-            nodeMicroseconds: servers.reduce(0) { $0 + ProcessTime.microseconds(of: $1.process) })
+            nodeTime: servers.reduce(TimeAmount.zero) { $0 + ProcessTime.used(by: $1.process) })
     }
 }
 

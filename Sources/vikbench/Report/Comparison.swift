@@ -64,7 +64,7 @@ struct Comparison: Sendable {
             "until the next put, ms", 0, earlier: earlier.failovers?.all ?? [], now: report.failovers?.all ?? [])
         let disk = ComparedFigure(
             "fdatasync of 4 KiB, p50, us", 0, earlier: earlier.fdatasync.map { [$0] } ?? [],
-            now: report.fdatasyncMicroseconds.map { [$0] } ?? [])
+            now: report.fdatasyncTime.map { [$0.inMicroseconds] } ?? [])
         let others = [("failover", failover), ("the disk", disk)].compactMap { title, figure in
             figure.map { Group(title: title, figures: [$0]) }
         }

@@ -1,3 +1,4 @@
+import NIOCore
 import VikClient
 import VikDB
 import VikWire
@@ -9,14 +10,14 @@ struct Report: Sendable {
     let series: [Series]
     let readBacks: [ReadBackFigures]
     /// The latency of one fdatasync on this machine's disk; nil for external nodes.
-    var fdatasyncMicroseconds: Double?
+    var fdatasyncTime: TimeAmount?
     var failovers: Failovers?
     let machine: MachineFacts
     /// The nodes' version, if known.
     var version: String?
 
     /// No disk is this fast, but a file system in memory is.
-    private static let implausibleSyncMicroseconds = 5.0
+    private static let implausibleSyncTime: TimeAmount = .microseconds(5)
 
     var isVerified: Bool { readBacks.allSatisfy(\.isRight) }
 
@@ -51,8 +52,8 @@ struct Report: Sendable {
 
     private var table: [String] {
         var table = series.count == 1 ? columnsOfRuns(series[0].runs) : columnsOfClients
-        if let fdatasyncMicroseconds {
-            table.add("fdatasync of 4 KiB on this disk, p50, us", [decimal(fdatasyncMicroseconds, 0)])
+        if let fdatasyncTime {
+            table.add("fdatasync of 4 KiB on this disk, p50, us", [decimal(fdatasyncTime.inMicroseconds, 0)])
         }
         return table.lines
     }
@@ -97,7 +98,7 @@ struct Report: Sendable {
     /// Caveats and the result of the verification.
     var notes: [String] {
         var lines: [String] = []
-        if let fdatasyncMicroseconds, fdatasyncMicroseconds < Self.implausibleSyncMicroseconds {
+        if let fdatasyncTime, fdatasyncTime < Self.implausibleSyncTime {
             lines.append("fdatasync is too fast for a real disk: choose another directory with --dir")
         }
         let runs = series.flatMap(\.runs)

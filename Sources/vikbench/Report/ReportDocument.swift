@@ -26,7 +26,7 @@ struct ReportDocument: Encodable {
         } else {
             try container.encode(report.series.map(SeriesDocument.init), forKey: .series)
         }
-        try container.encodeIfPresent(report.fdatasyncMicroseconds.map(rounded), forKey: .fdatasync)
+        try container.encodeIfPresent(report.fdatasyncTime.map { rounded($0.inMicroseconds) }, forKey: .fdatasync)
         try container.encodeIfPresent(report.failovers, forKey: .failovers)
         try container.encode(report.isVerified, forKey: .verified)
         try container.encode(report.readBacks.first?.keys ?? 0, forKey: .verifiedKeys)

@@ -5,34 +5,41 @@ import NIOCore
 /// the same thread, because they include that thread's own CPU time.
 struct ClockReading {
     private let time = NIODeadline.now()
-    private let processMicroseconds: Double
-    private let threadMicroseconds: Double
+    private let processTime: TimeAmount
+    private let threadTime: TimeAmount
 
     init() {
         let usage = processUsage()
-        processMicroseconds = Self.microseconds(usage.ru_utime) + Self.microseconds(usage.ru_stime)
+        processTime = Self.duration(usage.ru_utime) + Self.duration(usage.ru_stime)
         var thread = timespec()
         clock_gettime(CLOCK_THREAD_CPUTIME_ID, &thread)
-        threadMicroseconds = Double(thread.tv_sec) * 1e6 + Double(thread.tv_nsec) / 1e3
+        threadTime = .seconds(Int64(thread.tv_sec)) + .nanoseconds(Int64(thread.tv_nsec))
     }
 
     struct Elapsed {
-        var seconds: Double
+        var wallTime: TimeAmount
         /// User and system time of all threads.
-        var processMicroseconds: Double
-        var threadMicroseconds: Double
+        var processTime: TimeAmount
+        var threadTime: TimeAmount
     }
 
     func elapsed(until end: ClockReading) -> Elapsed {
         Elapsed(
-            seconds: Double((end.time - time).nanoseconds) / 1e9,
-            processMicroseconds: end.processMicroseconds - processMicroseconds,
-            threadMicroseconds: end.threadMicroseconds - threadMicroseconds)
+            wallTime: end.time - time, processTime: end.processTime - processTime,
+            threadTime: end.threadTime - threadTime)
     }
 
-    private static func microseconds(_ time: timeval) -> Double {
-        Double(time.tv_sec) * 1e6 + Double(time.tv_usec)
+    private static func duration(_ time: timeval) -> TimeAmount {
+        .seconds(Int64(time.tv_sec)) + .microseconds(Int64(time.tv_usec))
     }
+}
+
+/// Conversions to and from the figures of reports and metrics.
+extension TimeAmount {
+    init(seconds: Double) { self = .nanoseconds(Int64((seconds * 1e9).rounded())) }
+
+    var inSeconds: Double { Double(nanoseconds) / 1e9 }
+    var inMicroseconds: Double { Double(nanoseconds) / 1e3 }
 }
 
 /// The process's peak resident memory.

@@ -2,6 +2,7 @@ import Dispatch
 import FoundationEssentials
 import Glibc
 import Synchronization
+import VikDB
 
 /// A temporary directory for the nodes' files, removed when the benchmark ends, even by SIGINT or SIGTERM.
 ///
@@ -15,12 +16,12 @@ struct ScratchDirectory: Sendable {
 
     /// - Parameter endOnSignal: stops the directory's users before it is removed on a signal.
     init(parent: String?, endOnSignal: @escaping @Sendable () -> Void = {}) throws {
-        let parent = parent ?? getenv("TMPDIR").map { String(cString: $0) } ?? "/tmp"
-        var template = Array("\(parent)/vikbench-XXXXXX".utf8CString)
-        guard mkdtemp(&template) != nil else {
-            throw BenchmarkError("cannot create a directory in \(parent): \(String(cString: strerror(errno)))")
+        let parent = parent ?? TemporaryStorage.defaultDirectory
+        do throws(SystemCallFailure) {
+            path = try TemporaryStorage.createDirectory(in: parent, prefix: "vikbench")
+        } catch {
+            throw BenchmarkError("cannot create a directory in \(parent): \(error)")
         }
-        path = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
         removeOnSignal(after: endOnSignal)
     }
 
@@ -39,19 +40,14 @@ struct ScratchDirectory: Sendable {
     }
 
     private func removeOnSignal(after end: @escaping @Sendable () -> Void) {
-        var signals = sigset_t()
-        sigemptyset(&signals)
-        sigaddset(&signals, SIGINT)
-        sigaddset(&signals, SIGTERM)
-        pthread_sigmask(SIG_BLOCK, &signals, nil)
-        DispatchQueue(label: "signals").async { [self, signals] in
-            var signals = signals
-            var number: Int32 = 0
-            while sigwait(&signals, &number) != 0 {}
+        let signals = SignalSet([SIGINT, SIGTERM])
+        signals.block()
+        DispatchQueue(label: "signals").async { [self] in
+            let number = signals.wait()
             Self.removal.withLock { _ in
                 end()
                 removeFiles()
-                _exit(128 + number)
+                _exit(SignalSet.exitStatus(for: number))
             }
         }
     }

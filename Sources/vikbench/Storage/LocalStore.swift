@@ -14,9 +14,10 @@ final class LocalStore: Sendable {
     private static let term: Term = 1
     private static let replayBytes = 4 << 20
     /// How long a stalled writer, or a thread that waits for background jobs, sleeps between checks.
-    private static let stallMicroseconds: UInt32 = 100
-    /// While throttled, a writer sleeps this long for every ``slowdownBytes``: 16 MiB per second, like a node.
-    private static let slowdownMicroseconds: UInt32 = 1_000
+    private static let stallPause: TimeAmount = .microseconds(100)
+    /// During a slowdown, a writer sleeps this long for every ``slowdownBytes``, which allows 16 MiB per second. This
+    /// fixed rate stands in for a node's admission control, which adapts its pace to the flushes and merges.
+    private static let slowdownPause: TimeAmount = .milliseconds(1)
     private static let slowdownBytes = 16 << 10
 
     private struct Queue {
@@ -140,7 +141,7 @@ final class LocalStore: Sendable {
     private func waitWhileStalled() throws(StorageError) {
         while engine.isStalled {
             try startBackgroundJob()
-            usleep(Self.stallMicroseconds)
+            sleepThread(for: Self.stallPause)
         }
     }
 
@@ -153,20 +154,20 @@ final class LocalStore: Sendable {
                 return
             case .slowdown:
                 guard writer.unpaidBytes >= Self.slowdownBytes else { return }
-                writer.heldBack.slowed += Self.sleep(Self.slowdownMicroseconds)
+                writer.heldBack.slowed += Self.sleep(Self.slowdownPause)
                 writer.unpaidBytes -= Self.slowdownBytes
             case .stall:
-                writer.heldBack.stalled += Self.sleep(Self.stallMicroseconds)
+                writer.heldBack.stalled += Self.sleep(Self.stallPause)
             }
             try startBackgroundJob()
         }
     }
 
-    /// - Returns: how long the sleep took, in nanoseconds.
-    private static func sleep(_ microseconds: UInt32) -> UInt64 {
-        let start = MonotonicClock.nanoseconds
-        usleep(microseconds)
-        return MonotonicClock.nanoseconds - start
+    /// - Returns: how long the sleep took.
+    private static func sleep(_ pause: TimeAmount) -> TimeAmount {
+        let start = MonotonicClock.now
+        sleepThread(for: pause)
+        return MonotonicClock.now - start
     }
 
     // MARK: Background
@@ -202,7 +203,7 @@ final class LocalStore: Sendable {
         while true {
             try startBackgroundJob()
             if case .idle = background.withLock({ $0 }) { return }
-            usleep(Self.stallMicroseconds)
+            sleepThread(for: Self.stallPause)
         }
     }
 
@@ -224,6 +225,6 @@ final class LocalStore: Sendable {
 
 /// How long writers slept because flushes and merges were behind, in nanoseconds.
 struct HeldBack: Sendable {
-    var slowed: UInt64 = 0
-    var stalled: UInt64 = 0
+    var slowed: TimeAmount = .zero
+    var stalled: TimeAmount = .zero
 }

@@ -1,4 +1,5 @@
 import Glibc
+import NIOCore
 import Synchronization
 import VikDB
 import VikWire
@@ -109,37 +110,32 @@ private final class Flag: Sendable {
 }
 
 /// A thread that runs one closure. Its creator must call ``join()`` exactly once.
-private final class ClientThread: Sendable {
+private struct ClientThread {
     typealias Outcome = Result<StorageCounts, StorageError>
 
-    private let body: @Sendable () throws(StorageError) -> StorageCounts
-    private let outcome = Mutex<Outcome?>(nil)
-    private let thread = Mutex<pthread_t?>(nil)
+    private final class SharedOutcome: Sendable {
+        /// Nil until the closure has ended.
+        let value: Mutex<Outcome?> = Mutex(nil)
+    }
+
+    private let outcome: SharedOutcome
+    private let thread: PosixThread
 
     init(_ body: @escaping @Sendable () throws(StorageError) -> StorageCounts) {
-        self.body = body
-        let owner = Unmanaged.passRetained(self)
-        var started = pthread_t()
-        let code = pthread_create(
-            &started, nil,
-            { owner in
-                let thread = Unmanaged<ClientThread>.fromOpaque(owner!).takeRetainedValue()
-                thread.run()
-                return nil
-            }, owner.toOpaque())
-        precondition(code == 0, "pthread_create: \(errorText(code))")
-        thread.withLock { $0 = started }
+        let outcome = SharedOutcome()
+        self.outcome = outcome
+        do throws(SystemCallFailure) {
+            thread = try PosixThread {
+                let result = Outcome { () throws(StorageError) in try body() }
+                outcome.value.withLock { $0 = result }
+            }
+        } catch {
+            preconditionFailure("pthread_create: \(error)")
+        }
     }
 
     func join() -> Outcome {
-        let started = thread.withLock { $0! }
-        let code = pthread_join(started, nil)
-        precondition(code == 0, "pthread_join: \(errorText(code))")
-        return outcome.withLock { $0! }
-    }
-
-    private func run() {
-        let ended = Outcome { () throws(StorageError) in try body() }
-        outcome.withLock { $0 = ended }
+        thread.join()
+        return outcome.value.withLock { $0! }
     }
 }

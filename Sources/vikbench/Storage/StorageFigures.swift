@@ -1,14 +1,14 @@
 import Glibc
 import Histogram
+import NIOCore
 import VikDB
 
 /// The counters of one workload's threads.
 struct StorageCounts: Sendable {
-    /// Readings of the monotonic clock, in nanoseconds.
-    var start = MonotonicClock.nanoseconds
-    var end: UInt64 = 0
+    var start = MonotonicClock.now
+    var end: MonotonicInstant = .distantPast
     /// The sum of the threads' own times.
-    private(set) var threadNanoseconds: UInt64 = 0
+    private(set) var threadTime: TimeAmount = .zero
     var operations = 0
     var found = 0
     /// Bytes of keys and values that were written or read.
@@ -25,7 +25,7 @@ struct StorageCounts: Sendable {
     /// Adds up the counts of all threads of a workload.
     init(_ threads: [StorageCounts]) {
         self = threads[0]
-        threadNanoseconds = threads.reduce(0) { $0 + ($1.end - $1.start) }
+        threadTime = threads.reduce(.zero) { $0 + ($1.end - $1.start) }
         for thread in threads.dropFirst() {
             start = min(start, thread.start)
             end = max(end, thread.end)
@@ -52,10 +52,9 @@ struct StorageFigures: Sendable, Encodable {
         var slowed: Double
         var stalled: Double
 
-        /// Takes nanoseconds.
-        init(slowed: UInt64, stalled: UInt64) {
-            self.slowed = Double(slowed) / 1e9
-            self.stalled = Double(stalled) / 1e9
+        init(slowed: TimeAmount, stalled: TimeAmount) {
+            self.slowed = slowed.inSeconds
+            self.stalled = stalled.inSeconds
         }
     }
 
@@ -105,8 +104,8 @@ struct StorageFigures: Sendable, Encodable {
         func microseconds(_ nanoseconds: UInt64) -> Double { rounded(Double(nanoseconds) / 1_000) }
         self.workload = workload
         operations = counts.operations
-        seconds = Double(counts.end - counts.start) / 1e9
-        microsPerOperation = Double(counts.threadNanoseconds) / 1e3 / Double(max(operations, 1))
+        seconds = (counts.end - counts.start).inSeconds
+        microsPerOperation = counts.threadTime.inMicroseconds / Double(max(operations, 1))
         operationsPerSecond = Double(operations) / seconds
         megabytesPerSecond = Double(counts.bytes) / 1_048_576 / seconds
         if workload.isSearch { found = counts.found }

@@ -6,7 +6,7 @@ import VikWire
 
 /// One thread of a workload, which runs and counts its operations. Confined to that thread.
 struct StorageThread {
-    private static let progressInterval: UInt64 = 200_000_000
+    private static let progressInterval: TimeAmount = .milliseconds(200)
     /// Operations between two checks of whether the progress line is due.
     private static let progressStride = 1_024
 
@@ -20,8 +20,8 @@ struct StorageThread {
     private var key: [UInt8]
     private var values: CompressibleValues
     private(set) var counts: StorageCounts
-    private var lastEnd: UInt64
-    private var lastProgress: UInt64
+    private var lastEnd: MonotonicInstant
+    private var lastProgress: MonotonicInstant
 
     init(_ store: LocalStore, _ plan: StoragePlan, _ workload: StorageWorkload, seed: UInt64, isFirst: Bool) {
         self.store = store
@@ -48,7 +48,7 @@ struct StorageThread {
         case .readreverse: try readAllBackward()
         case .seekrandom: for _ in 0..<operations { try seek(randomNumber()) }
         }
-        counts.end = MonotonicClock.nanoseconds
+        counts.end = MonotonicClock.now
     }
 
     /// Overwrites random keys until `isEnough` is set, while the threads of readwhilewriting read.
@@ -125,15 +125,15 @@ struct StorageThread {
     private mutating func finishOperation() {
         counts.operations += 1
         if plan.hasLatencies {
-            let now = MonotonicClock.nanoseconds
-            counts.latency.record(now - lastEnd)
+            let now = MonotonicClock.now
+            counts.latency.record(UInt64((now - lastEnd).nanoseconds))
             lastEnd = now
         }
         if isFirst, counts.operations % Self.progressStride == 0 { showProgress() }
     }
 
     private mutating func showProgress() {
-        let now = MonotonicClock.nanoseconds
+        let now = MonotonicClock.now
         guard now - lastProgress > Self.progressInterval else { return }
         lastProgress = now
         ProgressLine(label: workload.rawValue).show(counts.operations * plan.threads, of: operations * plan.threads)

@@ -103,7 +103,16 @@ class Browser:
         self.command("POST", f"/element/{active[ELEMENT]}/value", {"text": keys})
 
     def accept_dialog(self):
-        self.command("POST", "/alert/accept", {})
+        """Waits for the dialog, which may open only after a request."""
+        deadline = time.monotonic() + 30
+        while True:
+            try:
+                self.command("POST", "/alert/accept", {})
+                return
+            except WebDriverError as error:
+                if "no such alert" not in str(error) or time.monotonic() > deadline:
+                    raise
+                time.sleep(0.05)
 
     def resize(self, width, height, is_phone=False, scale=1):
         self.devtools("Emulation.setDeviceMetricsOverride", width=width, height=height, deviceScaleFactor=scale,

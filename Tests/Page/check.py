@@ -18,6 +18,7 @@ import os
 import signal
 import sys
 import time
+from functools import partial
 
 import history
 import leases
@@ -25,7 +26,7 @@ import tokens
 import undo
 import values
 from browser import CONTROL, END, ENTER, NO_MODIFIER, TAB, Browser, WebDriverError
-from helpers import expect, get, path, put
+from helpers import expect, get, path, patiently, put
 from load import Load, entries
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
@@ -180,8 +181,8 @@ def turns_pages(page, cluster):
     # The node returns empty pages while it skips this many deleted keys.
     for start in range(0, 110_000, 1000):
         keys = [base64.b64encode(b"~gone/%06d" % (start + number)).decode() for number in range(1000)]
-        node.request("POST", "/kv/batch", json.dumps({"keys": keys, "values": [""] * len(keys)}))
-        node.request("DELETE", f"/kv/range?prefix=~gone/{start // 1000:03d}")
+        patiently(partial(node.request, "POST", "/kv/batch", json.dumps({"keys": keys, "values": [""] * len(keys)})))
+        patiently(partial(node.request, "DELETE", f"/kv/range?prefix=~gone/{start // 1000:03d}"))
     put(node, b"~gone/not", b"")
     page.browser.type("#prefix", "~gone/" + ENTER)
     page.wait("#list-state", "1 key.")
@@ -401,7 +402,8 @@ def main():
     options = parser.parse_args()
     os.makedirs(options.images, exist_ok=True)
 
-    cluster = Cluster(None, ["-log-level", "warning"])
+    # Most steps assume one leader throughout, but the browser and the load can delay its heartbeats.
+    cluster = Cluster(None, ["-log-level", "warning", "-election-timeout", "1500-3000"])
     cluster.flags += tokens.node_flags(cluster.directory)
     if options.port:
         for place, node in enumerate(cluster.nodes):

@@ -90,7 +90,6 @@ def undoes_a_deleted_folder(page, cluster, images):
     before = current_index(node)
     list_folder(page, "tree/b/", "4 keys.")
     activate(page, "#delete-folder")
-    time.sleep(1)
     page.browser.accept_dialog()
     page.wait("#folder-notice", "Deleted 4 keys.")
     put(node, b"tree/b/new", b"")

@@ -226,9 +226,16 @@ def handles_many_leases(page, cluster):
 
     def grant_many(_):
         connection = http.client.HTTPConnection("127.0.0.1", leader.api, timeout=30)
-        for _ in range(500):
+
+        def grant_one():
             connection.request("POST", "/lease", b'{"ttl":3600}')
-            connection.getresponse().read()
+            response = connection.getresponse()
+            text = response.read().decode()
+            if response.status == 429:
+                raise ValueError(f"429: {text}")
+
+        for _ in range(500):
+            patiently(grant_one)
         connection.close()
 
     with ThreadPoolExecutor(100) as pool:
@@ -262,4 +269,5 @@ def handles_many_leases(page, cluster):
     page.browser.resize(1280, 600)
     page.browser.run("scrollTo(0, 0)")
     time.sleep(1)
-    expect(count_lease_requests(page, 5), 0)
+    # A refresh that is under way may end late. A page that keeps polling is never quiet for this long.
+    expect(any(count_lease_requests(page, 5) == 0 for _ in range(3)), True)

@@ -4,7 +4,7 @@ import { json } from './api.js';
 import { byId, notify, warn } from './dom.js';
 import { Expiry, keepCurrent, timeToLive } from './expiry.js';
 import { bestFormat, formats, isJSON } from './formats.js';
-import { awaitedLock } from './lease-row.js';
+import { awaitedLock } from './lock-queue.js';
 import { caveat, read, remedies } from './reads.js';
 import { showVersions } from './versions.js';
 import { size } from './words.js';

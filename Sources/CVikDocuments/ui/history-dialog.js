@@ -1,6 +1,7 @@
 // @ts-check
 import { Failure } from './api.js';
 import { element, notify, required, warn } from './dom.js';
+import { isInLockQueue } from './lock-queue.js';
 import { read } from './reads.js';
 import { sentence, whole } from './words.js';
 
@@ -129,8 +130,7 @@ export const canExpire = (revision) => revision?.expires === true || revision?.l
  *
  * @param {Revision} change
  */
-export const isUndoable = (change) =>
-    !canExpire(change) && !canExpire(change.before) && !atob(change.key).startsWith('.vikdb/waiters/');
+export const isUndoable = (change) => !canExpire(change) && !canExpire(change.before) && !isInLockQueue(change.key);
 
 /**
  * Adds a row to the dialog's list, or to another one.

@@ -3,6 +3,7 @@ import { may } from './access.js';
 import { fromBase64, preview, toPath } from './bytes.js';
 import { arrange, element, fill, fromTemplate } from './dom.js';
 import { patience, timeToLive } from './expiry.js';
+import { awaitedLock } from './lock-queue.js';
 import { read } from './reads.js';
 import { whole } from './words.js';
 
@@ -12,9 +13,6 @@ const keysPerPage = 100;
 /** Keys are read again after this pause, plus a millisecond for every `bytesPerMillisecond` of the last read. */
 const shortestPause = 5000;
 const bytesPerMillisecond = 10;
-
-/** A waiter's key holds the length of the lock's name, the name, and the waiter's lease. */
-const waiterKey = /^\.vikdb\/waiters\/(\d+):(.*)\/\d{20}(?:-\d+)?$/s;
 
 /** One lease, with its keys and their first values. The value of a lock's key names its holder. */
 export class LeaseRow {
@@ -114,14 +112,4 @@ export class LeaseRow {
         row.append(button);
         return row;
     }
-}
-
-/**
- * The lock that a waiter's key is queued for, or null for any other key. Both are in Base64.
- *
- * @param {string} key
- */
-export function awaitedLock(key) {
-    const [, length, name] = waiterKey.exec(atob(key)) ?? [];
-    return name?.length === Number(length) ? btoa(name) : null;
 }
